@@ -36,7 +36,7 @@ def main() -> int:
     except KeyboardInterrupt:
         return _end_by(signal.SIGINT)
     except BrokenPipeError:
-        return _end_by(signal.SIGPIPE)
+        return _end_by(getattr(signal, "SIGPIPE", signal.SIGTERM))
 
 
 def _end_by(number: int) -> int:

@@ -12,6 +12,7 @@ from respkv.admin.client import Refused, RespClient, Unreachable
 from respkv.admin.dev_state import HOST, DevError, connect, control_path, order, read_state
 from respkv.cli.cluster import SLOTS, nodes_seen, owner_seen, status_seen, table
 from respkv.cluster.view import BUS_PORT_OFFSET, PORT_MAX
+from respkv.system import system
 
 PORT = 6379
 NODES = 3
@@ -25,6 +26,8 @@ def dev_cluster(arguments: list[str]) -> int:
     """Run the cluster until it is stopped, or pass on one order; 1 when that cannot be done."""
     options = _parser().parse_args(arguments)
     try:
+        if not system.has_unix_sockets:
+            raise DevError("this system has no Unix sockets: use respkv.Cluster from Python")
         if options.verb is None:
             return _run(options)
         return _Orders(options).obey()

@@ -5,7 +5,6 @@ when it is killed itself. They are in sessions of their own, so that Ctrl-C reac
 """
 
 import contextlib
-import ctypes
 import json
 import os
 import select
@@ -23,9 +22,9 @@ from respkv.cli.cluster import status_seen
 from respkv.cli.dev_certificates import DevCertificates
 from respkv.cluster.view import BUS_PORT_OFFSET
 from respkv.own_modules import run_module
+from respkv.system import system
 
 STOP_SECONDS = 10.0
-_PR_SET_PDEATHSIG = 1
 _HINT_SECONDS = 10.0
 _REQUEST_SECONDS = 2.0
 _POLL_SECONDS = 0.01
@@ -59,13 +58,11 @@ class DevNode:
     def start(self) -> None:
         """Start its process; it is not ready yet."""
         self.paused = False
-        libc = ctypes.CDLL(None)
         parent = os.getpid()
 
         def die_with_parent() -> None:
-            if sys.platform == "linux":
-                libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
-            if os.getppid() != parent:
+            system.end_with_parent()
+            if not system.has_parent(parent):
                 os._exit(1)
 
         with open(self.log, "ab") as log:

@@ -3,12 +3,12 @@
 import argparse
 import json
 import os
-import resource
 import socket
 import time
 
 from respkv.log.files import join
 from respkv.log.filesystem import RealFileSystem
+from respkv.system import system
 
 _SYNCS = 200
 _SLOW_SYNC_MS = 5.0
@@ -61,7 +61,7 @@ def _check_directory(directory: str) -> list[_Finding]:
 
 
 def _check_files() -> _Finding:
-    limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    limit = system.files_max()
     advice = ""
     if limit < _FILES_WANTED:
         advice = f"raise it for 10,000 clients: ulimit -n {_FILES_WANTED}"

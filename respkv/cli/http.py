@@ -3,14 +3,15 @@
 import argparse
 import contextlib
 import os
-import resource
 import signal
 import sys
 import threading
 
 from respkv.cli.access import add_tls_options
 from respkv.cli.http_certificates import HttpCertificates
+from respkv.system import system
 
+FILES_WANTED = 1 << 20  # one is open for each connection
 KEEP_ALIVE_SECONDS = 75  # longer than load balancers keep an idle connection, so they end it first
 NOT_STARTED = 3  # as uvicorn's own command returns
 HINT = "respkv http needs more packages: pip install 'respkv[http]'"
@@ -52,8 +53,7 @@ def http(arguments: list[str]) -> int:
     except ImportError as error:
         print(f"{HINT} ({error})", file=sys.stderr)
         return 1
-    _, files = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))  # one is open for each connection
+    system.allow_files(FILES_WANTED)
     is_protected = options.protected_mode == "yes"
     app = create_app(
         host,

@@ -8,6 +8,7 @@ import sys
 from respkv.cli.access import tls_of
 from respkv.network.tls import Own, show
 from respkv.network.tls_client import own_files
+from respkv.system import system
 
 
 class HttpCertificates:
@@ -30,7 +31,8 @@ class HttpCertificates:
             own = own_files(*files, "RESPKV_HTTPS_KEY_PASS")
             self._shown.append((self.https, own))
             show(self.https, own)
-        signal.signal(signal.SIGHUP, self._read_again)
+        if system.hang_up:
+            signal.signal(system.hang_up, self._read_again)
 
     def _read_again(self, *_: object) -> None:
         """Use what is in the files now for all later connections."""

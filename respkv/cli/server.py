@@ -16,7 +16,8 @@ from respkv.errors import InvariantViolation, LogFailed
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.files import DirectoryLocked
 from respkv.node.log_lines import start_logging
-from respkv.node.process import serve
+from respkv.node.serving import serve
+from respkv.system import system
 
 
 def parse_arguments(arguments: list[str]) -> Config:
@@ -67,7 +68,8 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
             "cluster-secret is empty: whoever reaches this node's ports can pose as one of the "
             "cluster; give all nodes the same with --cluster-secret or RESPKV_CLUSTER_SECRET"
         )
-    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # for the processes that this one starts
+    if system.hang_up:
+        signal.signal(system.hang_up, signal.SIG_IGN)  # for the processes that this one starts
     if not (config["protected-mode"] or config["requirepass"] or _is_loopback(config)):
         logging.getLogger("respkv").warning(
             "there is no password: whoever reaches this port can read and change everything; set "
@@ -76,7 +78,7 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
     try:
         refuse_redis_data(config)
         if config["daemonize"] and config["supervised"] == "no":
-            _leave_terminal()
+            system.leave_terminal()
         serve(config)
     except (
         DirectoryLocked,
@@ -92,16 +94,6 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
         logging.getLogger("respkv").critical("%s", _advice(error))
         return 1
     return 0
-
-
-def _leave_terminal() -> None:
-    """Go on as a process that no terminal and no shell waits for."""
-    if os.fork():
-        os._exit(0)
-    os.setsid()
-    with open(os.devnull, "r+b") as nothing:
-        for descriptor in range(3):
-            os.dup2(nothing.fileno(), descriptor)
 
 
 def _is_loopback(config: Config) -> bool:

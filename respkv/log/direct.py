@@ -11,7 +11,7 @@ import os
 from typing import Final
 
 from respkv.log.files import File
-from respkv.log.system import O_DIRECT, datasync
+from respkv.system import system
 
 BLOCK: Final = 4096  # bytes; what disks and file systems ask direct writes to be aligned to
 STAGED_BYTES_MAX: Final = 64 << 10  # larger writes go through the page cache
@@ -37,7 +37,7 @@ class DirectFile:
         self.allocate = cached.allocate
         self._memory = mmap.mmap(-1, STAGED_BYTES_MAX + 2 * BLOCK)
         self._view = memoryview(self._memory)
-        self.fd = os.open(path, os.O_RDWR | os.O_CLOEXEC | O_DIRECT)
+        self.fd = os.open(path, os.O_RDWR | os.O_CLOEXEC | system.direct_flag)
         try:
             os.preadv(self.fd, [self._view[:BLOCK]], 0)
         except OSError:
@@ -91,7 +91,7 @@ class DirectFile:
     def datasync(self) -> None:
         """Make everything written so far durable."""
         self.write_staged()
-        datasync(self.fd)
+        system.datasync(self.fd)
 
     def close(self) -> None:
         """Close the file without a sync."""
@@ -126,7 +126,7 @@ def read_past_cache(path: str, size: int) -> bytes:
     """
     parts: list[bytes] = []
     memory = mmap.mmap(-1, min(READ_BYTES, -(-size // BLOCK) * BLOCK) or BLOCK)
-    fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC | O_DIRECT)
+    fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC | system.direct_flag)
     try:
         for at in range(0, size, len(memory)):
             count = os.preadv(fd, [memory], at)

@@ -1,18 +1,15 @@
 """The files of this machine."""
 
 import contextlib
-import ctypes
 import errno
-import fcntl
 import mmap
 import os
-import sys
 import time
 from typing import Final
 
 from respkv.log.direct import NO_DIRECT_WRITES, DirectFile, read_past_cache
 from respkv.log.files import NOTHING_STAGED, DirectoryLocked, File
-from respkv.log.system import NO_DIRECT_FILES, allocate, datasync, forget_pages
+from respkv.system import system
 
 # How long to wait for a locked directory: briefly if the owner is alive, since it may have been
 # killed just now; longer if it is gone, until processes that it left behind notice that and end.
@@ -28,31 +25,31 @@ class RealFile:
 
     def read_at(self, offset: int, size: int) -> bytes:
         """Return up to `size` bytes."""
-        data = os.pread(self.fd, size, offset)
+        data = system.read_at(self.fd, size, offset)
         if len(data) == size:
             return data
         parts = [data]  # a single call returns at most 2 GiB
         while data:
             size -= len(data)
             offset += len(data)
-            data = os.pread(self.fd, size, offset)
+            data = system.read_at(self.fd, size, offset)
             parts.append(data)
         return b"".join(parts)
 
     def write_at(self, offset: int, data: bytes) -> None:
         """Write all of `data`, or raise OSError."""
-        written = os.pwrite(self.fd, data, offset)
+        written = system.write_at(self.fd, data, offset)
         if written != len(data):
             view = memoryview(data)
             while written < len(data):
-                more = os.pwrite(self.fd, view[written:], offset + written)
+                more = system.write_at(self.fd, view[written:], offset + written)
                 if more == 0:
                     raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
                 written += more
 
     def allocate(self, size: int) -> None:
         """Give an empty file `size` zero bytes and reserve room for them."""
-        allocate(self.fd, size)
+        system.allocate(self.fd, size)
 
     def stage_at(self, offset: int, data: bytes) -> None:
         """Write all of `data` now."""
@@ -74,7 +71,7 @@ class RealFile:
 
     def datasync(self) -> None:
         """Make everything written so far durable."""
-        datasync(self.fd)
+        system.datasync(self.fd)
 
     def close(self) -> None:
         """Close the file without a sync."""
@@ -94,11 +91,12 @@ class RealFileSystem:
 
     def lock(self, directory: str) -> None:
         """Hold the directory until the process ends."""
-        fd = os.open(os.path.join(directory, "lock"), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        fd = system.open(os.path.join(directory, "lock"), os.O_RDWR | os.O_CREAT)
         began = time.monotonic()
-        while not _try_lock(fd):
-            owner = os.pread(fd, 32, 0).decode(errors="replace").strip()
-            patience = KILLED_SECONDS if _is_alive(owner) else LEFT_BEHIND_SECONDS
+        while not system.try_lock(fd):
+            owner = system.read_at(fd, 32, 0).decode(errors="replace").strip()
+            is_gone = owner.isdigit() and not system.is_alive(int(owner))
+            patience = LEFT_BEHIND_SECONDS if is_gone else KILLED_SECONDS
             if time.monotonic() - began > patience:
                 os.close(fd)
                 raise DirectoryLocked(
@@ -108,7 +106,7 @@ class RealFileSystem:
                 )
             time.sleep(0.01)
         os.ftruncate(fd, 0)
-        os.pwrite(fd, b"%d\n" % os.getpid(), 0)
+        system.write_at(fd, b"%d\n" % os.getpid(), 0)
         self._locks[directory] = fd
 
     def lock_descriptor(self, directory: str) -> int:
@@ -127,15 +125,15 @@ class RealFileSystem:
 
     def open(self, path: str, create: bool = False) -> RealFile:
         """Open for reading and writing; `create` makes a new, empty file."""
-        flags = os.O_RDWR | os.O_CLOEXEC
+        flags = os.O_RDWR
         if create:
             flags |= os.O_CREAT | os.O_TRUNC
-        return RealFile(os.open(path, flags, 0o600))
+        return RealFile(system.open(path, flags))
 
     def open_log(self, path: str) -> File:
         """Open an existing file for batches, past the page cache if the file system allows it."""
         cached = self.open(path)
-        if NO_DIRECT_FILES:
+        if not system.direct_flag:
             return cached
         try:
             return DirectFile(path, cached)
@@ -151,8 +149,8 @@ class RealFileSystem:
         try:
             file.datasync()
             size = file.size()
-            forget_pages(file.fd)  # for file systems without direct reads
-            if NO_DIRECT_FILES:
+            system.forget_pages(file.fd)  # for file systems without direct reads
+            if not system.direct_flag:
                 return file.read_at(0, size)
             try:
                 return read_past_cache(path, size)
@@ -172,7 +170,7 @@ class RealFileSystem:
         file = RealFileSystem.open(self, path, create=True)
         try:
             file.write_at(0, bytes(size))
-            if _copies_on_write(path):
+            if not system.may_map(path):
                 return memoryview(bytearray(size))
             return memoryview(mmap.mmap(file.fd, size))
         finally:
@@ -180,15 +178,11 @@ class RealFileSystem:
 
     def machine_start(self) -> bytes:
         """Return bytes that identify this start of the machine, empty if the system has none."""
-        try:
-            with open("/proc/sys/kernel/random/boot_id", "rb") as file:
-                return file.read(64).strip()
-        except OSError:
-            return b""
+        return system.machine_start()
 
     def rename(self, source: str, destination: str) -> None:
         """Rename, replacing what is there."""
-        os.rename(source, destination)
+        os.replace(source, destination)
 
     def remove(self, path: str) -> None:
         """Delete a file."""
@@ -197,47 +191,12 @@ class RealFileSystem:
 
     def sync_directory(self, directory: str) -> None:
         """Make creations, renames and removals durable."""
-        fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            os.fsync(fd)
-        finally:
-            os.close(fd)
+        system.sync_directory(directory)
 
     def free_bytes(self, directory: str) -> int:
         """Return how many more bytes the disk has room for."""
-        status = os.statvfs(directory)
-        return status.f_bavail * status.f_frsize
+        return system.free_bytes(directory)
 
     def random_salt(self) -> int:
         """Return 64 random bits."""
         return int.from_bytes(os.urandom(8), "little")
-
-
-def _copies_on_write(path: str) -> bool:
-    """Return whether a file lies on btrfs, ZFS or bcachefs."""
-    if sys.platform != "linux":
-        return False
-    status = ctypes.create_string_buffer(512)  # struct statfs begins with the type
-    if ctypes.CDLL(None).statfs(os.fsencode(path), status):
-        return True
-    return int.from_bytes(status.raw[:4], sys.byteorder) in (0x9123683E, 0x2FC12FC1, 0xCA451A4E)
-
-
-def _try_lock(fd: int) -> bool:
-    try:
-        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
-
-
-def _is_alive(process_id: str) -> bool:
-    if not process_id.isdigit():
-        return True
-    try:
-        os.kill(int(process_id), 0)
-    except ProcessLookupError:
-        return False
-    except OSError:
-        return True  # the file belongs to another user
-    return True

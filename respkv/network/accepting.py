@@ -6,10 +6,11 @@ refused would then use up the process's file descriptors, just when the log need
 
 import asyncio
 import contextlib
-import resource
 import socket
 from collections.abc import Callable
 from typing import Final
+
+from respkv.system import system
 
 KEPT_FILES: Final = 12  # with only these left, connections are accepted one by one
 ACCEPTED_PER_TURN: Final = 512
@@ -45,7 +46,7 @@ class Accepting:
         self._timer = self._loop.call_later(PAUSE_SECONDS, self._go_on)
 
     def _accept(self) -> None:
-        files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[0] - KEPT_FILES
+        files_max = system.files_max() - KEPT_FILES
         for _ in range(ACCEPTED_PER_TURN):
             try:
                 connected, _ = self._listener.accept()
@@ -58,7 +59,8 @@ class Accepting:
             task = self._loop.create_task(self._begin(connected))
             self._beginning.add(task)
             task.add_done_callback(self._beginning.discard)
-            if connected.fileno() >= files_max:  # a new file has the lowest number that is free
+            # A new file has the lowest number that is free.
+            if system.sockets_are_files and connected.fileno() >= files_max:
                 self._pause()
                 return
 

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.network.accepting import Accepting
+from respkv.system import system
 
 EVERYWHERE: Final = {"*": "0.0.0.0", "::*": "::"}
 _NOT_THERE: Final = {errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT}
@@ -113,6 +114,8 @@ def listen_at_path(
     Raises:
         OSError: it cannot listen there; the text says which option chooses another place.
     """
+    if not system.has_unix_sockets:
+        raise OSError("this system has no Unix sockets: remove --unixsocket, and name a --port")
     listener = socket.socket(socket.AF_UNIX)
     try:
         with contextlib.suppress(FileNotFoundError):

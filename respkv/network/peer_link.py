@@ -24,6 +24,7 @@ from respkv.network.peer_tls import PeerTls
 from respkv.network.publications import PublicationQueue
 from respkv.network.tls_transport import TlsTransport
 from respkv.replica.peer_codec import PeerMessage
+from respkv.system import system
 
 RECONNECT_SECONDS_MIN: Final = 0.01
 RECONNECT_SECONDS_MAX: Final = 0.5
@@ -52,7 +53,8 @@ class DialingProtocol(PeerProtocol):
         """Say who we are."""
         super().connection_made(transport)
         self._has_tls = isinstance(self.transport, TlsTransport)
-        self._fd = self.transport.get_extra_info("socket").fileno()
+        if system.sockets_are_files:
+            self._fd = self.transport.get_extra_info("socket").fileno()
         self.send_frame(HELLO, self._dialer.hello())
 
     def take_frame(self, kind: int, flags: int, body: bytes) -> None:
@@ -78,7 +80,7 @@ class DialingProtocol(PeerProtocol):
             data, transport = transport.seal(data), transport.socket_transport
         self.counters.bytes_sent += len(data)
         sent = 0
-        if not transport.get_write_buffer_size():
+        if self._fd >= 0 and not transport.get_write_buffer_size():
             with contextlib.suppress(OSError):  # a broken connection is the transport's business
                 sent = os.write(self._fd, data)
         if sent < len(data):

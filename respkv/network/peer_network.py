@@ -11,9 +11,11 @@ import os
 import socket
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from respkv.errors import FrameError, PeerCodecError
+from respkv.network.gate import Gate
 from respkv.network.listening import ListeningPorts
 from respkv.network.names import NameResolver, Resolve
 from respkv.network.peer_auth import NONCE_BYTES, Acceptor, Identity, Malformed, ReplacedNode
@@ -59,7 +61,11 @@ class AcceptedProtocol(PeerProtocol):
     def take_frame(self, kind: int, flags: int, body: bytes) -> None:
         """Take messages from a peer, or go on with the handshake."""
         if self.number:
-            self._take_messages(kind, flags, body)
+            passing = self._network.gate.passing
+            if passing is None:
+                self._take_messages(kind, flags, body)
+            else:
+                passing(self, partial(self._take_messages, kind, flags, body))
             return
         if kind != self._expected:
             raise Malformed(f"a frame of type {kind}")
@@ -152,6 +158,7 @@ class PeerNetwork:
         # Called with a node id, its introduction, the introduction of a process with the same id that
         # is connected already (empty: none), and the host that it connects from; raises Refused.
         self.on_introduction: Callable[[str, bytes, bytes, str], None] = lambda *_: None
+        self.gate = Gate()
         self.announcement = b""  # what each peer is told when its link opens
         self.replaced: set[str] = set()  # ids of nodes that have been replaced
         self._names = NameResolver(resolve)

@@ -144,6 +144,7 @@ class Cluster:
         self._take_view(view)
         self.network = self._new_network(genesis, self._introduction())
         self.partitions.network = self.network
+        self.network.gate = self.node.gate
         self.network.on_introduction = self._take_introduction
         self.network.on_announcement = self._take_announcement
         self.network.on_publication = self.node.pubsub.deliver

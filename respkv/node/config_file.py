@@ -5,6 +5,7 @@ import os
 from respkv.config import Config, ConfigError
 from respkv.config.file import file_text
 from respkv.config.rewriting import rewritten
+from respkv.system import system
 
 
 def rewrite_config(config: Config, path: str) -> None:
@@ -21,7 +22,7 @@ def rewrite_config(config: Config, path: str) -> None:
     beside = f"{path}.{os.getpid()}.new"
     try:
         with open(beside, "wb") as file:
-            os.fchmod(file.fileno(), os.stat(path).st_mode & 0o777)
+            os.chmod(beside, os.stat(path).st_mode & 0o777)
             file.write(text)
             file.flush()
             os.fsync(file.fileno())
@@ -30,8 +31,4 @@ def rewrite_config(config: Config, path: str) -> None:
         if os.path.exists(beside):
             os.remove(beside)
         raise
-    directory = os.open(os.path.dirname(path), os.O_RDONLY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
+    system.sync_directory(os.path.dirname(path))

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any, Final
 
-from respkv.clock import SeededChance
+from respkv.clock import Chance
 from respkv.commands.scan_options import parse_cursor
 from respkv.commands.table import WRITE, Command
 from respkv.errors import CommandError, LeadersChanged
@@ -20,7 +20,7 @@ CHANGES_LIBRARIES: Final = frozenset(
 )
 SHOWS_LIBRARIES: Final = frozenset((b"FUNCTION|DUMP", b"FUNCTION|LIST"))
 
-# Makes one reply of (partition, reply) pairs, which are in order of the partitions.
+# Makes one reply of (partition, reply) pairs, which are in the order of asking.
 Combine = Callable[[list[tuple[int, Reply]]], Reply]
 
 
@@ -69,7 +69,7 @@ class Gathering:
         self.parts: dict[int, Part] = {}
         self._wanted = wanted
 
-    def start(self, partitions: int) -> None:
+    def start(self, partitions: int, chance: Chance) -> None:
         """Submit to all; SCAN goes through one partition at a time, named by its cursor."""
         name = self._command.name
         if name == b"SCAN":
@@ -84,6 +84,8 @@ class Gathering:
             leading = [number for number, replica in self._replicas.items() if replica.leads]
             followers = list(self._replicas) if self._calls.may_ask else []
             self._wanted = (leading or followers)[:1]
+        if name == b"RANDOMKEY":
+            self._wanted = sorted(self._wanted, key=lambda _: chance.below(1 << 30))
         if not self._wanted:
             self._done(self._combine([]))
         for partition in list(self._wanted):
@@ -191,10 +193,8 @@ def _any(replies: list[tuple[int, Reply]]) -> Reply:
     if error is not None:
         return error
     found = [reply for _, reply in replies if reply is not None]
-    return found[_chance.below(len(found))] if found else None
+    return found[0] if found else None  # they were asked in a random order
 
-
-_chance: Final = SeededChance(1)  # nothing depends on which key RANDOMKEY picks
 
 COMBINED: Final[dict[bytes, Combine]] = {
     b"DBSIZE": _sum,

@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import logging
 import os
-import signal
+import subprocess
 import time
 from typing import Final
 
@@ -13,6 +13,7 @@ from respkv.config import Config
 from respkv.network.listening import EVERYWHERE
 from respkv.network.tls import has_client_files
 from respkv.own_modules import run_module
+from respkv.system import system
 
 logger = logging.getLogger("respkv")
 
@@ -29,7 +30,7 @@ class HttpProcess:
         self._config = config
         self._started_with: tuple[list[str], str] = [], ""
         self._changed = asyncio.Event()
-        self._process: asyncio.subprocess.Process | None = None
+        self._process: subprocess.Popen[bytes] | None = None
 
     def changed(self) -> None:
         """Restart the process if CONFIG SET has changed its options."""
@@ -39,7 +40,7 @@ class HttpProcess:
     def read_certificates(self) -> None:
         """Have the process read its files again, if it has some."""
         if self._process is not None and {"--tls", "--https-cert"} & set(self._started_with[0]):
-            self._process.send_signal(signal.SIGHUP)
+            self._process.send_signal(system.hang_up)
 
     async def run(self) -> None:
         """Keep one running while `http-port` names a port; cancelled, it ends the process."""
@@ -63,11 +64,9 @@ class HttpProcess:
 
     async def _run_once(self) -> None:
         arguments, password = self._started_with
-        process = await asyncio.create_subprocess_exec(
-            *run_module("respkv"),
-            "http",
-            *arguments,
-            stdin=asyncio.subprocess.PIPE,
+        process = subprocess.Popen(
+            [*run_module("respkv"), "http", *arguments],
+            stdin=subprocess.PIPE,
             env={  # every user can read arguments
                 **os.environ,
                 "RESPKV_REQUIREPASS": password,
@@ -76,7 +75,7 @@ class HttpProcess:
             },
         )
         self._process = process
-        ended = asyncio.create_task(process.wait())
+        ended = asyncio.create_task(asyncio.to_thread(process.wait))
         told = asyncio.create_task(self._changed.wait())
         try:
             await asyncio.wait((ended, told), return_when=asyncio.FIRST_COMPLETED)

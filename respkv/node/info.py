@@ -1,7 +1,7 @@
 """INFO: the fields that clients and monitoring tools read, in Redis' sections."""
 
 import os
-import resource
+import platform
 import sys
 import time
 from typing import Final
@@ -15,6 +15,7 @@ from respkv.node.node import Node
 from respkv.node.pubsub import CHANNEL, PATTERN, SHARD
 from respkv.replica import transaction
 from respkv.scripts.engine import memory_bytes
+from respkv.system import system
 
 REDIS_VERSION: Final = "7.0.15"  # whose commands and replies these are
 
@@ -23,7 +24,6 @@ Fields = dict[str, object]
 
 def _server(node: Node) -> Fields:
     uptime = int(time.time() - node.started)
-    system = os.uname()
     return {
         "redis_version": REDIS_VERSION,
         "respkv_version": __version__,
@@ -31,7 +31,7 @@ def _server(node: Node) -> Fields:
         "redis_git_dirty": 0,
         "redis_build_id": "0",
         "redis_mode": "cluster" if node.in_cluster_mode else "standalone",
-        "os": f"{system.sysname} {system.release} {system.machine}",
+        "os": f"{platform.system()} {platform.release()} {platform.machine()}",
         "arch_bits": 64,
         "multiplexing_api": "uvloop" if "uvloop" in sys.modules else "asyncio",
         "monotonic_clock": "POSIX clock_gettime",
@@ -82,9 +82,7 @@ def _clients(node: Node) -> Fields:
 
 def _memory(node: Node) -> Fields:
     """`used_memory` is the estimate that `maxmemory` is compared with, the process is `_rss`."""
-    resident = resident_bytes()
-    with open("/proc/meminfo", encoding="ascii") as file:
-        total = int(file.readline().split()[1]) * 1024
+    resident, total = system.resident_bytes(), system.memory_bytes()
     memory = node.memory
     used = memory.used_bytes()
     peak = memory.peak_bytes
@@ -128,12 +126,6 @@ def _scripts(node: Node) -> Fields:
         "used_memory_scripts": texts + libraries.bytes,
         "used_memory_scripts_human": _human(texts + libraries.bytes),
     }
-
-
-def resident_bytes() -> int:
-    """Return how much memory the process holds."""
-    with open("/proc/self/statm", encoding="ascii") as file:
-        return int(file.read().split()[1]) * resource.getpagesize()
 
 
 def _human(size: int) -> str:
@@ -285,13 +277,12 @@ def _replication(node: Node) -> Fields:
 
 
 def _cpu(node: Node) -> Fields:
-    usage = resource.getrusage(resource.RUSAGE_SELF)
-    children = resource.getrusage(resource.RUSAGE_CHILDREN)
+    user, kernel, children_user, children_kernel = system.cpu_seconds()
     return {
-        "used_cpu_sys": f"{usage.ru_stime:.6f}",
-        "used_cpu_user": f"{usage.ru_utime:.6f}",
-        "used_cpu_sys_children": f"{children.ru_stime:.6f}",
-        "used_cpu_user_children": f"{children.ru_utime:.6f}",
+        "used_cpu_sys": f"{kernel:.6f}",
+        "used_cpu_user": f"{user:.6f}",
+        "used_cpu_sys_children": f"{children_kernel:.6f}",
+        "used_cpu_user_children": f"{children_user:.6f}",
     }
 
 

@@ -20,6 +20,7 @@ from respkv.keyspace.keyspace import Change
 from respkv.keyspace.libraries import Function, Libraries
 from respkv.keyspace.limits import Limits
 from respkv.keyspace.usage import Usage
+from respkv.network.gate import Gate
 from respkv.node.asker import Asker
 from respkv.node.audience import Audience
 from respkv.node.certificates import Certificates
@@ -131,6 +132,7 @@ class Node:
         self.client_ids: Iterator[int] = count(1)
         self._answering: list[Session] = []
         self.loop = loop
+        self.gate = Gate()
         self.pubsub = PubSub()
         self.scripts = ScriptCache()
         self.certificates = Certificates(config)

@@ -1,12 +1,12 @@
 """The limit of open files: raised for as many clients as maxclients says, or maxclients is lowered."""
 
 import logging
-import resource
 from typing import Final
 
 from respkv.cluster.view import has_others
 from respkv.config import Config
 from respkv.network.peer_network import STRANGERS_MAX
+from respkv.system import system
 
 logger = logging.getLogger("respkv")
 
@@ -27,17 +27,8 @@ def clients_possible(config: Config) -> int:
     """Raise the limit of open files as far as maxclients needs; return how many clients fit."""
     own = own_files(config)
     needed = own + int(config["maxclients"])
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if soft >= needed or soft == resource.RLIM_INFINITY:
-        return needed - own
-    has_room = hard >= needed or hard == resource.RLIM_INFINITY
-    for limits in ((needed, hard if has_room else needed), (hard, hard)):  # root may raise both
-        try:
-            resource.setrlimit(resource.RLIMIT_NOFILE, limits)
-        except (OSError, ValueError):
-            continue
-        return min(needed, limits[0]) - own
-    return soft - own
+    system.allow_files(needed)
+    return min(needed, system.files_max()) - own
 
 
 def fit_clients(config: Config) -> None:

@@ -8,7 +8,7 @@ import os
 import secrets
 import signal
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Coroutine
 from typing import Any
 
 import respkv.node.commands  # noqa: F401 - declares what clients may call
@@ -20,9 +20,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.log.apply_marks import ApplyMarks
 from respkv.log.damage import LogDamaged, MemberDamaged
 from respkv.log.files import FileSystem
-from respkv.log.filesystem import RealFileSystem
 from respkv.log.script_mark import IN_SERVER, ScriptMark
-from respkv.log.system import datasync
 from respkv.log.wal import SEGMENT_BYTES, Wal
 from respkv.network.accepting import Accepting
 from respkv.network.listening import listen_at_path
@@ -43,7 +41,7 @@ from respkv.node.runtime import NodeRuntime
 from respkv.node.sentinel import Sentinel
 from respkv.node.snapshots import Snapshots
 from respkv.node.supervision import Supervision
-from respkv.node.sync_helper import SyncHelper
+from respkv.node.syncing import Syncer
 from respkv.node.users_file import UsersFile
 from respkv.node.watchdog import watch
 from respkv.replica.log_writer import LogWriter
@@ -52,6 +50,7 @@ from respkv.replica.replica import Replica
 from respkv.replica.script_marks import ScriptMarks
 from respkv.replica.snapshot_keeper import SnapshotKeeper
 from respkv.steps import Result, Steps
+from respkv.system import system
 
 logger = logging.getLogger("respkv")
 
@@ -81,7 +80,7 @@ class Process:
     def __init__(
         self,
         config: Config,
-        sync_helper: SyncHelper,
+        syncer: Syncer,
         fs: FileSystem,
         snapshot_child: str = SNAPSHOT_CHILD,
     ) -> None:
@@ -96,7 +95,7 @@ class Process:
         self._stopping = asyncio.Event()
         self._tasks: set[asyncio.Task[None]] = set()
         self._loop = asyncio.get_running_loop()
-        self._sync_helper = sync_helper
+        self._syncer = syncer
         self._fs = fs
         self._directory = str(config["dir"])
         self._script_mark = ScriptMark(fs, self._directory, IN_SERVER)
@@ -107,7 +106,7 @@ class Process:
         # Until the directory is loaded, an empty replica that never leads stands in: it answers
         # every client LOADING, in its turn, and nothing of it ever reaches a file.
         wal = Wal(fs, self._directory, SEGMENT_BYTES)
-        self._runtime = NodeRuntime(self._loop, wal, sync_helper)
+        self._runtime = NodeRuntime(self._loop, wal, syncer)
         self.node = node = Node(
             config, self._loop, self._runtime, secrets.token_hex(20), time.perf_counter
         )
@@ -239,7 +238,7 @@ class Process:
         gc.freeze()
         opening = Wal.opening(self._fs, self._directory)
         next(opening)  # locks the directory: if another server has it, no port is opened
-        self._sync_helper.lock_descriptor = self._fs.lock_descriptor(self._directory)
+        self._syncer.lock_descriptor = self._fs.lock_descriptor(self._directory)
         has_peers = is_one_of_several(self._config, self._fs, self._directory)
         if has_peers and self.node.cluster is None:
             self._begin_cluster()
@@ -251,8 +250,9 @@ class Process:
         watch(self._loop)
         self.node.progress = LoadingProgress(self._directory)
         for number in (signal.SIGTERM, signal.SIGINT):
-            self._loop.add_signal_handler(number, self.stop)
-        self._loop.add_signal_handler(signal.SIGHUP, self._hang_up)
+            system.on_signal(self._loop, number, self.stop)
+        if system.hang_up:
+            system.on_signal(self._loop, system.hang_up, self._hang_up)
         await self._open_listeners()
         self._supervision.begin()
         self.spawn(self._supervision.ask_for_patience())
@@ -276,7 +276,7 @@ class Process:
             await asyncio.gather(serving, stopping, *self._tasks, return_exceptions=True)
             self._close_listeners()
             self._supervision.end()
-            self._sync_helper.close(self._loop)
+            self._syncer.close(self._loop)
 
     def _begin_cluster(self) -> Cluster:
         cluster = Cluster(self.node, self._fs, self._directory, self._adopt)
@@ -520,31 +520,3 @@ class Process:
         if self._log_open:
             self._wal.close()
         logger.info("stopped: everything is synced")
-
-
-def serve(
-    config: Config,
-    fs: FileSystem | None = None,
-    datasync: Callable[[int], None] = datasync,
-    snapshot_child: str = SNAPSHOT_CHILD,
-) -> None:
-    """Run a node until it is told to stop.
-
-    Tests can replace the disk: by `fs`, by `datasync`, with which the helper process syncs a file
-    descriptor, and by the module that builds snapshots.
-
-    Raises:
-        DirectoryLocked, LogDamaged, LogFailed, InvariantViolation, OSError: it cannot go on.
-    """
-    sync_helper = SyncHelper(datasync)
-    files = RealFileSystem() if fs is None else fs
-
-    async def main() -> None:
-        await Process(config, sync_helper, files, snapshot_child).run()
-
-    try:
-        import uvloop
-    except ImportError:
-        asyncio.run(main())
-    else:
-        uvloop.run(main())

@@ -490,7 +490,7 @@ class ClusterRouter:
             COMBINED[command.name],
             self._listing(connection, argvs[0], done) if copies_keys else done,
         )
-        gathering.start(self.view.partitions)
+        gathering.start(self.view.partitions, self._runtime.chance)
 
     def _listing(
         self,

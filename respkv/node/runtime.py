@@ -12,11 +12,12 @@ from respkv.errors import LogFailed
 from respkv.log.direct import STAGED_BYTES_MAX
 from respkv.log.spares import NO_ROOM
 from respkv.log.wal import Wal
-from respkv.node.sync_helper import SyncHelper
+from respkv.node.syncing import Syncer
 from respkv.replica.client import Client
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.runtime import Audience
 from respkv.steps import Steps
+from respkv.system import system
 
 SLICE_SECONDS: Final = 0.005  # of long work, each turn
 SLICE_MS: Final = 5
@@ -31,7 +32,7 @@ SEAL_SECONDS: Final = 0.01  # idle for so long, the last batch is sealed
 class NodeRuntime:
     """Implements `respkv.replica.runtime.Runtime` on an event loop."""
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, wal: Wal, sync_helper: SyncHelper) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop, wal: Wal, syncer: Syncer) -> None:
         self.chance: Chance = SeededChance(int.from_bytes(os.urandom(8), "little"))
         self.failed: asyncio.Future[None] = loop.create_future()
         self.log_writer: LogWriter
@@ -42,8 +43,9 @@ class NodeRuntime:
         self.check_memory: Callable[[], None] | None = None  # while there is a limit
         self.before_replies: Callable[[], None] | None = None  # once, in this turn
         self._loop = loop
+        self._clock_ns = system.clock_ns()
         self.wal = wal
-        self._sync_helper = sync_helper
+        self._syncer = syncer
         self._ready_clients: list[Client] = []
         self._steps: deque[Steps[None]] = deque()
         self._turn_requested = False
@@ -55,7 +57,7 @@ class NodeRuntime:
         self.seals = False  # the log is open: an empty batch seals it when it is idle
         self._seal_requested = False
         self._closed = False
-        sync_helper.attach(loop, self._synced)
+        syncer.attach(loop, self._synced)
 
     def close(self) -> None:
         """Write nothing any more: the log is about to be closed."""
@@ -67,7 +69,7 @@ class NodeRuntime:
 
     def monotonic_ms(self) -> int:
         """A clock that also counts the time a machine was suspended."""
-        return time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000
+        return self._clock_ns() // 1_000_000
 
     def request_end_of_turn(self) -> None:
         """Have the turn ended once every socket that is readable now has been read."""
@@ -91,10 +93,10 @@ class NodeRuntime:
             or self.wal.written_bytes > STAGED_BYTES_MAX
             or self._quick_syncs < QUICK_SYNCS_MIN
         ):
-            self._sync_helper.sync(self.wal.sync_file, lsn)
+            self._syncer.sync(self.wal.sync_file, lsn)
             return
         started = time.perf_counter()
-        written, error = self._sync_helper.sync_here(self.wal.sync_file)
+        written, error = self._syncer.sync_here(self.wal.sync_file)
         if error:
             self._sync_failed(lsn, written, error)
             return
@@ -123,7 +125,7 @@ class NodeRuntime:
 
     def _sync_again(self, lsn: int) -> None:
         if not self._closed and self.wal.durable_lsn < lsn:
-            self._sync_helper.sync(self.wal.sync_file, lsn)
+            self._syncer.sync(self.wal.sync_file, lsn)
 
     def is_time_up(self, began_ms: int) -> bool:
         """Return whether work has taken its slice of the loop."""

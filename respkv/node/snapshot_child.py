@@ -5,9 +5,12 @@ python -m respkv.node.snapshot_child SERVER_PID DIR DATABASES NICENESS PARTITION
 
 import signal
 
+from respkv.system import system
+
 if __name__ == "__main__":  # before the imports below, which take their time
-    for number in (signal.SIGINT, signal.SIGHUP):  # signals from the terminal are for the server
-        signal.signal(number, signal.SIG_IGN)
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # signals from the terminal are for the server
+    if system.hang_up:
+        signal.signal(system.hang_up, signal.SIG_IGN)
 
 import gc
 import os
@@ -31,7 +34,7 @@ def main(arguments: list[str], fs: FileSystem) -> None:
     """
     gc.disable()
     server, directory, databases, niceness, jobs, *segments = arguments
-    os.nice(int(niceness))
+    system.lower_priority(int(niceness))
     mark = ScriptMark(fs, directory, IN_SNAPSHOT)
     try:
         for job in jobs.split(","):
@@ -41,7 +44,7 @@ def main(arguments: list[str], fs: FileSystem) -> None:
             )
             digest, problem = b"", ""
             while not (digest or problem):
-                if os.getppid() != int(server):
+                if not system.has_parent(int(server)):
                     sys.exit(1)
                 try:
                     next(steps)
@@ -55,7 +58,7 @@ def main(arguments: list[str], fs: FileSystem) -> None:
     except BrokenPipeError:
         sys.exit(1)
     except Exception as error:
-        if os.getppid() != int(server):
+        if not system.has_parent(int(server)):
             sys.exit(1)
         if isinstance(error, OSError) and is_no_room(error):
             sys.exit("no room for the snapshot")

@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import os
+import subprocess
 import time
 from collections.abc import Callable, Coroutine
 from functools import partial
@@ -16,6 +17,7 @@ from respkv.node.runtime import NodeRuntime
 from respkv.own_modules import run_module
 from respkv.replica.comparing import Comparing
 from respkv.replica.snapshot_keeper import SnapshotJob, SnapshotKeeper, begin_snapshots
+from respkv.system import system
 
 logger = logging.getLogger("respkv")
 
@@ -112,7 +114,7 @@ class Snapshots:
         if self.comparing is not None:
             self.comparing.begun(jobs)
         lock = self._fs.lock_descriptor(self._directory)
-        process = await asyncio.create_subprocess_exec(
+        command = [
             *run_module(self._child),
             str(os.getpid()),
             self._directory,
@@ -120,15 +122,20 @@ class Snapshots:
             str(0 if runtime.wal.is_cramped() else NICENESS),
             ",".join([f"{job.partition}:{job.index}:{job.term}" for job in jobs]),
             *jobs[0].segments,
-            stdin=asyncio.subprocess.DEVNULL,
-            stdout=asyncio.subprocess.PIPE,
-            pass_fds=[lock] if lock >= 0 else [],
+        ]
+        # Not by the event loop: uvloop forks, which takes the longer the more data there is, and the
+        # loop for Windows starts no processes.
+        process = subprocess.Popen(
+            command,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            pass_fds=system.inherited(lock),
         )
         try:
-            output, _ = await process.communicate()
+            output, _ = await asyncio.to_thread(process.communicate)
         except asyncio.CancelledError:
             process.kill()
-            await process.wait()
+            process.wait()
             ScriptMark(self._fs, self._directory, IN_SNAPSHOT).remove()  # no script has ended it
             raise
         # Only now: the process reads all of the segments to its end.

@@ -16,19 +16,18 @@ from collections.abc import Callable
 
 from respkv.log.direct import BLOCK, STAGED_BYTES_MAX, write_blocks
 from respkv.log.files import File
-from respkv.log.system import datasync
+from respkv.node.syncing import OnSynced, Syncer
 
 _REQUEST = struct.Struct("<QQ")  # LSN, where to write the staged blocks that follow, if any
 _FD = struct.Struct("@i")
 _ANSWER = struct.Struct("<Q?Id")  # LSN, whether it is written, errno (0: durable), seconds it took
 
-OnSynced = Callable[[int, bool, int, float], None]
 
-
-class SyncHelper:
+class SyncHelper(Syncer):
     """Start it before the event loop and before threads: it forks."""
 
-    def __init__(self, datasync: Callable[[int], None] = datasync) -> None:
+    def __init__(self, datasync: Callable[[int], None]) -> None:
+        super().__init__(datasync)
         parent, child = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self.process_id = os.fork()
         if self.process_id == 0:
@@ -39,11 +38,8 @@ class SyncHelper:
                 os._exit(0)
         child.close()
         parent.setblocking(False)
-        self._datasync = datasync
         self._socket = parent
         self._shared: File | None = None
-        self.lock_descriptor = -1  # holds the directory as long as the process may write there
-        self._on_synced: OnSynced = lambda lsn, written, error, seconds: None
 
     def attach(self, loop: asyncio.AbstractEventLoop, on_synced: OnSynced) -> None:
         """Have `on_synced(lsn, written, errno, seconds)` called for each sync, in the order asked."""
@@ -60,20 +56,6 @@ class SyncHelper:
             fds = [file.fd] if self.lock_descriptor < 0 else [file.fd, self.lock_descriptor]
             socket.send_fds(self._socket, request, fds)
             self._shared = file  # by identity: a closed file's descriptor number is used again
-
-    def sync_here(self, file: File) -> tuple[bool, int]:
-        """Do the same in this process; return whether it is written, and errno (0: durable).
-
-        The event loop waits meanwhile.
-        """
-        written = False
-        try:
-            file.write_staged()
-            written = True
-            self._datasync(file.fd)
-        except OSError as error:
-            return written, error.errno or errno.EIO
-        return written, 0
 
     def close(self, loop: asyncio.AbstractEventLoop) -> None:
         """End the process and wait for it."""

@@ -6,9 +6,9 @@ that never returns. The stack is written to standard error.
 """
 
 import asyncio
-import faulthandler
-import signal
 from typing import Final
+
+from respkv.system import system
 
 TURN_SECONDS_MAX: Final = 60.0
 _PAUSE_SECONDS: Final = 1.0
@@ -16,10 +16,5 @@ _PAUSE_SECONDS: Final = 1.0
 
 def watch(loop: asyncio.AbstractEventLoop) -> None:
     """Start the watchdog; it runs as long as the loop does."""
-    faulthandler.register(signal.SIGPROF, chain=True)
-    _go_on(loop)
-
-
-def _go_on(loop: asyncio.AbstractEventLoop) -> None:
-    signal.setitimer(signal.ITIMER_PROF, TURN_SECONDS_MAX)
-    loop.call_later(_PAUSE_SECONDS, _go_on, loop)
+    system.end_after(TURN_SECONDS_MAX)
+    loop.call_later(_PAUSE_SECONDS, watch, loop)

@@ -8,7 +8,6 @@ Python. So the memory limit holds while a script runs, leaves room for small rep
 while a large reply is handed over.
 """
 
-import locale
 import logging
 from functools import cache
 from itertools import islice
@@ -22,6 +21,7 @@ from respkv.scripts.caller import Caller, find
 from respkv.scripts.lua_values import EXACT_MAX, argument, words_of
 from respkv.scripts.program import Program
 from respkv.scripts.tail_calls import without_tail_calls
+from respkv.system import system
 from respkv.wire.reply import OK, Reply, SteppedReply, frozen
 
 logger = logging.getLogger(__name__)
@@ -55,9 +55,7 @@ class LuaState:
     def __init__(self) -> None:
         from lupa.lua51 import LuaRuntime  # 8 ms that only users of scripts pay for
 
-        if locale.nl_langinfo(locale.CODESET) != "UTF-8":
-            # In another locale %a and upper may take bytes from 0x80 on as letters, unlike Redis.
-            locale.setlocale(locale.LC_CTYPE, "C.UTF-8")
+        system.use_ascii_letters()
         self._runtime: Any = LuaRuntime(
             encoding=None,
             register_eval=False,

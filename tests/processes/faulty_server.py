@@ -18,8 +18,9 @@ from respkv.cli.server import server
 from respkv.config import Config
 from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
-from respkv.node.process import serve
+from respkv.node.serving import serve
 from tests.processes.failing_sync import failing
+from tests.processes.full_disk import full_flag
 from tests.processes.lossy_filesystem import LossyFileSystem, apply_journal
 from tests.processes.slow_disk import SlowDisk
 from tests.processes.wrong_clock import wear_clock
@@ -33,7 +34,7 @@ def faulty_disk(directory: str) -> SlowDisk:
     below: FileSystem = RealFileSystem()
     if IS_LOSSY in os.environ:
         below = LossyFileSystem(directory)
-    return SlowDisk(below, directory)
+    return SlowDisk(below, full_flag(directory).exists)
 
 
 def _no_sync(fd: int) -> None:

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
+from respkv.embedded.full_disk import FullDisk, FullDiskFile
 from tests.patience import wait_until
-from tests.processes.full_disk import FullDisk, FullDiskFile
 
 
 def slow_flag(directory: str | Path) -> Path:

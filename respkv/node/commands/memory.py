@@ -6,7 +6,7 @@ from respkv.commands.help import declare_help
 from respkv.commands.table import CONNECTION, LOADING, STALE, command
 from respkv.keyspace.memory import KEY_BYTES, KEYSPACE_BYTES
 from respkv.node.connection import Connection
-from respkv.node.info import resident_bytes
+from respkv.system import system
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
@@ -40,7 +40,7 @@ def memory_stats(session: Connection, argv: Argv) -> Reply:
     node = session.node
     used = node.memory.used_bytes()
     peak = max(node.memory.peak_bytes, used)
-    resident = resident_bytes()
+    resident = system.resident_bytes()
     reply: dict[bytes, Reply] = {
         b"peak.allocated": peak,
         b"total.allocated": used,

@@ -4,7 +4,6 @@ Python gives Lua a few functions, which the sandbox keeps to itself: a script on
 Lua around them. They return (True, result) or (False, the error's text), and never raise.
 """
 
-import locale
 import logging
 from functools import cache
 from typing import Any, Final
@@ -18,6 +17,7 @@ from respkv.scripts.released.cjson_settings import Settings
 from respkv.scripts.released.conversions import Lua, argument
 from respkv.scripts.released.libraries import libraries, new_cjson
 from respkv.scripts.released.tail_calls import without_tail_calls
+from respkv.system import system
 
 logger = logging.getLogger(__name__)
 
@@ -36,9 +36,7 @@ class LuaState:
     def __init__(self, memory_max: int) -> None:
         from lupa.lua51 import LuaRuntime  # 8 ms that only users of scripts pay for
 
-        if locale.nl_langinfo(locale.CODESET) != "UTF-8":
-            # What %a and upper mean for bytes from 0x80 on must not differ among nodes.
-            locale.setlocale(locale.LC_CTYPE, "C.UTF-8")
+        system.use_ascii_letters()
         self._runtime: Any = LuaRuntime(
             encoding=None,
             register_eval=False,

@@ -1,0 +1,77 @@
+"""A `FileSystem` that is full when it is told to be.
+
+Like on a real one, what has its room already can be written again; nothing can grow.
+"""
+
+import errno
+import os
+from collections.abc import Callable
+
+from respkv.log.files import File, FileSystem
+
+
+class FullDiskFile:
+    """A file of the disk below."""
+
+    def __init__(self, file: File, is_full: Callable[[], bool]) -> None:
+        self.fd = file.fd
+        self._file = file
+        self._is_full = is_full
+        self.read_at = file.read_at
+        self.size = file.size
+        self.staged = file.staged
+        self.staged_written = file.staged_written
+        self.write_staged = file.write_staged
+        self.datasync = file.datasync
+        self.close = file.close
+
+    def write_at(self, offset: int, data: bytes) -> None:
+        """Write all of `data`, or raise OSError."""
+        self._refuse_growth(offset + len(data))
+        self._file.write_at(offset, data)
+
+    def allocate(self, size: int) -> None:
+        """Make an empty file `size` zero bytes long, or raise OSError."""
+        self._refuse_growth(size)
+        self._file.allocate(size)
+
+    def stage_at(self, offset: int, data: bytes) -> None:
+        """Write all of `data` before the next sync, or raise OSError."""
+        self._refuse_growth(offset + len(data))
+        self._file.stage_at(offset, data)
+
+    def _refuse_growth(self, size: int) -> None:
+        if self._is_full() and size > self._file.size():
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+
+class FullDisk:
+    """Another disk, full at times."""
+
+    def __init__(self, disk: FileSystem, is_full: Callable[[], bool]) -> None:
+        self._disk = disk
+        self._is_full = is_full
+        self.make_directory = disk.make_directory
+        self.lock = disk.lock
+        self.lock_descriptor = disk.lock_descriptor
+        self.unlock = disk.unlock
+        self.names = disk.names
+        self.read_disk = disk.read_disk
+        self.share = disk.share
+        self.machine_start = disk.machine_start
+        self.rename = disk.rename
+        self.remove = disk.remove
+        self.sync_directory = disk.sync_directory
+        self.random_salt = disk.random_salt
+
+    def open(self, path: str, create: bool = False) -> FullDiskFile:
+        """Open for reading and writing; `create` makes a new, empty file."""
+        return FullDiskFile(self._disk.open(path, create), self._is_full)
+
+    def open_log(self, path: str) -> FullDiskFile:
+        """Open for batches that are synced."""
+        return FullDiskFile(self._disk.open_log(path), self._is_full)
+
+    def free_bytes(self, directory: str) -> int:
+        """Return how much more fits."""
+        return 0 if self._is_full() else self._disk.free_bytes(directory)

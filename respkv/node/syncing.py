@@ -1,0 +1,57 @@
+"""Who syncs the log: the event loop itself, or somebody beside it."""
+
+import asyncio
+import errno
+import os
+import time
+from collections.abc import Callable
+from concurrent import futures
+
+from respkv.log.files import File
+
+OnSynced = Callable[[int, bool, int, float], None]
+
+
+class Syncer:
+    """Syncs in a thread. That works on every system; `SyncHelper` is faster where it can run."""
+
+    def __init__(self, datasync: Callable[[int], None]) -> None:
+        self.lock_descriptor = -1  # holds the directory as long as another process may write there
+        self._datasync = datasync
+        self._on_synced: OnSynced = lambda lsn, written, error, seconds: None
+
+    def attach(self, loop: asyncio.AbstractEventLoop, on_synced: OnSynced) -> None:
+        """Have `on_synced(lsn, written, errno, seconds)` called for each sync, in the order asked."""
+        self._loop = loop
+        self._on_synced = on_synced
+        self._thread = futures.ThreadPoolExecutor(1)
+
+    def sync(self, file: File, lsn: int) -> None:
+        """Ask for what is staged to be written, and for an fdatasync of `file`."""
+        file.write_staged()
+        self._thread.submit(self._sync_and_close, os.dup(file.fd), lsn)  # the log may close its own
+
+    def sync_here(self, file: File) -> tuple[bool, int]:
+        """Do the same while the event loop waits; return if it is written, and errno (0: durable)."""
+        written = False
+        try:
+            file.write_staged()
+            written = True
+            self._datasync(file.fd)
+        except OSError as error:
+            return written, error.errno or errno.EIO
+        return written, 0
+
+    def close(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Wait for the sync under way."""
+        self._thread.shutdown()
+
+    def _sync_and_close(self, fd: int, lsn: int) -> None:
+        started, error = time.perf_counter(), 0
+        try:
+            with open(fd, "rb", buffering=0):
+                self._datasync(fd)
+        except OSError as failure:
+            error = failure.errno or errno.EIO
+        seconds = time.perf_counter() - started
+        self._loop.call_soon_threadsafe(self._on_synced, lsn, True, error, seconds)

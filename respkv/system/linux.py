@@ -1,0 +1,60 @@
+"""Linux, the system for production."""
+
+import ctypes
+import locale
+import os
+import resource
+import signal
+import sys
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from respkv.system.posix import Posix
+
+_PR_SET_PDEATHSIG: Final = 1
+_COPY_ON_WRITE: Final = (0x9123683E, 0x2FC12FC1, 0xCA451A4E)  # btrfs, ZFS, bcachefs
+
+
+class Linux(Posix):
+    """`System` says what each method is for."""
+
+    direct_flag = os.O_DIRECT
+    has_sync_process = True
+
+    def allocate(self, fd: int, size: int) -> None:
+        os.posix_fallocate(fd, 0, size)
+
+    def datasync(self, fd: int) -> None:
+        os.fdatasync(fd)
+
+    def forget_pages(self, fd: int) -> None:
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+
+    def may_map(self, path: str) -> bool:
+        status = ctypes.create_string_buffer(512)  # struct statfs begins with the type
+        if ctypes.CDLL(None).statfs(os.fsencode(path), status):
+            return False
+        return int.from_bytes(status.raw[:4], sys.byteorder) not in _COPY_ON_WRITE
+
+    def end_with_parent(self) -> None:
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+
+    def use_ascii_letters(self) -> None:
+        if locale.getencoding() != "UTF-8":
+            locale.setlocale(locale.LC_CTYPE, "C.UTF-8")
+
+    def clock_ns(self) -> Callable[[], int]:
+        return partial(time.clock_gettime_ns, time.CLOCK_BOOTTIME)
+
+    def machine_start(self) -> bytes:
+        try:
+            with open("/proc/sys/kernel/random/boot_id", "rb") as file:
+                return file.read(64).strip()
+        except OSError:
+            return b""
+
+    def resident_bytes(self) -> int:
+        with open("/proc/self/statm", "rb") as file:
+            return int(file.read().split()[1]) * resource.getpagesize()

@@ -1,0 +1,98 @@
+"""What Linux, macOS and their relatives have in common."""
+
+import contextlib
+import faulthandler
+import fcntl
+import os
+import resource
+import signal
+import sys
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from respkv.system.portable import System
+
+if TYPE_CHECKING:
+    from asyncio import AbstractEventLoop
+
+
+class Posix(System):
+    """`System` says what each method is for."""
+
+    has_unix_sockets = True
+    sockets_are_files = True
+    hang_up = signal.SIGHUP
+
+    def read_at(self, fd: int, size: int, offset: int) -> bytes:
+        return os.pread(fd, size, offset)
+
+    def write_at(self, fd: int, data: bytes | memoryview, offset: int) -> int:
+        return os.pwrite(fd, data, offset)
+
+    def sync_directory(self, directory: str) -> None:
+        fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            os.fsync(fd)
+        finally:
+            os.close(fd)
+
+    def free_bytes(self, directory: str) -> int:
+        status = os.statvfs(directory)
+        return status.f_bavail * status.f_frsize
+
+    def try_lock(self, fd: int) -> bool:
+        try:
+            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return False
+        return True
+
+    def inherited(self, fd: int) -> list[int]:
+        return [fd] if fd >= 0 else []
+
+    def files_max(self) -> int:
+        soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+        return sys.maxsize if soft == resource.RLIM_INFINITY else soft
+
+    def allow_files(self, count: int) -> None:
+        _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+        for limits in ((count, hard), (count, count), (hard, hard)):  # root may raise both
+            if self.files_max() < count:
+                with contextlib.suppress(OSError, ValueError):
+                    resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+
+    def is_alive(self, process_id: int) -> bool:
+        try:
+            os.kill(process_id, 0)
+        except OSError as error:  # perhaps it is another user's
+            return not isinstance(error, ProcessLookupError)
+        return True
+
+    def has_parent(self, process_id: int) -> bool:
+        return os.getppid() == process_id
+
+    def lower_priority(self, niceness: int) -> None:
+        os.nice(niceness)
+
+    def leave_terminal(self) -> None:
+        if os.fork():
+            os._exit(0)
+        os.setsid()
+        with open(os.devnull, "r+b") as nothing:
+            for descriptor in range(3):
+                os.dup2(nothing.fileno(), descriptor)
+
+    def end_after(self, cpu_seconds: float) -> None:
+        faulthandler.register(signal.SIGPROF, chain=True)
+        signal.setitimer(signal.ITIMER_PROF, cpu_seconds)
+
+    def on_signal(self, loop: "AbstractEventLoop", number: int, call: Callable[[], None]) -> None:
+        loop.add_signal_handler(number, call)
+
+    def cpu_seconds(self) -> tuple[float, ...]:
+        own = resource.getrusage(resource.RUSAGE_SELF)
+        children = resource.getrusage(resource.RUSAGE_CHILDREN)
+        return own.ru_utime, own.ru_stime, children.ru_utime, children.ru_stime
+
+    def memory_bytes(self) -> int:
+        return os.sysconf("SC_PHYS_PAGES") * resource.getpagesize()

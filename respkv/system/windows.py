@@ -1,0 +1,55 @@
+"""Windows, for development. `mypy --platform win32 respkv/system/windows.py` checks its types."""
+
+import sys
+
+assert sys.platform == "win32"
+
+import _winapi
+import ctypes
+import msvcrt
+import os
+from ctypes.wintypes import DWORD, HANDLE, LPCWSTR, LPVOID
+from typing import Final
+
+from respkv.system.portable import System
+
+_SHARE_ALL: Final = 7  # others may read, write, rename and remove
+_DISPOSITIONS: Final = {os.O_CREAT | os.O_TRUNC: 2, 0: 3, os.O_CREAT: 4}  # of CreateFile
+_LOCKED_BYTE: Final = 1 << 20  # behind what the file says: nobody else could read a locked byte
+
+# That of `_winapi` takes only ASCII names before Python 3.12.
+_create_file = ctypes.WinDLL("kernel32", use_last_error=True).CreateFileW
+_create_file.argtypes = LPCWSTR, DWORD, DWORD, LPVOID, DWORD, DWORD, HANDLE
+_create_file.restype = ctypes.c_ssize_t
+
+
+class Windows(System):
+    """`System` says what each method is for."""
+
+    def open(self, path: str, flags: int) -> int:
+        """`os.open` would keep the file from being renamed or removed."""
+        access = _winapi.GENERIC_READ | _winapi.GENERIC_WRITE
+        disposition = _DISPOSITIONS[flags & (os.O_CREAT | os.O_TRUNC)]
+        handle = _create_file(path, access, _SHARE_ALL, None, disposition, 0, None)
+        if handle == -1:
+            number = ctypes.get_last_error()
+            raise OSError(None, ctypes.FormatError(number), path, number)
+        return msvcrt.open_osfhandle(handle, os.O_NOINHERIT)
+
+    def try_lock(self, fd: int) -> bool:
+        os.lseek(fd, _LOCKED_BYTE, os.SEEK_SET)
+        try:
+            msvcrt.locking(fd, msvcrt.LK_NBLCK, 1)
+        except PermissionError:
+            return False
+        return True
+
+    def is_alive(self, process_id: int) -> bool:
+        try:
+            handle = _winapi.OpenProcess(_winapi.SYNCHRONIZE, False, process_id)
+        except OSError as error:
+            return isinstance(error, PermissionError)
+        try:
+            return _winapi.WaitForSingleObject(handle, 0) == _winapi.WAIT_TIMEOUT
+        finally:
+            _winapi.CloseHandle(handle)
