@@ -16,7 +16,7 @@ from respkv.log.files import join
 from respkv.log.salvage import plan_salvage, salvage
 from respkv.log.snapshot import SnapshotWriter
 from respkv.log.wal import Wal
-from tests.faulty_disk import FaultyDisk
+from respkv.simulation.faulty_disk import FaultyDisk
 from tests.log.spares import fill_spares
 
 SEGMENT_BYTES = 1536

@@ -3,7 +3,7 @@
 from respkv.clock import SeededChance
 from respkv.entry import Entry
 from respkv.log.apply_marks import APPLIED, APPLYING, DEATHS, FATAL, ApplyMarks, no_marks
-from tests.faulty_disk import FaultyDisk
+from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter
 
 

@@ -9,7 +9,7 @@ from respkv.log.files import join
 from respkv.log.records import FIRST_BATCH_AT, unpack_batch, unpack_segment_header
 from respkv.log.segment import segment_names
 from respkv.log.snapshot import SnapshotWriter, read_snapshot, snapshot_name
-from tests.faulty_disk import FaultyDisk
+from respkv.simulation.faulty_disk import FaultyDisk
 from tests.log.corpus import BIT, CUT, DIRECTORY, SealedLog, judge, open_wal, state_of
 
 BITS_STRIDE = 29  # a prime: every bit of a byte and every column of a record come up

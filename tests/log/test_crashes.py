@@ -8,7 +8,7 @@ from respkv.log.files import join
 from respkv.log.records import FIRST_BATCH_AT, unpack_batch, unpack_segment_header
 from respkv.log.segment import segment_names
 from respkv.log.wal import Wal
-from tests.faulty_disk import FaultyDisk, SimulatedCrash
+from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
 from tests.log.corpus import DIRECTORY, state_of
 from tests.log.spares import fill_spares
 

@@ -19,9 +19,9 @@ from respkv.node.membership import Membership
 from respkv.replica.replay import apply_entry
 from respkv.replica.script_marks import ScriptMarks
 from respkv.replica.script_salvage import drop_script, find_script, harmless_command
+from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
 from respkv.wire.request import RequestParser
 from respkv.wire.run import encode_command
-from tests.faulty_disk import FaultyDisk, SimulatedCrash
 
 DIRECTORY = "data"
 SEGMENT_BYTES = 4096

@@ -13,7 +13,7 @@ from respkv.log.files import DirectoryLocked, join
 from respkv.log.segment import read_entries
 from respkv.log.spares import NoRoom
 from respkv.log.wal import Wal
-from tests.faulty_disk import FaultyDisk
+from respkv.simulation.faulty_disk import FaultyDisk
 from tests.log.spares import fill_spares
 
 SEGMENT_BYTES = 4096

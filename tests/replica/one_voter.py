@@ -10,9 +10,9 @@ from respkv.log.wal import Wal
 from respkv.replica.client import Client, Wait
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.recover import recovering_replica
+from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.steps import Steps, finish
 from respkv.wire.run import encode_command
-from tests.faulty_disk import FaultyDisk
 
 SEGMENT_BYTES = 4096
 

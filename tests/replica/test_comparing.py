@@ -6,7 +6,7 @@ from respkv.clock import SeededChance
 from respkv.consensus.messages import APPEND_REPLY, Message
 from respkv.replica.comparing import Comparing
 from respkv.replica.snapshot_keeper import SnapshotKeeper
-from tests.faulty_disk import FaultyDisk
+from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import HandClient, OneVoter
 
 

@@ -1,7 +1,7 @@
 """A full disk costs time, never a write that was acknowledged and never the node."""
 
 from respkv.clock import SeededChance
-from tests.faulty_disk import FaultyDisk
+from respkv.simulation.faulty_disk import FaultyDisk
 from tests.log.spares import fill_spares
 from tests.replica.one_voter import SEGMENT_BYTES, HandClient, OneVoter
 

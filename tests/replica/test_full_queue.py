@@ -15,8 +15,8 @@ from respkv.replica.refusals import (
     TOO_LARGE_TO_LOG,
 )
 from respkv.replica.transaction import Transaction
+from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.wire.run import encode_command
-from tests.faulty_disk import FaultyDisk
 from tests.replica.one_voter import HandClient, OneVoter
 
 MIB = 1 << 20

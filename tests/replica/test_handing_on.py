@@ -7,7 +7,7 @@ from respkv.commands.table import resolve
 from respkv.consensus.messages import APPEND, COMMITTED, READ, Message
 from respkv.entry import FORWARDED, NOOP, VOID, Entry
 from respkv.replica.forwarding import Forward, with_origin
-from tests.faulty_disk import FaultyDisk
+from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import HandClient, OneVoter
 
 LEADER = 2

@@ -3,7 +3,7 @@
 from respkv.clock import SeededChance
 from respkv.consensus.messages import APPEND, HEARTBEAT, Message
 from respkv.entry import NOOP, Entry
-from tests.faulty_disk import FaultyDisk
+from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import HandClient, OneVoter
 
 LEADER = 2

@@ -16,8 +16,8 @@ from respkv.replica.forwarded_runs import encode_items
 from respkv.replica.forwarding import BEGUN, ENDED, Forward, ForwardAnswer
 from respkv.replica.replay import apply_entry
 from respkv.replica.transaction import Transaction
+from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.steps import Steps
-from tests.faulty_disk import FaultyDisk
 from tests.replica.one_voter import SEGMENT_BYTES, HandClient, OneVoter
 from tests.replica.test_turns import Noting
 

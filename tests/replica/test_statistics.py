@@ -2,7 +2,7 @@
 
 from respkv.clock import SeededChance
 from respkv.keyspace.keyspace import Keyspace
-from tests.faulty_disk import FaultyDisk
+from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import HandClient, OneVoter
 
 

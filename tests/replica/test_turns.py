@@ -7,9 +7,9 @@ from respkv.commands.table import resolve
 from respkv.consensus.messages import APPEND, APPEND_REPLY, Message
 from respkv.replica.recover import recovering_replica
 from respkv.replica.replica import Replica
+from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.steps import finish
 from respkv.wire.run import encode_command
-from tests.faulty_disk import FaultyDisk
 from tests.replica.one_voter import HandClient, OneVoter
 
 PARTITIONS = 16

@@ -7,8 +7,8 @@ from respkv.clock import SeededChance
 from respkv.entry import COMMANDS, NOOP, Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.replay import apply_entry
+from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.wire.run import encode_command
-from tests.faulty_disk import FaultyDisk
 from tests.replica.one_voter import HandClient, OneVoter
 
 

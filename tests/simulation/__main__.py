@@ -18,7 +18,7 @@ from functools import partial
 from pathlib import Path
 
 from respkv.replica import transaction
-from tests.faulty_disk import SimulatedCrash
+from respkv.simulation.faulty_disk import SimulatedCrash
 from tests.reports import commit, write_report
 from tests.simulation.cluster import Cluster
 from tests.simulation.report import Totals

@@ -5,6 +5,8 @@ from typing import TYPE_CHECKING, Any
 
 from respkv.commands.table import lookup
 from respkv.keyspace.keyspace import Keyspace
+from respkv.simulation.violation import Violation
+from respkv.simulation.world import World
 from respkv.wire.reply import NULL_ARRAY
 from tests.simulation.append_checker import anomalies
 from tests.simulation.append_steps import (
@@ -20,8 +22,6 @@ from tests.simulation.append_steps import (
 )
 from tests.simulation.checker import Operation
 from tests.simulation.connection import SimulatedConnection
-from tests.simulation.violation import Violation
-from tests.simulation.world import World
 
 if TYPE_CHECKING:
     from tests.simulation.users import User

@@ -1,30 +1,23 @@
 """Whole nodes, their users and their troubles, for one seed."""
 
-from collections.abc import Callable
-from functools import partial
-
-from respkv.cluster.joining import Answer
 from respkv.cluster.register import Register
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.replica.replica import Replica
-from respkv.replica.snapshot_transfer import SnapshotChunk
+from respkv.simulation.machines import Machines
+from respkv.simulation.violation import Violation
+from respkv.simulation.world import MILLISECOND, SECOND, World
 from tests.simulation.checker import explain
 from tests.simulation.fatal import FatalEntriesOfRun
 from tests.simulation.invariants import Invariants
 from tests.simulation.node import SimulatedNode
-from tests.simulation.peers import Frame
 from tests.simulation.scripts import SCRIPT_USERS, Scripts
 from tests.simulation.troubles import Troubles, profile_of
 from tests.simulation.users import User, Work
-from tests.simulation.violation import Violation
 from tests.simulation.waiting import WAITING_USERS, Waiting
 from tests.simulation.workload import Workload
-from tests.simulation.world import MILLISECOND, SECOND, Addressed, Network, World
 
 HEAL_SECONDS = 18  # of a run's end: by then everything has come back
 QUIET_SECONDS = 6  # of a run's end: by then the users have stopped
-NOT_BACK = 100 * MILLISECOND  # for so long, a lost connection with a peer says nothing
-RESENT = 200 * MILLISECOND  # what TCP takes to repeat a lost packet
 
 # Nodes, partitions, databases. Of five nodes some have no copy of some partition. With two
 # databases the nodes look like one server: any of them takes any command.
@@ -36,17 +29,17 @@ REPLACED_USERS = 3  # by those whose calls wait
 AT_LEADERS = ("depositions", "stalls", "amnesia")
 
 
-class Cluster:
+class Cluster(Machines[SimulatedNode]):
     """`run` drives everything; `world.counts` tells what happened.
 
     The first `size` nodes form the cluster. `spares` more have nothing, and ask to join it.
     """
 
     def __init__(self, seed: int, spares: int = 0) -> None:
-        self.world = World(seed)
+        world = World(seed)
         shapes = FEW_PARTITIONS if profile_of(seed) in AT_LEADERS else SHAPES
-        self.size, self.partitions, self.databases = shapes[self.world.chance.below(len(shapes))]
-        self.network = Network(self.world, self._deliver, self.size + spares)
+        self.size, self.partitions, self.databases = shapes[world.chance.below(len(shapes))]
+        super().__init__(world, self.size + spares)
         self.invariants = Invariants(self)
         self.workload = Workload(self.world)
         self.workload.databases = self.databases
@@ -64,7 +57,6 @@ class Cluster:
         elif self.troubles.with_scripts:
             works[-SCRIPT_USERS:] = [self.scripts] * SCRIPT_USERS
         self.users = [User(self, number, work) for number, work in enumerate(works)]
-        self.places = {number: number for number in self.nodes}  # where each member runs
         self.let_in: set[str] = set()  # ids of nodes that may take the places of others
         self.gone: set[int] = set()  # machines whose first node was removed
         self.served: set[int] = set()  # partitions in which something has succeeded lately
@@ -93,49 +85,6 @@ class Cluster:
         if self.troubles.over:
             self.world.count("healthy ok" if ok else "healthy not ok")
 
-    def node_joined(self, node: SimulatedNode) -> None:
-        """Its peers reach it, and it reaches those that run."""
-        self.world.count("nodes joined")
-        for number in node.member.network.links:
-            other = self.nodes[self.places[number]]
-            is_there = other.booted and other.number == number
-            node.member.partitions.peer_state(number, is_there)
-            if is_there:
-                other.later(MILLISECOND, partial(self._link_opens, other, node))
-                self.tell(node, number, node.member.network.announcement)
-
-    def dialed(self, node: SimulatedNode, number: int) -> None:
-        """A node that runs has heard of another member, and reaches it if that runs too."""
-        other = self.nodes[self.places[number]]
-
-        def open_link() -> None:
-            if node.booted and other.booted and other.number == number:
-                self._link_opens(node, other)
-
-        node.later(MILLISECOND, open_link)
-
-    def _link_opens(self, node: SimulatedNode, peer: SimulatedNode) -> None:
-        """A member that runs hears of one that has started, if it knows it for one."""
-        node.member.partitions.peer_state(peer.number, True)
-        self.tell(node, peer.number, node.member.network.announcement)
-
-    def tell(self, node: SimulatedNode, number: int, announcement: bytes) -> None:
-        """Carry an announcement to a member: once nothing is cut, if it is the last one by then."""
-        target = self.nodes[self.places[number]]
-
-        def arrive() -> None:
-            if target.booted and target.number == number:
-                target.handle(lambda: target.member._take_announcement(announcement))
-
-        def try_again() -> None:
-            if announcement is node.member.network.announcement:
-                self.tell(node, number, announcement)
-
-        if (node.id, target.id) in self.network.cut:
-            node.later(100 * MILLISECOND, try_again)
-        elif announcement:
-            self.world.after(MILLISECOND, arrive)
-
     def leading(self, partition: int) -> list[Replica]:
         """Return the replicas of a partition that serve as its leader: one, in peace."""
         return [replica for replica in self.copies(partition) if replica.serving]
@@ -146,72 +95,11 @@ class Cluster:
             connection = user.connection
             if connection is not None and connection.node is node:
                 self.world.after(MILLISECOND, connection.break_off)
-        number = node.number
-        delay = NOT_BACK if power_loss else MILLISECOND  # a machine that runs refuses at once
-
-        def look(other: SimulatedNode) -> None:
-            if not (node.booted and node.number == number):
-                other.member.partitions.peer_state(number, False)
-
-        for other in self.nodes.values():
-            if other.booted:
-                other.later(delay, partial(look, other))
+        super().node_died(node, power_loss)
         self.world.after(self.troubles.restart_delay(), lambda: self.restart(node))
-
-    def restart(self, node: SimulatedNode) -> None:
-        """Start a node again, unless it runs, or is gone for good."""
-        if not (node.alive or node.stopped):
-            self.world.count("restarts")
-            node.boot()
 
     def retired(self, node: SimulatedNode) -> None:
         """A node is no member any more, and has ended."""
-
-    def ask(
-        self,
-        asker: SimulatedNode,
-        number: int,
-        argv: list[bytes],
-        take: Callable[[Answer], None],
-    ) -> None:
-        """Carry a question to a node's client port, and its answer back, if nothing is cut."""
-        world, network = self.world, self.network
-        incarnation = asker.incarnation
-
-        def way(sender: int, recipient: int, call: Callable[[], None]) -> None:
-            delay = world.between(200, 2 * MILLISECOND)
-            if world.happens(network.loss):
-                delay += RESENT
-            if (sender, recipient) not in network.cut:
-                world.after(delay, call)
-
-        def back(answer: Answer) -> None:
-            if asker.alive and asker.incarnation == incarnation:
-                asker.handle(lambda: take(answer))
-
-        def arrive() -> None:
-            target = self.nodes[number]
-
-            def reply() -> None:
-                answer = target.answer(argv)
-                way(number, asker.id, lambda: back(answer))
-
-            if target.alive:
-                target.handle(reply)
-            else:
-                way(number, asker.id, lambda: back(None))
-
-        world.count("forming questions")
-        way(asker.id, number, arrive)
-
-    def _deliver(self, frame: Addressed) -> None:
-        assert isinstance(frame, Frame)
-        node = self.nodes[frame.recipient]
-        if node.alive:
-            for _, message in frame.messages:
-                if isinstance(message, SnapshotChunk):
-                    self.world.count("snapshot chunks")
-            node.handle(lambda: node.receive(frame))
 
     # --- one run -----------------------------------------------------------------------------
 

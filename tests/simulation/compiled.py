@@ -20,6 +20,7 @@ INTERPRETED = ("respkv/network/", "respkv/node/runtime.py", "respkv/replica/reco
 BUSY_AS_WELL = (  # here, where a second brings few commands and many turns
     *("respkv/node/cluster.py", "respkv/node/leader_calls.py", "respkv/node/node.py"),
     *("respkv/node/waiting.py", "respkv/log/recovery.py"),
+    *[f"respkv/simulation/{name}.py" for name in ("host", "machine", "machines", "peers", "world")],
 )
 # `limits` changes them, and a constant would be compiled into the code.
 NOT_CONSTANT = {
@@ -33,8 +34,7 @@ OF_SIMULATOR = sorted(
     path.relative_to(ROOT).as_posix()
     for path in Path(__file__).parent.glob("[!_]*.py")
     if not path.name.startswith("test_")
-    and path.stem
-    not in ("compiled", "data", "fatal", "growth", "replacement", "runs", "upgrades", "violation")
+    and path.stem not in ("compiled", "data", "fatal", "growth", "replacement", "runs", "upgrades")
 )
 
 

@@ -10,10 +10,10 @@ import respkv.node.commands  # noqa: F401 - declares them
 from respkv.errors import CommandError
 from respkv.node.connection import Connection
 from respkv.replica.client import Wait
+from respkv.simulation.world import MILLISECOND
 from respkv.wire.reply import NULL_ARRAY
 from respkv.wire.run import encode_command
 from tests.simulation.observed import Observed
-from tests.simulation.world import MILLISECOND
 
 if TYPE_CHECKING:
     from tests.simulation.node import SimulatedNode

@@ -12,6 +12,7 @@ from typing import Final
 import respkv.node.commands  # noqa: F401 - declares EVAL
 from respkv.commands.table import Argv, keys_of, resolve
 from respkv.errors import CommandError
+from respkv.simulation.world import World
 from tests.commands.made_calls import Calls
 from tests.long_threshold import made_long
 from tests.simulation.checker import Operation
@@ -20,7 +21,6 @@ from tests.simulation.connection import SimulatedConnection
 from tests.simulation.runs import run_seeds
 from tests.simulation.users import User
 from tests.simulation.workload import Call
-from tests.simulation.world import World
 
 USERS: Final = 4
 SLOTS: Final = 3  # that they work on

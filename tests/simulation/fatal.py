@@ -4,11 +4,11 @@ from typing import TYPE_CHECKING
 
 from respkv.log.apply_marks import APPLYING
 from respkv.replica.replica import Replica
-from tests.faulty_disk import SimulatedCrash
-from tests.simulation.world import SECOND, World
+from respkv.simulation.faulty_disk import SimulatedCrash
+from respkv.simulation.world import SECOND, World
 
 if TYPE_CHECKING:
-    from tests.simulation.host import Host
+    from tests.simulation.node import SimulatedNode
 
 ENTRIES_MAX = 2  # in a run
 UNTIL = 25 * SECOND
@@ -27,7 +27,7 @@ class FatalEntriesOfRun:
         self._victims: dict[tuple[int, int, int], set[int]] = {}  # partition, term, index → nodes
         self._last: dict[int, int] = {}  # partition → the highest index that anybody has applied
 
-    def applying(self, host: "Host", replica: Replica, index: int) -> None:
+    def applying(self, host: "SimulatedNode", replica: Replica, index: int) -> None:
         """Let the node die here if this entry is one of them, for it."""
         world = self._world
         partition = replica.partition
@@ -50,7 +50,7 @@ class FatalEntriesOfRun:
 class FatalMarks:
     """A partition's marks: whoever says that it applies a fatal entry dies there."""
 
-    def __init__(self, cells: memoryview, host: "Host", replica: Replica) -> None:
+    def __init__(self, cells: memoryview, host: "SimulatedNode", replica: Replica) -> None:
         self._cells = cells
         self._host = host
         self._replica = replica

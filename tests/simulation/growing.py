@@ -9,11 +9,12 @@ from respkv.cluster.register import DRAINED, HOLDING, LEAVING, METADATA
 from respkv.cluster.roster import newcomer_number
 from respkv.errors import CommandError
 from respkv.log.snapshot import SNAPSHOT_PREFIX
+from respkv.simulation.host import PORT_BASE
+from respkv.simulation.machine import DIRECTORY
+from respkv.simulation.world import MILLISECOND, SECOND, Violation
 from respkv.wire.reply import Reply
 from tests.simulation.cluster import Cluster
-from tests.simulation.host import PORT_BASE
-from tests.simulation.node import DIRECTORY, SimulatedNode
-from tests.simulation.world import MILLISECOND, SECOND, Violation
+from tests.simulation.node import SimulatedNode
 
 FIRST_ORDER = 4 * SECOND
 BETWEEN_ORDERS_MS = (100, 4000)

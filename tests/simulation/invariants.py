@@ -11,7 +11,7 @@ from respkv.log.partition import RecoveredPartition
 from respkv.log.recovery import recover
 from respkv.replica.reading import LEASE_MS
 from respkv.replica.replica import Replica
-from tests.simulation.violation import Violation
+from respkv.simulation.violation import Violation
 from tests.simulation.watched import WatchedReplica
 
 if TYPE_CHECKING:

@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING
 from respkv.commands.table import lookup
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
+from respkv.simulation.violation import Violation
+from respkv.simulation.world import World
 from respkv.wire.run import Argv
 from tests.simulation import script_texts as texts
 from tests.simulation.checker import UNKNOWN, Operation
 from tests.simulation.connection import SimulatedConnection
 from tests.simulation.script_steps import rounds
-from tests.simulation.violation import Violation
 from tests.simulation.workload import Call
-from tests.simulation.world import World
 
 if TYPE_CHECKING:
     from tests.simulation.users import User

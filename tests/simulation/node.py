@@ -1,169 +1,104 @@
-"""One simulated node: log, forming, replicas and router on a faulty disk and a skewed clock."""
+"""A simulated node that the invariants watch, and that troubles strike at the worst times."""
 
-from collections.abc import Callable, Iterator
-from functools import partial
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from respkv.clock import SeededChance
-from respkv.cluster.forming import Question
-from respkv.cluster.genesis import Genesis
 from respkv.cluster.joining import Answer
+from respkv.consensus.messages import VOTE, VOTE_REPLY, Message
 from respkv.errors import CommandError
-from respkv.log.apply_marks import ApplyMarks
+from respkv.keyspace.keyspace import Change
 from respkv.log.damage import LogDamaged
 from respkv.log.segment import segment_names
-from respkv.log.wal import Wal
-from respkv.node import cluster as product
-from respkv.replica.log_writer import LogWriter
+from respkv.replica.client import Client
+from respkv.replica.forwarding import REFUSED, Forward, ForwardAnswer
+from respkv.replica.peer_codec import PeerMessage
 from respkv.replica.replica import Replica
-from respkv.replica.snapshot_builder import build_snapshot
-from respkv.replica.snapshot_keeper import SnapshotJob, SnapshotKeeper, begin_snapshots
-from respkv.steps import Steps, finish
-from tests.faulty_disk import FaultyDisk, SimulatedCrash
-from tests.simulation.fatal import EndedByEntry
-from tests.simulation.host import PORT_BASE, Host
-from tests.simulation.peers import Frame, SimulatedPeers
+from respkv.replica.runtime import Audience
+from respkv.replica.snapshot_keeper import SnapshotJob
+from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
+from respkv.simulation.machine import DIRECTORY, Machine, Run
+from respkv.simulation.machines import addresses_of
+from respkv.simulation.world import MILLISECOND
+from tests.simulation.fatal import EndedByEntry, FatalMarks
 from tests.simulation.process import Process
-from tests.simulation.world import MILLISECOND, SECOND
 
 if TYPE_CHECKING:
     from tests.simulation.cluster import Cluster
 
-DIRECTORY = "data"
-SEGMENT_BYTES = 16 << 10
-LOG_BYTES_BETWEEN_SNAPSHOTS = 64 << 10
-DISK_FULL = b"MISCONF no room for another segment of the log"
-ASK_AGAIN = 50 * MILLISECOND
-NEWCOMER_ASKS_AGAIN = 500 * MILLISECOND
-ANSWER_TIMEOUT = 2 * SECOND
 SAMPLES = 5  # of keys, when one is to be evicted
 
 
-class Member(product.Cluster):
-    """The product's own cluster side, on a simulated network."""
+class Listeners(Audience):
+    """Nobody tracks keys here; somebody hears what a script says of its key."""
 
-    def __init__(self, host: "SimulatedNode") -> None:
-        self._host = host
-        super().__init__(host.node, host.disk, DIRECTORY, host.adopt)
+    def __init__(self, cluster: "Cluster") -> None:
+        self._cluster = cluster
 
-    def _new_network(self, genesis: Genesis, introduction: bytes) -> Any:
-        return SimulatedPeers(self._host)
+    def keys_changed(self, client: Client | None, changes: list[Change]) -> None:
+        """Nobody asks."""
 
-    def _forget_peer(self, number: int) -> None:
-        self.network.links.pop(number, None)
+    def publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
+        """Note it."""
+        self._cluster.scripts.marks.heard(message)
 
 
-class SimulatedNode(Host):
-    """`incarnation` tells its lives apart; `booted` says that it serves."""
+class SimulatedNode(Machine):
+    """One of a `Cluster`."""
 
     def __init__(self, cluster: "Cluster", number: int) -> None:
-        super().__init__(cluster, number)
-        self.alive = False
-        self.paused = False
-        self.booted = False
-        self.number = number  # of the member that runs here: another one once it is replaced
-        self.stopped = False  # for good
+        self.simulation = cluster
+        options = {
+            "cluster-peers" if number <= cluster.size else "cluster-join": addresses_of(
+                cluster.size
+            ),
+            "cluster-partitions": f"{cluster.partitions}",
+            "cluster-enabled": "yes" if cluster.databases == 1 else "no",
+            "databases": f"{cluster.databases}",
+            "read-consistency": "lease" if cluster.troubles.leases else "readindex",
+        }
+        super().__init__(cluster, number, options)
+        self.quick_syncs = cluster.troubles.quick_syncs
+        self.slow_scripts = cluster.troubles.slow_scripts
         # What was durable when its disk was lost: from then on it must never take part again.
         self.lost_disk: FaultyDisk | None = None
         self.let_in = False  # unless an operator has given it its place back
-        self.incarnation = 0
         self.power_losses = 700  # per mille: of crashes at a disk operation
-        self.complaint = ""  # why it cannot form
         self.told = b""  # the genesis that others have heard this node keeps
         self.told_id = ""
-        self.member: Member
-        self._delayed: list[Callable[[], object]] = []
-        self._saved: dict[int, SnapshotKeeper] = {}
-        self._saving = False
 
     @property
     def is_lost(self) -> bool:
         """Whether its disk has forgotten what it promised."""
         return self.lost_disk is not None and not self.let_in
 
-    @property
-    def keepers(self) -> dict[int, SnapshotKeeper]:
-        """The snapshots of each partition."""
-        return self.member.partitions.keepers
-
-    @property
-    def partitions(self) -> dict[int, Replica]:
-        """The replicas by partition."""
-        return self.member.partitions.replicas
-
-    @property
-    def groups(self) -> dict[int, Replica]:
-        """The replicas by partition, and that of the metadata group."""
-        return self.member.partitions.groups
-
-    def adopt(self, replica: Replica) -> None:
-        """Watch it from the first entry on."""
-        super().adopt(replica)
-        self.simulation.invariants.watch(self, replica)
-
-    def replicas(self) -> list[Replica]:
-        """Return the replicas on this node."""
-        return list(self.partitions.values())
-
     # --- life and death ----------------------------------------------------------------------
 
-    def boot(self) -> None:
-        """Recover from the disk, form the cluster if that is still to be done, and join."""
-        self.reset()
-        self.incarnation += 1
-        self.alive = True
-        self.booted = self.paused = self._saving = False
-        self.complaint = ""
-        self._delayed = []
-        self.simulation.troubles.booting(self)
-        self.guard(self._boot)
+    def reset(self) -> None:
+        """What differs between nodes must not show in what they hold."""
+        super().reset()
+        self.process = Process()
+        self.audience = Listeners(self.simulation)
+        self._forwarded: set[tuple[int, int, int]] = set()
+        self.node.limits.take(lambda _: self.id * 2 - 2)
+        self.node.limits.in_cluster = self.simulation.databases == 1
 
     def _boot(self) -> None:
-        """Peers' questions about forming are answered while the log is still being read."""
-        opening = Wal.opening(self.disk, DIRECTORY, SEGMENT_BYTES)
-        next(opening)
-        self.apply_marks = ApplyMarks(self.disk, DIRECTORY)
-        self.member = Member(self)
+        self.simulation.troubles.booting(self)
+        super()._boot()
         self.simulation.invariants.read_back(self)
-        self.later(self.world.between(0, 10 * MILLISECOND), lambda: self._open(opening))
-
-    def _open(self, opening: Steps[Wal]) -> None:
-        self.wal = finish(opening)
-        self.log_writer = LogWriter(self.wal, self, wait_for_sync=True)
-        self.wal.when_full = self._refuse_writes_when_full
-        self._form()
 
     def _join(self) -> None:
-        member = self.member
-        member.take_roster()
-        self.number = member.view.own_number
         self.simulation.invariants.check_genesis(self)
-        finish(member.recovering())
-        node = self.node
-        node.router = member.start()
-        member._follow_register()
-        node.cluster = member
-        node.loading = False
-        node.update_guard()
-        self.booted = True
-        self.simulation.node_joined(self)
-        self.later(self.world.between(0, 100 * MILLISECOND), self._tick)
+        super()._join()
 
     def crash(self, power_loss: bool) -> None:
-        """Stop here and now; what the disk keeps depends on how."""
-        if not self.alive:
-            return
-        self.world.count("power losses" if power_loss else "kills")
-        if not (self.booted or self.told):
-            self.world.count("crashes while forming")
-        self.count_events()
-        self.alive = False
-        self.booted = False
-        self.disk = self.disk.after_power_loss() if power_loss else self.disk.after_kill()
-        self.world.count("torn writes", self.disk.torn_writes)
-        self.world.count("lost writes", self.disk.lost_writes)
-        self.disk.torn_writes = self.disk.lost_writes = 0
-        self.simulation.node_died(self, power_loss)
+        """Count what this life has seen, and end it."""
+        if self.alive:
+            if not (self.booted or self.told):
+                self.world.count("crashes while forming")
+            self.count_events()
+        super().crash(power_loss)
 
     def wipe(self) -> None:
         """Somebody replaces the machine, and keeps its address."""
@@ -234,198 +169,86 @@ class SimulatedNode(Host):
             if self.booted:
                 self.simulation.invariants.check(self)
 
-    def later(self, delay: int, call: Callable[[], object]) -> None:
-        """Call something of this life of the node."""
-        incarnation = self.incarnation
+    def new_child(self) -> Run:
+        """It has a state of Lua of its own."""
+        return Process().run
 
-        def run() -> None:
-            if self.alive and incarnation == self.incarnation:
-                self.handle(call)
+    # --- troubles ----------------------------------------------------------------------------
 
-        self.world.after(delay, run)
+    def marks_of(self, replica: Replica) -> Any:
+        """Some entries may end this process."""
+        marks = super().marks_of(replica)
+        if self.simulation.troubles.with_fatal_entries:
+            return FatalMarks(marks, self, replica)
+        return marks
 
-    def handle(self, call: Callable[[], object]) -> None:
-        """Run something now, or when the node goes on after a pause."""
-        if self.paused:
-            self._delayed.append(call)
-        else:
-            self.guard(call)
+    def step_time(self) -> int:
+        """Now and then a step takes as long as thousands do."""
+        troubles = self.simulation.troubles
+        delay = super().step_time()
+        if not troubles.over and self.world.happens(troubles.long_steps):
+            delay *= 1000
+            if self.world.happens(troubles.kills_of_scripts):
+                self.later(delay // 2, self._end_scripts)
+        return delay
 
-    def resume(self) -> None:
-        """Go on after a pause, with all that has piled up."""
-        if self.alive and self.paused:
-            self.paused = False
-            delayed, self._delayed = self._delayed, []
-            incarnation = self.incarnation
-            for call in delayed:
-                if self.alive and incarnation == self.incarnation:
-                    self.guard(call)
-
-    @property
-    def led(self) -> list[Replica]:
-        """The replicas here that take themselves for leaders."""
-        return [replica for replica in self.replicas() if replica.leads] if self.booted else []
-
-    def hand_over(self, partition: int, to: int) -> None:
-        """The operator wants another node to lead a partition."""
-        self.member.transfer(partition, to, False)
-
-    # --- forming -----------------------------------------------------------------------------
-
-    def _form(self) -> None:
-        """Ask until the membership is confirmed, as node/forming does."""
-        forming = self.member.forming
-        if forming.kept.is_confirmed:
-            self._join()
-            return
-        questions = forming.round()
-        self._ask(questions, next(questions))
-
-    def _ask(self, questions: Any, question: Question) -> None:
-        forming = self.member.forming
-        argv = forming.command(question)
-        answers: list[Answer] = [None] * len(forming.peers)
-        missing = set(range(len(answers)))
-
-        def take(position: int, answer: Answer) -> None:
-            if position in missing:
-                answers[position] = answer
-                missing.discard(position)
-                if not missing:
-                    self._answered(questions, answers)
-
-        for position, (_, port) in enumerate(forming.peers):
-            self.simulation.ask(self, port - PORT_BASE, argv, partial(take, position))
-            self.later(ANSWER_TIMEOUT, partial(take, position, None))
-
-    def _answered(self, questions: Any, answers: list[Answer]) -> None:
+    def _end_scripts(self) -> None:
+        """Somebody has no patience with them."""
         try:
-            question = questions.send(answers)
-        except StopIteration as end:
-            self.complaint = "; ".join(end.value)
-            if self.complaint:
-                self.world.count("forming refused")
-            if self.member.forming.kept.is_confirmed:
-                self._form()
-            else:
-                newcomer = self.member.forming.is_newcomer
-                self.later(NEWCOMER_ASKS_AGAIN if newcomer else ASK_AGAIN, self._form)
-        else:
-            self._ask(questions, question)
-
-    def answer(self, argv: list[bytes]) -> Answer:
-        """Answer a peer's question about forming."""
-        try:
-            answer: Answer = self.member.forming.answer(argv, self.monotonic_ms()) or b"+OK"
+            self.node.end_scripts()
         except CommandError as error:
-            answer = b"-" + error.text
-        self.simulation.invariants.told(self)
-        return answer
-
-    # --- turns -------------------------------------------------------------------------------
-
-    def receive(self, frame: Frame) -> None:
-        """Take what a peer said in one turn."""
-        if self.booted:
-            for partition, message in frame.messages:
-                if message.recipient == self.number:  # and not who was here before
-                    self.member.partitions.take_message(partition, message)
-
-    def on_end_of_turn(self) -> None:
-        """Answer those in WAIT, and look at the memory."""
-        self.member.partitions.end_turn()
-        if self.node.memory.limit_bytes:
-            self.node.memory.end_turn()
+            self.world.count("scripts not ended", error.text.startswith(b"UNKILLABLE"))
+        else:
+            self.world.count("scripts ended")
 
     def limit_memory(self, limit_bytes: int, policy: str) -> None:
         """CONFIG SET maxmemory."""
         if self.booted:
             self.handle(lambda: self.node.memory.limit(limit_bytes, policy, SAMPLES))
 
-    def _tick(self) -> None:
-        self.later(100 * MILLISECOND * 1000 // self.speed_per_mille, self._tick)
-        if self.log_writer.idle:
-            self.wal.seal()
-        else:
-            self.request_end_of_turn()  # what found no room before may be written now
-        self.member.tick()
-        self.node.users.look()
-        self._snapshot_if_due()
-        self._keep_spare()
-        self.node.close_answered()
+    # --- what the invariants see -------------------------------------------------------------
 
-    def _keep_spare(self) -> None:
-        """Have a spare segment, or refuse writes while there is no room for one."""
-        path = self.wal.begin_spare()
-        if path is not None:
-            failure = None
-            try:
-                self.wal.fill_spare(path)
-            except OSError as error:
-                failure = error
-            self.wal.end_spare(path, failure)
-        self._refuse_writes_when_full()
+    def adopt(self, replica: Replica) -> None:
+        """Watch it from the first entry on."""
+        super().adopt(replica)
+        replica.busy_after_ms = self.simulation.troubles.busy_after_ms
+        self.simulation.invariants.watch(self, replica)
 
-    def _refuse_writes_when_full(self) -> None:
-        refusal = DISK_FULL if self.wal.full else b""
-        replicas = self.replicas()
-        if refusal and any(not replica.refusals.all_writes for replica in replicas):
-            self.world.count("disks full")
-        for replica in replicas:
-            replica.refusals.refuse_writes(refusal)
+    def answer(self, argv: list[bytes]) -> Answer:
+        """What a peer hears about forming is for ever."""
+        answer = super().answer(argv)
+        self.simulation.invariants.told(self)
+        return answer
 
-    # --- snapshots ---------------------------------------------------------------------------
+    def snapshot_built(self, job: SnapshotJob, digest: bytes) -> None:
+        """Compare it with the others."""
+        super().snapshot_built(job, digest)
+        self.simulation.invariants.state_seen(self, job.partition, job.index, digest)
 
-    def _snapshot_if_due(self) -> None:
-        if self._saving:
-            return
-        for keeper in self.keepers.values():
-            keeper.log_bytes_between = LOG_BYTES_BETWEEN_SNAPSHOTS
-        pinning = self.wal.pinning()
-        due = [keeper for number, keeper in self.keepers.items() if number in pinning]
-        due = [keeper for keeper in due if keeper.due()]
-        if due:
-            self._saving = True
-            child = Process()
-            self._saved = {keeper.partition: keeper for keeper in due}
-            begin_snapshots(
-                due, self.wal, self.log_writer, lambda jobs: self._build_next(jobs, child)
-            )
+    def carry(self, number: int, messages: list[tuple[int, PeerMessage]]) -> None:
+        """Look at what leaves."""
+        super().carry(number, messages)
+        for partition, message in messages:
+            if isinstance(message, Message):
+                self._take_note(partition, message)
+            elif isinstance(message, Forward):
+                self._count_forward(message)
+            elif isinstance(message, ForwardAnswer) and message.said == REFUSED:
+                self.world.count("forwarded batches refused")
 
-    def _build_next(self, jobs: list[SnapshotJob] | None, child: Process) -> None:
-        """One partition after the other, as the child process does beside the running server."""
-        if not jobs:
-            self._saving = False
-            return
-        job = jobs[0]
-        self.member.comparing.begun([job])
-        steps = build_snapshot(
-            self.disk, DIRECTORY, job.segments, job.partition, job.index, job.term,
-            self.simulation.databases,
-        )  # fmt: skip
-        self._build(steps, jobs, child)
+    def _count_forward(self, message: Forward) -> None:
+        count = self.world.count
+        place = message.start, message.term, message.number
+        count("batches forwarded again" if place in self._forwarded else "batches forwarded")
+        self._forwarded.add(place)
+        if message.runs_first:
+            count("batches with scripts forwarded")
 
-    def _build(self, steps: Iterator[None], jobs: list[SnapshotJob], child: Process) -> None:
-        job = jobs[0]
-        keeper = self._saved[job.partition]  # its partition may have left this node
-        try:
-            child.run(lambda: next(steps))
-        except StopIteration as end:
-            self.world.count("snapshots built")
-            self.simulation.invariants.state_seen(self, job.partition, job.index, end.value)
-            digest = end.value.hex()
-
-            def recorded() -> None:
-                if keeper.snapshot_index == job.index:
-                    self.member.comparing.durable(job.partition, job.index, digest)
-                self._build_next(jobs[1:], child)
-
-            keeper.ended(True, recorded)
-        except (OSError, LogDamaged) as error:
-            if isinstance(error, LogDamaged) and keeper.needs(job):
-                raise
-            self.world.count("snapshots failed")
-            keeper.ended(False, lambda: self._build_next(jobs[1:], child))
-        else:
-            delay = self.world.between(100, 5 * MILLISECOND)
-            self.later(delay, lambda: self._build(steps, jobs, child))
+    def _take_note(self, partition: int, message: Message) -> None:
+        """A vote that others hear of is for ever."""
+        invariants = self.simulation.invariants.partitions[partition]
+        if message.kind == VOTE:
+            invariants.voted(self, message.term, self.number)
+        elif message.kind == VOTE_REPLY and not message.reject:
+            invariants.voted(self, message.term, message.recipient)
+            self.simulation.troubles.voted(self)

@@ -11,14 +11,14 @@ from hiredis import ReplyError
 
 from respkv.commands.table import lookup
 from respkv.keyspace.keyspace import Keyspace
+from respkv.simulation.violation import Violation
+from respkv.simulation.world import World
 from respkv.wire.run import Argv
 from tests.simulation.observed import Observed
 from tests.simulation.queue_checker import Element, History, QueueCall, Step, problem
 from tests.simulation.script_steps import in_script
-from tests.simulation.violation import Violation
 from tests.simulation.waiting_calls import call_of, timeout_ms
 from tests.simulation.workload import Call
-from tests.simulation.world import World
 
 if TYPE_CHECKING:
     from tests.simulation.users import User

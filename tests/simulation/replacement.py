@@ -12,12 +12,12 @@ from functools import partial
 
 from respkv.cluster.roster import newcomer_number
 from respkv.errors import CommandError
+from respkv.simulation.violation import Violation
+from respkv.simulation.world import MILLISECOND, SECOND
 from respkv.wire.reply import Reply
 from tests.simulation.cluster import Cluster
 from tests.simulation.node import SimulatedNode
 from tests.simulation.runs import run_seeds
-from tests.simulation.violation import Violation
-from tests.simulation.world import MILLISECOND, SECOND
 
 FIRST_LOSS = 6 * SECOND
 BETWEEN_LOSSES_MS = (500, 6000)

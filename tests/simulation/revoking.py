@@ -11,12 +11,12 @@ from bisect import bisect_right
 from typing import Any
 
 from respkv.errors import CommandError
+from respkv.simulation.host import PORT_BASE
+from respkv.simulation.violation import Violation
+from respkv.simulation.world import MILLISECOND, SECOND
 from tests.simulation.cluster import Cluster
 from tests.simulation.connection import SimulatedConnection
-from tests.simulation.host import PORT_BASE
 from tests.simulation.runs import run_seeds
-from tests.simulation.violation import Violation
-from tests.simulation.world import MILLISECOND, SECOND
 
 BOBS = 4
 CREATE = [b"ACL", b"SETUSER", b"bob", b"on", b"nopass", b"~bob:*", b"+set"]

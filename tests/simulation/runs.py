@@ -9,7 +9,7 @@ from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 
 from respkv.replica import transaction
-from tests.faulty_disk import SimulatedCrash
+from respkv.simulation.faulty_disk import SimulatedCrash
 from tests.simulation.cluster import Cluster
 
 

@@ -4,11 +4,11 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
+from respkv.simulation.world import World
 from respkv.wire.run import Argv
 from tests.simulation import script_texts as texts
 from tests.simulation.checker import Operation
 from tests.simulation.script_checker import EFFECTS, Failure
-from tests.simulation.world import World
 
 LONG = 300  # per mille: scripts that others interrupt, where chance has it
 ROUNDS = (6_000, 25_000)  # of an empty loop: others may go on after some 5,000

@@ -11,6 +11,8 @@ from hiredis import ReplyError
 from respkv.commands.table import lookup
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
+from respkv.simulation.violation import Violation
+from respkv.simulation.world import World
 from tests.simulation import script_texts as texts
 from tests.simulation.checker import Loses, Operation, explain
 from tests.simulation.connection import SimulatedConnection
@@ -18,9 +20,7 @@ from tests.simulation.marks import Marks
 from tests.simulation.script_checker import Failure, with_anonymous_tokens
 from tests.simulation.script_checker import step as step_of_scripts
 from tests.simulation.script_steps import STEPS, Step, Thing, acquiring, reading, releasing, rounds
-from tests.simulation.violation import Violation
 from tests.simulation.workload import UNKNOWN_WEIGHT, Call
-from tests.simulation.world import World
 
 if TYPE_CHECKING:
     from tests.simulation.users import User

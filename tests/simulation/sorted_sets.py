@@ -4,11 +4,11 @@ from collections.abc import Callable
 from functools import partial
 
 from respkv.keyspace.keyspace import Keyspace
+from respkv.simulation.violation import Violation
 from respkv.wire.run import Argv
 from tests.simulation.queue_checker import Element, History, Step
 from tests.simulation.queues import Queue, Queues, read
 from tests.simulation.sorted_checker import SortedHistory
-from tests.simulation.violation import Violation
 from tests.simulation.waiting_calls import timeout_ms
 
 SCORES = 20  # few enough for members of the same one

@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING
 from respkv.commands.table import lookup
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
+from respkv.simulation.violation import Violation
+from respkv.simulation.world import World
 from tests.simulation.observed import Observed
 from tests.simulation.stream_calls import (
     NO_ID,
@@ -20,10 +22,8 @@ from tests.simulation.stream_calls import (
     Stream,
 )
 from tests.simulation.stream_checker import problem
-from tests.simulation.violation import Violation
 from tests.simulation.waiting_calls import call_of, timeout_ms
 from tests.simulation.workload import Call
-from tests.simulation.world import World
 
 if TYPE_CHECKING:
     from tests.simulation.users import User

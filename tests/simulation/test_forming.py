@@ -8,10 +8,11 @@ from respkv.clock import SeededChance
 from respkv.cluster.genesis import Genesis, Member
 from respkv.cluster.joining import Answer
 from respkv.node.membership import Membership
-from tests.faulty_disk import FaultyDisk, SimulatedCrash
+from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
+from respkv.simulation.machine import DIRECTORY
+from respkv.simulation.world import MILLISECOND, SECOND
 from tests.simulation.cluster import Cluster
-from tests.simulation.node import DIRECTORY, SimulatedNode
-from tests.simulation.world import MILLISECOND, SECOND
+from tests.simulation.node import SimulatedNode
 
 PATIENCE = 12 * SECOND
 

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 from respkv.consensus.messages import TIMEOUT_NOW, Message
 from respkv.replica.memory_guard import NO_EVICTION
 from respkv.replica.replica import Replica
+from respkv.simulation.world import MILLISECOND, SECOND
 from tests.simulation.limits import Limits
-from tests.simulation.world import MILLISECOND, SECOND
 
 if TYPE_CHECKING:
     from tests.simulation.cluster import Cluster

@@ -9,12 +9,12 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from respkv.commands.blocking import UNBLOCKED
+from respkv.simulation.violation import Violation
+from respkv.simulation.world import World
 from tests.simulation.checker import Operation
 from tests.simulation.connection import SimulatedConnection
 from tests.simulation.observed import Observed
-from tests.simulation.violation import Violation
 from tests.simulation.workload import Call
-from tests.simulation.world import World
 
 if TYPE_CHECKING:
     from tests.simulation.users import User

@@ -11,11 +11,11 @@ from collections.abc import Callable
 
 from respkv.cluster.joining import Answer
 from respkv.entry import SEMANTICS
+from respkv.simulation.violation import Violation
+from respkv.simulation.world import SECOND
 from tests.simulation.data import DataCluster
 from tests.simulation.node import SimulatedNode
 from tests.simulation.runs import run_seeds
-from tests.simulation.violation import Violation
-from tests.simulation.world import SECOND
 
 STATUS_FIELDS = 7  # of an answer in that release
 

@@ -8,12 +8,12 @@ from respkv.errors import CommandError
 from respkv.keyspace.slots import SLOTS
 from respkv.replica.reading import LONG_ON_FOLLOWER
 from respkv.scripts.lua_state import KILLED
+from respkv.simulation.host import PORT_BASE
+from respkv.simulation.violation import Violation
+from respkv.simulation.world import MILLISECOND
 from tests.simulation.checker import Operation
 from tests.simulation.connection import SimulatedConnection
-from tests.simulation.host import PORT_BASE
-from tests.simulation.violation import Violation
 from tests.simulation.workload import Call
-from tests.simulation.world import MILLISECOND
 
 if TYPE_CHECKING:
     from tests.simulation.cluster import Cluster

@@ -4,12 +4,12 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from respkv.keyspace.keyspace import Keyspace
+from respkv.simulation.world import World
 from tests.simulation.queues import Queues
 from tests.simulation.sorted_sets import SortedSets
 from tests.simulation.streams import Streams
 from tests.simulation.unblocking import Unblocking
 from tests.simulation.workload import Call
-from tests.simulation.world import World
 
 if TYPE_CHECKING:
     from tests.simulation.users import User

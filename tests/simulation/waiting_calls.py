@@ -4,12 +4,12 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from respkv.errors import CommandError
+from respkv.simulation.world import MILLISECOND, World
 from respkv.wire.reply import NULL_ARRAY
 from tests.simulation.checker import Operation
 from tests.simulation.connection import SimulatedConnection
 from tests.simulation.observed import UNKNOWN, Observed
 from tests.simulation.workload import Call
-from tests.simulation.world import MILLISECOND, World
 
 if TYPE_CHECKING:
     from tests.simulation.users import User

@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING
 from hiredis import ReplyError
 
 from respkv.errors import CommandError
+from respkv.simulation.violation import Violation
+from respkv.simulation.world import MILLISECOND, World
 from respkv.wire.reply import NULL_ARRAY
 from tests.simulation.appends import Appends
 from tests.simulation.checker import UNKNOWN, Operation
 from tests.simulation.connection import SimulatedConnection
 from tests.simulation.script_steps import in_script
-from tests.simulation.violation import Violation
-from tests.simulation.world import MILLISECOND, World
 
 if TYPE_CHECKING:
     from tests.simulation.users import User

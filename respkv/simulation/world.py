@@ -6,7 +6,7 @@ from typing import Protocol
 from zlib import crc32
 
 from respkv.clock import SeededChance
-from tests.simulation.violation import Violation
+from respkv.simulation.violation import Violation
 
 MILLISECOND = 1000  # times are microseconds
 SECOND = 1000 * MILLISECOND
@@ -49,6 +49,10 @@ class World:
             self.trace = crc32(b"%d %d" % (now, sequence), self.trace)
             call()
         self.now = time
+
+    def next_time(self) -> int:
+        """Return when the next event is due, or a second from now if there is none."""
+        return self._events[0][0] if self._events else self.now + SECOND
 
     def count(self, what: str, number: int = 1) -> None:
         """Count something for the report."""

@@ -1,12 +1,10 @@
 """What the product's `Node` runs on: clocks, turns and syncs, on virtual time."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from respkv.clock import Chance, SeededChance
 from respkv.config import Config
-from respkv.errors import CommandError
-from respkv.keyspace.keyspace import Change
 from respkv.log.apply_marks import ApplyMarks
 from respkv.log.wal import Wal
 from respkv.node.long_replies import LongReplies
@@ -15,14 +13,9 @@ from respkv.replica.client import Client
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Audience
+from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.simulation.world import MILLISECOND, SECOND, World
 from respkv.steps import Steps
-from tests.faulty_disk import FaultyDisk
-from tests.simulation.fatal import FatalMarks
-from tests.simulation.process import Process
-from tests.simulation.world import MILLISECOND, SECOND
-
-if TYPE_CHECKING:
-    from tests.simulation.cluster import Cluster
 
 WALL_AT_START_MS = 1_700_000_000_000
 PORT_BASE = 7000  # a node's port is this and its number
@@ -64,42 +57,22 @@ class SimulatedLongReplies(LongReplies):
         return self._host.world.happens(900)
 
 
-class Listeners(Audience):
-    """Nobody tracks keys here; somebody hears what a script says of its key."""
-
-    def __init__(self, cluster: "Cluster") -> None:
-        self._cluster = cluster
-
-    def keys_changed(self, client: Client | None, changes: list[Change]) -> None:
-        """Nobody asks."""
-
-    def publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
-        """Note it."""
-        self._cluster.scripts.marks.heard(message)
-
-
 class Host:
     """One process on one machine; its subclass says how it lives and dies."""
 
-    def __init__(self, cluster: "Cluster", number: int) -> None:
-        self.simulation = cluster
-        self.world = cluster.world
+    def __init__(self, world: World, number: int, options: dict[str, str]) -> None:
+        self.world = world
         self.id = number
-        self.chance: Chance = SeededChance(cluster.world.chance.below(1 << 62))
-        self.disk = FaultyDisk(SeededChance(cluster.world.chance.below(1 << 62)))
+        self.chance: Chance = SeededChance(world.chance.below(1 << 62))
+        self.disk = FaultyDisk(SeededChance(world.chance.below(1 << 62)))
         self.skew_ms = 0
         self.speed_per_mille = 1000
         self.sync_us = (50, 2000)
+        self.quick_syncs = 200  # per mille: they are waited for, in the very turn
+        self.slow_scripts = 0  # per mille of the times that a script asks whether it may go on
+        self.syncs, self.sync_seconds = 0, 0.0  # INFO asks; nobody counts them here
         self.config = Config()
-        addresses = [f"127.0.0.1:{PORT_BASE + other}" for other in range(1, cluster.size + 1)]
-        for name, text in (
-            ("port", f"{PORT_BASE + number}"),
-            ("cluster-peers" if number <= cluster.size else "cluster-join", " ".join(addresses)),
-            ("cluster-partitions", f"{cluster.partitions}"),
-            ("cluster-enabled", "yes" if cluster.databases == 1 else "no"),
-            ("databases", f"{cluster.databases}"),
-            ("read-consistency", "lease" if cluster.troubles.leases else "readindex"),
-        ):
+        for name, text in {**options, "port": f"{PORT_BASE + number}"}.items():
             self.config.set(name, text, "simulation")
         self.wal: Wal
         self.apply_marks: ApplyMarks
@@ -112,18 +85,13 @@ class Host:
         self.current_client: Client | None = None
         self.before_replies: Callable[[], None] | None = None
         self.check_memory: Callable[[], None] | None = None
-        self.process = Process()
         self._turn_requested = self._in_turn = False
         self._ready_clients: list[Client] = []
         self.send_messages: Callable[[], None] = lambda: None
         host: Any = self  # it has what of `NodeRuntime` is asked for
         self.node = Node(self.config, host, host, f"{self.id}", float)
-        self.audience = Listeners(self.simulation)
         self.node.config_changed()
         self.node.stop = self.retire
-        # What differs between nodes must not show in what they hold.
-        self.node.limits.take(lambda _: self.id * 2 - 2)
-        self.node.limits.in_cluster = self.simulation.databases == 1
         self.node.long_replies = SimulatedLongReplies(self)
 
     def retire(self) -> None:
@@ -137,11 +105,11 @@ class Host:
     def adopt(self, replica: Replica) -> None:
         """Tell it this node's options."""
         self.node.adopt(replica)
-        marks: Any = self.apply_marks.of(replica.partition)
-        if self.simulation.troubles.with_fatal_entries:
-            marks = FatalMarks(marks, self, replica)
-        replica.take_marks(marks)
-        replica.busy_after_ms = self.simulation.troubles.busy_after_ms
+        replica.take_marks(self.marks_of(replica))
+
+    def marks_of(self, replica: Replica) -> Any:
+        """Return where a replica notes which entry it applies."""
+        return self.apply_marks.of(replica.partition)
 
     # --- Runtime -----------------------------------------------------------------------------
 
@@ -187,8 +155,7 @@ class Host:
         """The disk takes its time; it may crash before it is done."""
         self.send_messages()
         file = self.wal.sync_file
-        quick = self.simulation.troubles.quick_syncs
-        if self.world.happens(quick):  # waited for, in this very turn
+        if self.world.happens(self.quick_syncs):
             file.datasync()
             self.log_writer.synced(lsn)
             return
@@ -203,29 +170,18 @@ class Host:
 
     def is_time_up(self, began_ms: int) -> bool:
         """How far a script comes at once is chance."""
-        stops = self.world.happens(self.simulation.troubles.slow_scripts)
+        stops = self.world.happens(self.slow_scripts)
         self.world.count("scripts left in the middle", stops)
         return stops
 
     def run_steps(self, steps: Steps[None]) -> None:
-        """Other things happen between them; now and then a step takes as long as thousands do."""
+        """Other things happen between them."""
         if next(steps, None) is not None:
-            troubles = self.simulation.troubles
-            delay = self.world.between(100, MILLISECOND)
-            if not troubles.over and self.world.happens(troubles.long_steps):
-                delay *= 1000
-                if self.world.happens(troubles.kills_of_scripts):
-                    self.later(delay // 2, self._end_scripts)
-            self.later(delay, lambda: self.run_steps(steps))
+            self.later(self.step_time(), lambda: self.run_steps(steps))
 
-    def _end_scripts(self) -> None:
-        """Somebody has no patience with them."""
-        try:
-            self.node.end_scripts()
-        except CommandError as error:
-            self.world.count("scripts not ended", error.text.startswith(b"UNKILLABLE"))
-        else:
-            self.world.count("scripts ended")
+    def step_time(self) -> int:
+        """Return how long it is until the next step."""
+        return self.world.between(100, MILLISECOND)
 
     def replies_ready(self, client: Client) -> None:
         """Send when the turn ends."""
