@@ -1,7 +1,30 @@
-"""respkv: a Redis Cluster you can pip install, that never loses a write it acknowledged."""
+"""respkv: a Redis Cluster you can pip install, that never loses a write it acknowledged.
+
+The names in `__all__`, here and in `respkv.testing`, stay as they are in later releases. Every other
+module and name is internal, and may change in any release.
+
+PYTEST_DONT_REWRITE: else pytest warns where a program has imported this before the plugin.
+"""
+
+from importlib import import_module
+from typing import TYPE_CHECKING
 
 from respkv.compiled import use_compiled_modules
 
+__all__ = ["Cluster", "Error", "Node", "Server", "__version__"]
 __version__ = "0.2.0"
 
 is_compiled = use_compiled_modules()
+
+if TYPE_CHECKING:
+    from respkv.embedded.cluster import Cluster, Node
+    from respkv.embedded.group import Error
+    from respkv.embedded.server import Server
+else:
+    _HOMES = {"Cluster": "cluster", "Error": "group", "Node": "cluster", "Server": "server"}
+
+    def __getattr__(name: str) -> object:
+        """Load a public name when it is used: every server and every pytest imports this module."""
+        if name not in _HOMES:
+            raise AttributeError(f"module 'respkv' has no attribute {name!r}")
+        return getattr(import_module(f"respkv.embedded.{_HOMES[name]}"), name)

@@ -47,6 +47,22 @@ def _starter(name: str) -> str:
     return "init_" + name.replace(".", "___")
 
 
+def use_source() -> None:
+    """Have `import` take the source from now on: compiled classes refuse simulated parts.
+
+    Raises:
+        RuntimeError: a compiled module is in use already.
+    """
+    for finder in [each for each in sys.meta_path if isinstance(each, CompiledModules)]:
+        loaded = [name for name in sys.modules if finder.find_spec(name)]
+        if loaded:
+            raise RuntimeError(
+                f"{loaded[0]} is internal, and was imported as compiled code, which cannot be "
+                "simulated: do not import it, or set RESPKV_COMPILED=no"
+            )
+        sys.meta_path.remove(finder)
+
+
 def use_compiled_modules() -> bool:
     """Have `import` take what is compiled; return whether there is anything."""
     path = os.path.join(os.path.dirname(__file__), LIBRARY + EXTENSION_SUFFIXES[0])

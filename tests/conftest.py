@@ -15,6 +15,7 @@ from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.ports import listening_port
 from tests.processes.redis_programs import prefer_unpacked
 
+pytest_plugins = ["pytester"]
 pytest.register_assert_rewrite("tests.commands.comparing")
 prefer_unpacked()
 # Without bytecode a server takes four times as long to start, and tests start hundreds.

@@ -13,10 +13,11 @@ ROOT = Path(__file__).resolve().parent.parent
 PACKAGE = ROOT / "respkv"
 
 ROWS = {
-    "errors": 0, "config": 0, "clock": 0, "entry": 0, "steps": 0,
+    "errors": 0, "config": 0, "clock": 0, "entry": 0, "steps": 0, "system": 0,
     "wire": 1, "keyspace": 1,
     "commands": 2, "log": 2, "consensus": 2, "cluster": 2,
     "users": 3, "scripts": 4, "replica": 5, "network": 6, "node": 7, "admin": 7, "http": 8, "cli": 9,
+    "embedded": 10, "simulation": 10, "testing": 11,
 }  # fmt: skip
 SANS_IO = {"wire", "keyspace", "commands", "consensus", "cluster", "users", "scripts", "replica"}
 THE_WORLD = {"asyncio", "os", "time", "random", "socket", "threading", "subprocess", "secrets"}
@@ -96,7 +97,7 @@ def test_the_core_imports_nothing_of_the_world() -> None:
         roots = {name.split(".")[0] for name in imports_of(path)}
         if layer in SANS_IO:
             assert not roots & THE_WORLD, f"{path} imports {roots & THE_WORLD}"
-        if layer == "log" and path.name not in ("filesystem.py", "direct.py", "system.py"):
+        if layer == "log" and path.name not in ("filesystem.py", "direct.py"):
             assert not roots & THE_WORLD, f"{path} imports {roots & THE_WORLD}"
 
 

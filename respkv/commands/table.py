@@ -140,11 +140,12 @@ def lookup(name: bytes) -> Command | None:
 
 def names_by_handler() -> dict[Handler, str]:
     """Return names of commands as INFO shows them, by handler, if no other command shares it."""
-    names: dict[Handler, set[str]] = {}
+    names: dict[Handler, str] = {}
     for found in TABLE.values():
         for each in (found, *found.subcommands.values()):
-            names.setdefault(each.handler, set()).add(each.display_name)
-    return {handler: min(known) for handler, known in names.items() if len(known) == 1}
+            if names.setdefault(each.handler, each.display_name) != each.display_name:
+                names[each.handler] = ""
+    return {handler: name for handler, name in names.items() if name}
 
 
 def quick_handlers() -> frozenset[Handler]:

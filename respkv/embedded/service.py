@@ -1,0 +1,161 @@
+"""What `Server` and `Cluster` have in common."""
+
+import os
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, Self
+from urllib.parse import quote
+from weakref import WeakSet
+
+from respkv.embedded.child import Child
+from respkv.embedded.group import LOG_LINES, Error, Group
+
+
+def url_of(child: Child) -> str:
+    """Return a node's URL, with its password."""
+    password = f":{quote(os.fsencode(child.password), safe='')}@" if child.password else ""
+    host = f"[{child.host}]" if ":" in child.host else child.host
+    return f"redis://{password}{host}:{child.port}"
+
+
+class Service(ABC):
+    """Processes of its own that end with this one, however that ends.
+
+    `with` and `async with` start it and stop it. If it runs already, they undo at their end what was
+    broken meanwhile, and it goes on.
+    """
+
+    def __init__(self, directory: str | os.PathLike[str] | None, options: dict[str, Any]) -> None:
+        self._directory = None if directory is None else Path(directory).absolute()
+        self._options = {
+            name.replace("-", "_"): value for name, value in options.items() if value is not None
+        }
+        if "daemonize" in self._options:
+            raise ValueError("daemonize: an embedded server stays with its program; leave it out")
+        self._running: Group | None = None
+        self._ran_before: list[bool] = []  # each `with` that is open
+        self._clients: WeakSet[Any] = WeakSet()
+
+    @abstractmethod
+    def _children(self, group: Group) -> list[Child]:
+        """Return its nodes, not started yet."""
+
+    @property
+    def _group(self) -> Group:
+        if self._running is None:
+            raise Error(f"this {type(self).__name__} does not run: use `with`, or call start()")
+        return self._running
+
+    @property
+    def is_started(self) -> bool:
+        """Whether it is between `start` and `stop`."""
+        return self._running is not None
+
+    @property
+    def host(self) -> str:
+        """Where clients find it."""
+        return self._group.children[0].host
+
+    @property
+    def port(self) -> int:
+        """The port for clients; of a cluster, the first node's."""
+        return self._group.children[0].port
+
+    @property
+    def url(self) -> str:
+        """`redis://host:port`, with the password if there is one; of a cluster, the first node's."""
+        return url_of(self._group.children[0])
+
+    def log(self, lines: int = LOG_LINES) -> str:
+        """Return the last lines that each node has logged."""
+        return self._group.log(lines)
+
+    def start(self) -> Self:
+        """Start what does not run, and return once it takes commands.
+
+        Raises:
+            Error: an option is wrong, or the port or the directory is taken.
+        """
+        if self._running is not None:
+            self._running.start([each for each in self._running.children if not each.is_alive])
+            return self
+        group = Group(is_temporary=self._directory is None)
+        try:
+            group.children = self._children(group)
+            group.start(group.children)
+            group.wait_until_healthy()
+        except BaseException:
+            group.close()
+            raise
+        self._running = group
+        return self
+
+    def stop(self) -> None:
+        """End its processes and close its clients. The data stays only if it was given a `dir`."""
+        group, self._running = self._running, None
+        if group is not None:
+            try:
+                self._close_clients()
+            finally:
+                group.close()
+
+    def heal(self) -> None:
+        """Undo all that was broken, and return once all is well. The data stays."""
+        self._group.heal()
+
+    def reset(self) -> None:
+        """Make it as new, at the same addresses: no keys, scripts, functions, users or faults.
+
+        Raises:
+            Error: it was given a `dir`.
+        """
+        if self._directory is not None:
+            raise Error(
+                f"reset() would destroy {self._directory}: leave `dir` out, or use FLUSHALL"
+            )
+        self._close_clients()
+        self._group.reset()
+
+    def _client(
+        self, children: Sequence[Child], is_cluster: bool, is_async: bool, settings: dict[str, Any]
+    ) -> Any:
+        from respkv.embedded.clients import cluster_client, plain_client
+
+        client = (cluster_client if is_cluster else plain_client)(children, is_async, settings)
+        if not is_async:  # those can be closed only in their own loop
+            self._clients.add(client)
+        return client
+
+    def _close_clients(self) -> None:
+        while self._clients:
+            self._clients.pop().close()
+
+    def __enter__(self) -> Self:
+        runs = self.is_started
+        if not runs:
+            self.start()
+        self._ran_before.append(runs)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self._ran_before.pop() and self.is_started:
+            self.heal()
+        else:
+            self.stop()
+
+    async def __aenter__(self) -> Self:
+        import asyncio
+
+        entering = asyncio.get_running_loop().run_in_executor(None, self.__enter__)
+        try:
+            return await asyncio.shield(entering)
+        except asyncio.CancelledError:  # a thread cannot be cancelled
+            await entering
+            await self.__aexit__()
+            raise
+
+    async def __aexit__(self, *_: object) -> None:
+        import asyncio
+
+        await asyncio.to_thread(self.__exit__)

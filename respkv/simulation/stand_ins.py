@@ -1,0 +1,79 @@
+"""Has `time`, `random`, `uuid` and `os.urandom` follow a simulated world, in its thread alone."""
+
+import os
+import random
+import sys
+import threading
+import time
+import uuid
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from types import ModuleType
+from typing import Any, Final
+
+from respkv.simulation.host import WALL_AT_START_MS
+from respkv.simulation.world import SECOND, World
+
+_thread: Final = threading.local()  # `calls`: what stands in for each real function
+
+
+def _calls_in(world: World) -> dict[str, Callable[..., Any]]:
+    chance = random.Random(f"bytes of {world.seed}")
+
+    def wall_ns() -> int:
+        return (WALL_AT_START_MS * 1000 + world.now) * 1000
+
+    return {
+        "time": lambda: wall_ns() / 1e9,
+        "time_ns": wall_ns,
+        **dict.fromkeys(("monotonic", "perf_counter"), lambda: world.now / SECOND),
+        **dict.fromkeys(("monotonic_ns", "perf_counter_ns"), lambda: world.now * 1000),
+        "sleep": lambda seconds: world.run_until(world.now + max(1, round(seconds * SECOND))),
+        "urandom": chance.randbytes,  # uuid4 and `secrets` ask it
+        "uuid1": lambda *_, **__: uuid.UUID(bytes=chance.randbytes(16), version=1),
+    }
+
+
+class StandIn:
+    """Calls the real function unless this thread simulates. Like that, it never becomes a method."""
+
+    def __init__(self, name: str) -> None:
+        self.__name__ = name
+        self.real = getattr({"urandom": os, "uuid1": uuid}.get(name, time), name)
+
+    def __call__(self, *arguments: Any, **named: Any) -> Any:
+        calls = getattr(_thread, "calls", None)
+        return (calls[self.__name__] if calls else self.real)(*arguments, **named)
+
+
+@contextmanager
+def installed() -> Iterator[None]:
+    """Put stand-ins wherever a module has one of the functions, as after `from time import time`."""
+    stand_ins = {id(each.real): each for each in map(StandIn, _calls_in(World(0)))}
+    places = [
+        (vars(module), name, value)
+        for module in list(sys.modules.values())
+        if type(module) is ModuleType
+        for name, value in list(vars(module).items())
+        if id(value) in stand_ins
+    ]
+    try:
+        for names, name, real in places:
+            names[name] = stand_ins[id(real)]
+        yield
+    finally:
+        for names, name, real in places:
+            names[name] = real
+
+
+@contextmanager
+def following(world: World) -> Iterator[None]:
+    """Let the stand-ins, and `random`, follow this world and its seed."""
+    state = random.getstate()
+    random.seed(world.seed)
+    _thread.calls = _calls_in(world)
+    try:
+        yield
+    finally:
+        _thread.calls = None
+        random.setstate(state)

@@ -1,0 +1,112 @@
+"""A connection between a program's asyncio protocol and a simulated node: bytes, in order, late."""
+
+import asyncio
+import errno
+from collections import deque
+from collections.abc import Callable
+from typing import Any
+
+import respkv.node.commands  # noqa: F401 - declares them
+from respkv.node.connection import Connection
+from respkv.simulation.host import PORT_BASE
+from respkv.simulation.machine import Machine
+from respkv.simulation.world import MILLISECOND, World
+
+Call = Callable[[], object]
+
+
+class End(asyncio.Transport):
+    """One of the two. What it has written before it closes still arrives."""
+
+    other: "End"
+
+    def __init__(
+        self, world: World, protocol: Any, run: Callable[[Call], object], ports: tuple[int, int]
+    ) -> None:
+        """`run` calls something in the process of `protocol`; `ports` are its own and the other's."""
+        super().__init__({"sockname": ("127.0.0.1", ports[0]), "peername": ("127.0.0.1", ports[1])})
+        self._world = world
+        self._protocol = protocol
+        self._run = run
+        self._is_closed = False
+        self._reads = True
+        self._arrived: deque[bytes] = deque()  # an empty one is the end
+        self._arrival = 0  # of what was written last
+
+    def write(self, data: bytes | bytearray | memoryview) -> None:
+        """Put bytes on their way."""
+        if data and not self._is_closed:
+            self._send(bytes(data))
+
+    def close(self) -> None:
+        """Read no more, and let the other end know."""
+        if not self._is_closed:
+            self._send(b"")
+            self.lose(None)
+
+    abort = close
+
+    def lose(self, error: Exception | None) -> None:
+        """End here, without what is on its way."""
+        if not self._is_closed:
+            self._is_closed = True
+            self._run(lambda: self._protocol.connection_lost(error))
+
+    def is_closing(self) -> bool:
+        """Return whether nothing can be written any more."""
+        return self._is_closed
+
+    def pause_reading(self) -> None:
+        """Keep what arrives."""
+        self._reads = False
+
+    def resume_reading(self) -> None:
+        """Hand over what was kept."""
+        self._reads = True
+        self._run(self._read)
+
+    def get_write_buffer_size(self) -> int:
+        """The network takes everything."""
+        return 0
+
+    def _send(self, data: bytes) -> None:
+        world = self._world
+        self._arrival = max(self._arrival, world.now + world.between(100, MILLISECOND))
+        world.after(self._arrival - world.now, lambda: self.other._arrive(data))
+
+    def _arrive(self, data: bytes) -> None:
+        self._arrived.append(data)
+        self._run(self._read)
+
+    def _read(self) -> None:
+        while self._arrived and self._reads and not self._is_closed:
+            if data := self._arrived.popleft():
+                self._protocol.data_received(data)
+            elif not self._protocol.eof_received():
+                self.close()
+
+
+class Wire:
+    """Both ends; `near` is the program's."""
+
+    def __init__(
+        self, loop: asyncio.AbstractEventLoop, protocol: Any, port: int, machine: Machine
+    ) -> None:
+        self.machine = machine
+        incarnation = machine.incarnation
+
+        def run_there(call: Call) -> None:
+            if machine.incarnation == incarnation:
+                machine.later(0, call)
+
+        session, far_port = Connection(machine.node), PORT_BASE + machine.id
+        self.near = End(machine.world, protocol, loop.call_soon, (port, far_port))
+        self._far = End(machine.world, session, run_there, (far_port, port))
+        self.near.other, self._far.other = self._far, self.near
+        run_there(lambda: session.connection_made(self._far))
+        protocol.connection_made(self.near)
+
+    def break_off(self) -> None:
+        """Neither side hears of the other again."""
+        for end in (self.near, self._far):
+            end.lose(ConnectionResetError(errno.ECONNRESET, "Connection reset by peer"))

@@ -1,0 +1,130 @@
+"""`simulate`: a scenario under many seeds, on all cores, and the first one that fails."""
+
+import asyncio
+import contextlib
+import gc
+import os
+import signal
+import sys
+import warnings
+from collections.abc import Awaitable, Callable, Collection, Generator, Iterable, Sequence
+from typing import Any, Final
+
+from respkv.keywords import directives
+from respkv.simulation import stand_ins
+from respkv.simulation.stage import TROUBLES
+from respkv.system import system
+from respkv.testing.scenario import Setting, Simulation
+
+PASSED, FAILED = b".", b"F"
+PARTITIONS: Final = 4
+
+
+class SimulationFailed(AssertionError):
+    """A scenario has raised something, which is the `__cause__` of this, under the seed `seed`."""
+
+    seed: int
+
+
+def simulate(
+    scenario: Callable[[Simulation], Awaitable[object]],
+    seeds: Iterable[int] = range(100),
+    *,
+    seconds: float = 5.0,
+    nodes: int = 3,
+    one_server: bool = True,
+    troubles: Collection[str] = TROUBLES,
+    jobs: int | None = None,
+    **options: Any,
+) -> None:
+    """Run an `async` function once for each seed, against whole nodes on virtual time.
+
+    The `troubles` come during its first `seconds`. `nodes`, `one_server` and `options` are as for
+    `respkv.Cluster`. Seeds run in `jobs` forked processes, by default one for each core; one that
+    fails is run again in this process. The environment variable RESPKV_SEED replaces `seeds`.
+
+    Raises:
+        SimulationFailed: for the first seed that fails.
+    """
+    __tracebackhide__ = True
+    only = os.environ.get("RESPKV_SEED")
+    chosen = [int(only)] if only else list(seeds)
+    if not chosen or nodes < 1:
+        raise ValueError("simulate() needs at least one seed and one node")
+    if not set(troubles) <= set(TROUBLES):
+        raise ValueError(f"troubles={troubles!r}: give a list of some of {', '.join(TROUBLES)}")
+    if _is_in_loop():
+        raise RuntimeError("simulate() has its own event loop: call it from a plain `def`")
+    shape = {
+        "cluster_enabled": not one_server,
+        "cluster_partitions": 1 if one_server else PARTITIONS,
+    }
+    setting = Setting(scenario, seconds, nodes, sorted(troubles), directives({**shape, **options}))
+    jobs = min(jobs or os.cpu_count() or 1, len(chosen)) if hasattr(os, "fork") else 1
+    with stand_ins.installed(), contextlib.closing(_verdicts(setting, chosen, jobs)) as verdicts:
+        for done, (seed, verdict) in enumerate(zip(chosen, verdicts, strict=False), 1):
+            if verdict != PASSED:
+                error, events = setting.run(seed)
+                if error is not None or jobs > 1:
+                    raise _failure(seed, error, events) from error
+            if sys.stderr.isatty():
+                print(f"{done}/{len(chosen)} seeds", end="\r", file=sys.stderr)
+
+
+def _is_in_loop() -> bool:
+    with contextlib.suppress(RuntimeError):
+        return bool(asyncio.get_running_loop())
+    return False
+
+
+def _failure(seed: int, error: BaseException | None, events: list[str]) -> SimulationFailed:
+    if error is None:
+        text = (
+            f"seed {seed} has failed once and passed once: the scenario depends on something else, "
+            "such as what earlier seeds have left. jobs=1 shows the failure"
+        )
+    else:
+        lines = [f"seed {seed}: {type(error).__name__}: {error}", *events]
+        text = "\n".join([*lines, f"To repeat it: seeds=[{seed}], or pytest --respkv-seed={seed}"])
+    failure = SimulationFailed(text)
+    failure.seed = seed
+    return failure
+
+
+def _verdicts(setting: Setting, seeds: Sequence[int], jobs: int) -> Generator[bytes, None, None]:
+    """Yield how each seed has gone in a forked process; empty where none has run it to its end.
+
+    Not a pool: that would have to pickle the scenario, and its processes outlive a killed parent.
+    """
+    while jobs < 2:
+        yield b""
+    pipes: list[int] = []
+    with contextlib.ExitStack() as ending:
+        for job in range(jobs):
+            hears, tells = os.pipe()
+            pipes.append(hears)
+            ending.callback(os.close, hears)
+            with warnings.catch_warnings(action="ignore"):  # pytest-xdist has a thread
+                process_id = os.fork()
+            if not process_id:
+                _work(setting, seeds[job::jobs], tells, pipes)
+            ending.callback(os.waitpid, process_id, 0)
+            ending.callback(os.kill, process_id, signal.SIGKILL)
+            os.close(tells)
+        for at in range(len(seeds)):
+            yield os.read(pipes[at % jobs], 1)
+
+
+def _work(setting: Setting, seeds: Sequence[int], tells: int, of_parent: list[int]) -> None:
+    """Run seeds without a word, while the parent listens; then end the process."""
+    try:
+        system.end_with_parent()
+        for pipe in of_parent:
+            os.close(pipe)
+        gc.freeze()
+        with open(os.devnull, "w") as nothing:
+            sys.stdout = sys.stderr = nothing
+            for seed in seeds:
+                os.write(tells, PASSED if setting.run(seed)[0] is None else FAILED)
+    finally:
+        os._exit(0)

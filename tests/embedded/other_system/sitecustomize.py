@@ -1,0 +1,48 @@
+"""On PYTHONPATH, it takes from Python on Linux what the system in LIKE_SYSTEM lacks."""
+
+import os
+import signal
+import socket
+import sys
+import time
+
+import respkv.system
+from respkv.system.macos import MacOs
+from respkv.system.portable import System
+from respkv.system.posix import Posix
+
+NOT_ON_MACOS = {
+    os: "O_DIRECT fdatasync posix_fallocate posix_fadvise",
+    socket: "TCP_KEEPIDLE TCP_USER_TIMEOUT SOCK_SEQPACKET",
+    time: "CLOCK_BOOTTIME",
+}
+NOR_ON_WINDOWS = {
+    os: "fork register_at_fork pread preadv pwrite nice setsid sysconf fchmod O_CLOEXEC",
+    signal: "SIGHUP SIGPROF SIGSTOP SIGCHLD setitimer",
+    socket: "send_fds",
+    time: "clock_gettime_ns",
+}
+
+
+class LikeWindows(System):
+    """Windows has calls of its own for these two."""
+
+    try_lock = Posix.try_lock
+    is_alive = Posix.is_alive
+
+
+def remove(lacking):
+    for module, names in lacking.items():
+        for name in names.split():
+            delattr(module, name)
+
+
+remove(NOT_ON_MACOS)
+respkv.system.system = MacOs()
+if os.environ["LIKE_SYSTEM"] == "windows":
+    import asyncio  # noqa: F401 - that of Linux needs them to load
+    import concurrent.futures.thread  # noqa: F401
+
+    remove(NOR_ON_WINDOWS)
+    sys.modules.update(uvloop=None, resource=None, fcntl=None)
+    respkv.system.system = LikeWindows()

@@ -1,0 +1,116 @@
+"""`respkv.Cluster`: each way to break it shows to a client, and `with` undoes it."""
+
+import select
+import socket
+import time
+
+import pytest
+import redis
+
+import respkv
+
+
+@pytest.fixture(scope="module")
+def shared():
+    with respkv.Cluster(one_server=True, cluster_hold_ms=500) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def cluster(shared):
+    with shared:
+        yield shared
+    assert [node.state for node in shared.nodes] == ["running"] * 3
+    assert all(node.client().incr("healed") for node in shared.nodes)
+
+
+def test_its_client_goes_on_whichever_node_is_killed(cluster):
+    client = cluster.client()
+    client.set("key", "value")
+    cluster.kill(1)
+    cluster.wait_until_healthy()
+    assert client.get("key") == b"value"
+    second = cluster.kill_leader_of("key")
+    assert second.state == "down"
+    with pytest.raises(respkv.Error, match="majority"):
+        cluster.leader_of("key", timeout=0.1)
+    cluster.start(1).wait_until_healthy()
+    assert client.get("key") == b"value"
+
+
+def test_a_paused_leader_is_replaced_and_answers_only_afterwards(cluster):
+    paused = cluster.leader_of("key")
+    with socket.create_connection((paused.host, paused.port)) as connection:
+        cluster.pause(paused)
+        connection.sendall(b"PING\r\n")
+        assert cluster.leader_of("key").client().set("key", "meanwhile")
+        assert select.select([connection], [], [], 0)[0] == []
+        cluster.resume(paused)
+        assert connection.recv(100) == b"+PONG\r\n"
+
+
+def test_a_node_that_is_cut_off_misses_writes_until_it_is_healed(cluster):
+    lonely = cluster.leader_of("cut")
+    for other in set(cluster.nodes) - {lonely}:
+        cluster.cut(lonely, other)
+    cluster.leader_of("cut").client().set("cut", 1)
+    with pytest.raises(redis.exceptions.MasterDownError):
+        lonely.client().get("cut")
+    cluster.heal()
+    assert lonely.client().get("cut") == b"1"
+
+
+def test_a_write_over_slow_links_takes_the_way_there_and_back(cluster):
+    for node in cluster.nodes:
+        cluster.slow(node, None, 60)
+    began = time.monotonic()
+    cluster.client().set("key", "value")
+    assert time.monotonic() - began > 0.11
+
+
+def test_a_moved_clock_is_that_of_one_node_and_outlives_a_kill(cluster):
+    def hours_ahead():
+        return [round((node.client().time()[0] - time.time()) / 3600) for node in cluster.nodes]
+
+    cluster.move_clock(2, -7200)
+    assert hours_ahead() == [0, -2, 0]
+    cluster.kill(2)
+    cluster.start()
+    assert hours_ahead() == [0, -2, 0]
+    cluster.heal()
+    assert hours_ahead() == [0, 0, 0]
+
+
+def test_a_full_disk_moves_the_leader_and_three_refuse_writes(cluster):
+    full = cluster.leader_of("key")
+    cluster.fill_disk(full)
+    assert cluster.leader_of("key") is not full
+    for node in cluster.nodes:
+        cluster.fill_disk(node)
+    with pytest.raises(redis.ResponseError, match="MISCONF"):
+        cluster.leader_of("key").client().set("key", "value")
+
+
+def test_wrong_nodes_are_refused(cluster):
+    with pytest.raises(ValueError, match="from 1 to 3"):
+        cluster.kill(0)
+    with pytest.raises(ValueError, match="two nodes"):
+        cluster.cut(1, cluster.nodes[0])
+    with pytest.raises(ValueError, match="leave it out"):
+        respkv.Cluster(cluster_enabled=False)
+
+
+def test_a_directory_keeps_data_and_ports_through_all_kinds_of_restarts(tmp_path):
+    def runs():
+        return {node.client().info()["run_id"] for node in cluster.nodes}
+
+    with respkv.Cluster(dir=tmp_path, cluster_partitions=2, requirepass="secret") as cluster:
+        cluster.client().set("key", "value")
+        url, before = cluster.url, runs()
+        cluster.restart_all()
+        assert not before & runs()
+        assert cluster.log(100).count("everything is synced") == 3
+    with pytest.raises(respkv.Error, match="holds a cluster with nodes=3"):
+        respkv.Cluster(5, dir=tmp_path).start()
+    with cluster:
+        assert (cluster.url, cluster.client().get("key")) == (url, b"value")

@@ -1,0 +1,126 @@
+"""The plugin, in test runs of their own."""
+
+import signal
+import subprocess
+import sys
+
+import pytest
+
+from tests.pages import examples
+from tests.patience import wait_until
+
+
+@pytest.fixture
+def run(pytester, left_behind, monkeypatch):
+    """Run these tests with this plugin alone; nothing may stay behind."""
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+
+    def run(tests, *arguments):
+        pytester.makepyfile(tests)
+        return pytester.runpytest_subprocess("-p", "respkv", *arguments)
+
+    yield run
+    wait_until(lambda: not left_behind(), lambda: str(left_behind()))
+
+
+def test_the_examples_of_the_manual_pass_and_the_next_tests_find_all_as_new(run):
+    afterwards = """
+@pytest.mark.parametrize("again", range(2))
+def test_as_new(respkv_cluster, respkv_client, again):
+    assert [node.state for node in respkv_cluster.nodes] == ["running"] * 3
+    assert [respkv_client.incr(f"order:{number}") for number in range(30)] == [1] * 30
+"""
+    run(examples("pytest.md") + afterwards).assert_outcomes(passed=4)
+
+
+def test_a_run_that_does_not_use_it_loads_next_to_nothing(run):
+    tests = """
+        import sys
+        def test():
+            loaded = {name for name in sys.modules if name.startswith(("respkv", "redis", "asyncio"))}
+            assert loaded == {"respkv", "respkv.compiled", "respkv.testing", "respkv.testing.plugin"}
+    """
+    run(tests).assert_outcomes(passed=1)
+
+
+def test_nothing_that_a_test_has_done_reaches_the_next(run):
+    tests = """
+        import pytest
+        LIBRARY = "#!lua name=mine\\nredis.register_function('one', function() return 1 end)"
+        DEEDS = [
+            ["COPY", "key", "key", "DB", 3], ["SCRIPT LOAD", "return 1"], ["CLIENT PAUSE", 10**8],
+            ["CONFIG SET", "requirepass", "x"], ["ACL SETUSER", "somebody"],
+            ["FUNCTION LOAD", LIBRARY], ["PING"],
+        ]
+        runs = []
+        @pytest.mark.parametrize("deed", DEEDS)
+        def test(respkv_client, deed):
+            info = respkv_client.info()
+            runs.append(info["run_id"])
+            assert not respkv_client.info("keyspace") and len(respkv_client.acl_users()) == 1
+            assert info["number_of_cached_scripts"] == info["number_of_functions"] == 0
+            respkv_client.set("key", 1)
+            respkv_client.execute_command(*deed)
+        def test_emptying_needs_no_new_process():
+            assert len(set(runs[:4])) == 1
+    """
+    run(tests).assert_outcomes(passed=8)
+
+
+def test_settings_come_from_the_file_and_the_command_line(run, pytester):
+    pytester.makeini("[pytest]\nrespkv_kind=replicated\nrespkv_options=\n databases=2\n timeout=70")
+    pytester.makeconftest("import os; URL = os.environ['ADDRESS']")
+    tests = """
+        import conftest, pytest
+        @pytest.mark.asyncio
+        async def test(respkv_async_client, request):
+            found = await respkv_async_client.config_get("databases", "timeout")
+            assert found == {"databases": "2", "timeout": "80"}
+            replicated = request.getfixturevalue("respkv_replicated")
+            assert (replicated.url, len(replicated.nodes)) == (conftest.URL, 2)
+    """
+    given = ["--respkv-env=ADDRESS", "--respkv-nodes=2", "--respkv-option=timeout=80"]
+    run(tests, "-p", "asyncio", *given).assert_outcomes(passed=1)
+    wrong = run(tests, "--respkv-kind=sentinel", *given)
+    wrong.stderr.fnmatch_lines(["*choose one of server, replicated, cluster"])
+
+
+def test_a_failure_shows_the_last_lines_of_the_nodes(run):
+    tests = """
+        def test(respkv_cluster_factory):
+            respkv_cluster_factory(1).kill(1)
+            assert False
+    """
+    lines = ["*Captured respkv log*", "node 1, port *", "*ready on*", "killed on purpose"]
+    run(tests).stdout.fnmatch_lines(lines)
+
+
+def test_eight_workers_have_a_server_each(run):
+    tests = """
+        import pytest
+        @pytest.mark.parametrize("again", range(32))
+        def test(respkv_client, again):
+            assert [respkv_client.incr("key") for _ in range(20)] == list(range(1, 21))
+    """
+    run(tests, "-p", "xdist", "-n", "8").assert_outcomes(passed=32)
+
+
+@pytest.mark.usefixtures("run")
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+def test_a_run_that_is_ended_leaves_nothing(pytester, left_behind, number):
+    pytester.makepyfile("""
+        import os, signal
+        def test(respkv_cluster):
+            signal.signal(signal.SIGINT, signal.default_int_handler)
+            respkv_cluster.pause(1)
+            respkv_cluster.kill(2)
+            print("now", flush=True)
+            os.read(0, 1)
+    """)
+    command = [sys.executable, "-m", "pytest", "-p", "respkv", "-qs"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdout.readline() == b"now\n"
+        assert len(left_behind()) > 4
+        process.send_signal(number)
+        process.communicate()
+    assert process.returncode in (pytest.ExitCode.INTERRUPTED, -signal.SIGKILL)
