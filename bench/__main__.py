@@ -24,6 +24,7 @@ from bench.cluster import cluster
 from bench.data_types import TYPES, containers, types
 from bench.elements import ELEMENT, elements
 from bench.faults import FAULTS, RESUME
+from bench.fixtures import fixtures
 from bench.growing import growing
 from bench.long_runs import LONG_RUNS
 from bench.one_server import one_server
@@ -41,6 +42,7 @@ SCENARIOS = {
     "cluster": cluster,
     "one-server": one_server,
     "growing": growing,
+    "fixtures": fixtures,
     **FAULTS,
     **LONG_RUNS,
 }

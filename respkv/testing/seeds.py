@@ -122,6 +122,7 @@ def _work(setting: Setting, seeds: Sequence[int], tells: int, of_parent: list[in
         for pipe in of_parent:
             os.close(pipe)
         gc.freeze()
+        gc.set_threshold(100_000, 1)  # nearly all that a seed makes lives until its end
         with open(os.devnull, "w") as nothing:
             sys.stdout = sys.stderr = nothing
             for seed in seeds:

@@ -38,6 +38,8 @@ class Session:
 
     def _new(self, kind: str, nodes: int = 0, **own: Any) -> Service:
         options = {**self._options, **own}
+        if "dir" not in options:  # kill -9 loses nothing, and a power loss would end the test too
+            options.setdefault("appendfsync", "no")
         if kind == "server":
             return Server(**options).start()
         nodes = nodes or self._nodes

@@ -1,0 +1,47 @@
+"""What a test run waits for: the plugin's import, its fixtures, and the example of `simulate`."""
+
+import json
+import subprocess
+import time
+from pathlib import Path
+
+from bench.bench import Bench
+from bench.report import Asked, Figure, of_both
+from tests.pages import examples
+
+PROBE = Path(__file__).with_name("fixtures_probe.py")
+GOALS_MS = {
+    "import of the plugin": 10,
+    "respkv_server ready": 300,
+    "respkv_server emptied": 5,
+    "respkv_cluster ready": 1200,
+    "respkv_cluster emptied": 5,
+    "respkv_cluster, kill_leader_of": 500,
+    "respkv_replicated ready": 1200,
+    "respkv_replicated emptied": 5,
+    "respkv_replicated, kill_leader_of": 500,
+}
+
+
+def fixtures(bench: Bench) -> list[Figure]:
+    """Each round is a new Python of the build; the seeds run once."""
+    figures = {name: Figure(name, "ms", of_both(Asked("≤", ms))) for name, ms in GOALS_MS.items()}
+    floor = Figure("beside them: Python starts and imports uvloop", "ms")
+    seeds = Figure("simulate(): 1,000 seeds of the manual's lock", "s", of_both(Asked("≤", 60)))
+    for build in bench.respkv_builds():
+        python = [str(Path(build.program).with_name("python")), "-I"]
+        subprocess.run([*python, "-m", "pip", "install", "-q", "pytest"], check=True)
+        for number in range(bench.rounds):
+            bench.say(f"fixtures, {build.name}, round {number + 1} of {bench.rounds}")
+            floor.add(build.name, 1000 * _seconds([*python, "-c", "import uvloop"]))
+            for name, ms in json.loads(subprocess.check_output([*python, PROBE])).items():
+                figures[name].add(build.name, ms)
+        lock = examples("simulate.md") + "test_no_deposit_is_lost()"
+        seeds.add(build.name, _seconds([*python, "-c", lock]))
+    return [*figures.values(), floor, seeds]
+
+
+def _seconds(command: list[str]) -> float:
+    began = time.perf_counter()
+    subprocess.run(command, check=True)
+    return time.perf_counter() - began
