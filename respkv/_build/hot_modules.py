@@ -8,7 +8,9 @@ EACH_COMMAND = {  # compiled with optimization
     "commands/": ("strings",),
     "keyspace/": ("accesses", "database", "deadlines", "keyspace", "usage"),
     "node/": ("connection", "dispatch", "runtime", "session"),
-    "replica/": ("batch", "client", "collecting", "reading", "running", "state", "writing"),
+    "replica/": (
+        *("batch", "client", "collecting", "reading", "replay", "running", "state", "writing"),
+    ),
     "wire/": ("reply", "request", "run", "scan", "split"),
 }
 OTHERS = {
@@ -19,7 +21,7 @@ OTHERS = {
     ),
     "consensus/": (
         *("entry_log", "followers", "messages", "pair_heartbeat", "progress", "raft"),
-        *("read_rounds", "ready"),
+        *("election_timer", "read_rounds", "ready"),
     ),
     "keyspace/": ("hash", "list", "members", "order", "set", "slots", "stream", "values", "zset"),
     "log/": ("partition", "records", "wal"),

@@ -1,7 +1,6 @@
 """INFO: the fields that clients and monitoring tools read, in Redis' sections."""
 
 import os
-import platform
 import sys
 import time
 from typing import Final
@@ -23,6 +22,8 @@ Fields = dict[str, object]
 
 
 def _server(node: Node) -> Fields:
+    import platform  # it takes 4 ms to load
+
     uptime = int(time.time() - node.started)
     return {
         "redis_version": REDIS_VERSION,
@@ -33,7 +34,7 @@ def _server(node: Node) -> Fields:
         "redis_mode": "cluster" if node.in_cluster_mode else "standalone",
         "os": f"{platform.system()} {platform.release()} {platform.machine()}",
         "arch_bits": 64,
-        "multiplexing_api": "uvloop" if "uvloop" in sys.modules else "asyncio",
+        "multiplexing_api": "uvloop" if sys.modules.get("uvloop") else "asyncio",
         "monotonic_clock": "POSIX clock_gettime",
         "process_id": os.getpid(),
         "process_supervised": "no",

@@ -41,16 +41,20 @@ class Moving:
         self._membership = membership
         self._first_voters = first_voters
         self._busy: set[int] = set()  # partitions that are being opened or deleted
+        self._followed: Register | None = None  # it asks nothing more of the copies here
         self._ticks = 0
         self._released: dict[tuple[int, int], int] = {}  # when each was first seen
 
     def tick(self, register: Register) -> None:
         """Go a step further wherever this node leads, and with its own copies."""
         self._ticks += 1
-        for partition, replica in self._partitions.groups.items():
-            raft = replica.raft
-            if replica.serving and raft.configuration_is_committed:
-                self._advance(partition, replica, register)
+        for replica in self._partitions.unsettled(register):
+            self._advance(replica.partition, replica, register)
+        if register is not self._followed:
+            self._follow(register)
+
+    def _follow(self, register: Register) -> None:
+        """Open and delete copies here."""
         own = self._view.own_number
         for partition, place in register.places.items():
             if partition in self._busy:
@@ -61,6 +65,8 @@ class Moving:
                 self._runtime.run_steps(self._opening(partition))
             elif copy is not None and self._may_delete(copy, place.others.get(own, 0)):
                 self._delete(partition, copy)
+        if not (self._busy or any([own in place.others for place in register.places.values()])):
+            self._followed = register
 
     def _advance(self, partition: int, replica: Replica, register: Register) -> None:
         raft, place = replica.raft, register.places[partition]
@@ -121,18 +127,18 @@ class Moving:
     def told(self, register: Register) -> dict[str, Any]:
         """Return what the register has to learn from this node: see `Metadata.take_told`."""
         places = {}
-        for partition, replica in self._partitions.groups.items():
-            raft = replica.raft
+        for replica in self._partitions.unsettled(register):
+            partition, raft = replica.partition, replica.raft
             now, place = raft.configuration, register.places[partition]
             if (
-                replica.serving
-                and raft.configuration_is_committed
-                and not now.outgoing
+                not now.outgoing
                 # A newcomer may wait for another one, which learns once the register knows of this.
                 and set(now.learners) <= set(place.target())
                 and place.is_news(raft.configuration_index, now.voters)
             ):
                 places[partition] = [raft.configuration_index, now.voters]
+        if register is self._followed:
+            return {"places": places, "deleted": {}}
         own = self._view.own_number
         deleted = {
             partition: place.others[own]

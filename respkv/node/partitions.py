@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.cluster.leader_call import NODE_KINDS, LeaderCall
-from respkv.cluster.register import METADATA
+from respkv.cluster.register import METADATA, Register
 from respkv.cluster.view import ClusterView
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import resolve_logged
@@ -258,6 +258,17 @@ class Partitions:
         router = self.router
         if router is not None:
             self._node.pubsub.end_shard_channels(lambda channel: not router.leads(channel))
+
+    def unsettled(self, register: Register) -> list[Replica]:
+        """Return the leaders here that may change their voters now, and may have reason to."""
+        found = []
+        for partition, replica in self.groups.items():
+            if replica.serving and replica.raft.configuration_is_committed:
+                now, place = replica.raft.configuration, register.places[partition]
+                is_moving = now.learners or now.outgoing or place.wanted or place.others
+                if is_moving or set(now.voters) != set(place.voters):
+                    found.append(replica)
+        return found
 
     def knows_leaders(self) -> bool:
         """Return whether this node knows a live leader for every partition."""

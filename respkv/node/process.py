@@ -222,6 +222,8 @@ class Process:
             if self.node.write_refusal != refusal:
                 self._refused_at_bytes = held  # some writes came since the last look
             takes_freeing = held < self._refused_at_bytes + held_max // 8
+        elif not self.node.write_refusal:
+            return
         if refusal != self.node.write_refusal:
             self.node.write_refusal = refusal
             logger.warning("writes: %s", refusal.decode() or "taken again")

@@ -16,7 +16,12 @@ from respkv.node.ended_by_script import warn_of_snapshot
 from respkv.node.runtime import NodeRuntime
 from respkv.own_modules import run_module
 from respkv.replica.comparing import Comparing
-from respkv.replica.snapshot_keeper import SnapshotJob, SnapshotKeeper, begin_snapshots
+from respkv.replica.snapshot_keeper import (
+    SnapshotJob,
+    SnapshotKeeper,
+    begin_snapshots,
+    due_snapshots,
+)
 from respkv.system import system
 
 logger = logging.getLogger("respkv")
@@ -67,12 +72,8 @@ class Snapshots:
         """Start the snapshots that the log has grown long enough for."""
         if not self.last_ok and time.time() - self.began < AFTER_FAILURE_SECONDS:
             return
-        due = []
-        for keeper in self._keepers():
-            keeper.log_bytes_between = self._config["snapshot-log-bytes"]
-            if keeper.due():
-                due.append(keeper)
-        if self._config["cluster-enabled"]:  # only those that keep the oldest segment
+        due = due_snapshots(self._keepers(), self._runtime.wal, self._config["snapshot-log-bytes"])
+        if due and self._config["cluster-enabled"]:  # only those that keep the oldest segment
             pinning = self._runtime.wal.pinning()
             due = [keeper for keeper in due if keeper.is_wanted or keeper.partition in pinning]
         if due:

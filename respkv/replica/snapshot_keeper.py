@@ -1,7 +1,6 @@
 """When a partition's snapshot is due, what it frees, and how a lagging follower gets it."""
 
-from collections.abc import Callable
-from typing import Final
+from collections.abc import Callable, Iterable
 
 from respkv.consensus.configuration import decode_configuration
 from respkv.consensus.raft import LEADER
@@ -30,8 +29,6 @@ from respkv.replica.snapshot_transfer import (
 )
 from respkv.steps import Steps
 
-LOG_BYTES_BETWEEN: Final = 128 << 20
-
 
 class SnapshotJob:
     """What `snapshot_builder.build_snapshot` is asked for."""
@@ -41,6 +38,14 @@ class SnapshotJob:
         self.index = index
         self.term = term
         self.segments = segments
+
+
+def due_snapshots(
+    keepers: Iterable["SnapshotKeeper"], wal: Wal, log_bytes_between: int
+) -> list["SnapshotKeeper"]:
+    """Return those whose next snapshot is wanted; all, if the log has grown enough or room is short."""
+    is_long = wal.bytes_held() >= log_bytes_between or wal.is_cramped()
+    return [keeper for keeper in keepers if (is_long or keeper.is_wanted) and keeper.has_news()]
 
 
 def begin_snapshots(
@@ -80,7 +85,6 @@ class SnapshotKeeper:
         self.partition = replica.partition
         self.installed = 0  # snapshots taken over from a leader
         self.job: SnapshotJob | None = None  # the one under way
-        self.log_bytes_between = LOG_BYTES_BETWEEN
         self._replica = replica
         self._wal = wal
         self._log_writer = log_writer
@@ -118,12 +122,6 @@ class SnapshotKeeper:
         remove_all(self._fs, self._directory, self.partition)
 
     # --- building ----------------------------------------------------------------------------
-
-    def due(self) -> bool:
-        """Return whether the log has grown enough for the next snapshot, or room is short."""
-        wal = self._wal
-        is_long = wal.bytes_held() >= self.log_bytes_between
-        return self.has_news() and (is_long or self.is_wanted or wal.is_cramped())
 
     def has_news(self) -> bool:
         """Return whether a snapshot would hold more than the last one, or the one under way."""

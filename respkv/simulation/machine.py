@@ -16,7 +16,12 @@ from respkv.replica.log_writer import LogWriter
 from respkv.replica.peer_codec import PeerMessage
 from respkv.replica.replica import Replica
 from respkv.replica.snapshot_builder import build_snapshot
-from respkv.replica.snapshot_keeper import SnapshotJob, SnapshotKeeper, begin_snapshots
+from respkv.replica.snapshot_keeper import (
+    SnapshotJob,
+    SnapshotKeeper,
+    begin_snapshots,
+    due_snapshots,
+)
 from respkv.simulation.host import PORT_BASE, Host
 from respkv.simulation.peers import Frame, SimulatedPeers
 from respkv.simulation.world import MILLISECOND, SECOND, Network, World
@@ -331,11 +336,8 @@ class Machine(Host):
     def _snapshot_if_due(self) -> None:
         if self._saving:
             return
-        for keeper in self.keepers.values():
-            keeper.log_bytes_between = LOG_BYTES_BETWEEN_SNAPSHOTS
-        pinning = self.wal.pinning()
-        due = [keeper for number, keeper in self.keepers.items() if number in pinning]
-        due = [keeper for keeper in due if keeper.due()]
+        due = due_snapshots(self.keepers.values(), self.wal, LOG_BYTES_BETWEEN_SNAPSHOTS)
+        due = [keeper for keeper in due if keeper.partition in self.wal.pinning()]
         if due:
             self._saving = True
             child = self.new_child()
