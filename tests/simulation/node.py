@@ -5,10 +5,11 @@ from typing import TYPE_CHECKING, Any
 
 from respkv.clock import SeededChance
 from respkv.cluster.joining import Answer
+from respkv.cluster.register import Register
 from respkv.consensus.messages import VOTE, VOTE_REPLY, Message
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Change
-from respkv.log.damage import LogDamaged
+from respkv.log.damage import ForeignDirectory, LogDamaged
 from respkv.log.segment import segment_names
 from respkv.replica.client import Client
 from respkv.replica.forwarding import REFUSED, Forward, ForwardAnswer
@@ -159,6 +160,12 @@ class SimulatedNode(Machine):
         except OSError:
             self.world.count("disk errors")
             self.crash(power_loss=False)  # a failed disk stops the node, it is never worked around
+        except (
+            ForeignDirectory
+        ):  # right, if it has crashed between hearing of its removal and ending
+            if self.told_id not in Register.decode(self.member.membership.register).gone:
+                raise
+            self.retire()
         except LogDamaged:
             if not self.is_lost:
                 raise
