@@ -20,6 +20,21 @@ def attribute(option: str) -> str:
     return option.replace("--", "tls_")
 
 
+def password_of_server() -> str:
+    """Return the password of a server with this environment; empty if it has none."""
+    password = os.environ.get("RESPKV_REQUIREPASS", "")
+    named = os.environ.get("RESPKV_REQUIREPASS_FILE", "")
+    if "RESPKV_REQUIREPASS" in os.environ or not (named or "CREDENTIALS_DIRECTORY" in os.environ):
+        return password
+    from respkv.config import ConfigError, secrets
+
+    path = secrets.secret_file("requirepass", named)
+    try:
+        return secrets.read_secret(path) if path else ""
+    except ConfigError:  # only the server's account may read it, perhaps: the server says NOAUTH
+        return ""
+
+
 def defaults() -> dict[str, Any]:
     """Return what holds without options: where a server with this environment is reached."""
     port, tls_port = os.environ.get("RESPKV_PORT", "6379"), os.environ.get("RESPKV_TLS_PORT", "0")
@@ -27,7 +42,7 @@ def defaults() -> dict[str, Any]:
     return {
         "host": os.environ.get("RESPKV_HOST", "127.0.0.1"),
         "port": int(tls_port if has_tls else port),
-        "password": os.environ.get("RESPKV_REQUIREPASS", ""),
+        "password": password_of_server(),
         "tls": has_tls,
         **{
             attribute(name): os.environ.get(f"RESPKV_{variable}", "") if has_tls else ""

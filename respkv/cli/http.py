@@ -7,7 +7,7 @@ import signal
 import sys
 import threading
 
-from respkv.cli.access import add_tls_options
+from respkv.cli.access import add_tls_options, password_of_server
 from respkv.cli.http_certificates import HttpCertificates
 from respkv.system import system
 
@@ -25,7 +25,7 @@ def http(arguments: list[str]) -> int:
     parser.add_argument("--node", default="127.0.0.1:6379", help="HOST:PORT of a node")
     parser.add_argument(
         "--password",
-        default=os.environ.get("RESPKV_REQUIREPASS", ""),
+        default=password_of_server(),
         help="of the node, and of those who ask here (default: RESPKV_REQUIREPASS)",
     )
     parser.add_argument(

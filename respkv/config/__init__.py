@@ -15,7 +15,7 @@ from respkv.config.file import Line, Reader
 from respkv.config.option import ConfigError, InvalidArgument, Option
 from respkv.config.options import ALIASES, OPTIONS
 from respkv.config.refused import REFUSED, module_setting
-from respkv.config.secrets import SECRETS, read_secret, secret_file
+from respkv.config.secrets import HIDDEN, SECRETS, read_secret, secret_file
 from respkv.config.texts import BufferLimit, shown_address
 from respkv.config.words import quoted_word
 
@@ -44,7 +44,7 @@ class Config:
         self._values = {option.name: option.default_value() for option in OPTIONS.values()}
         self.path: str | None = None  # the file that the options were read from
         self.included: set[str] = set()  # options set in files that the main file includes
-        self._from_files: set[str] = set()  # secrets that are not shown
+        self.hidden: dict[str, str] = {}  # secrets from files of their own, or the environment
         self._warnings: list[str] = []
         self._without_meaning: dict[str, None] = {}  # to be named in the log
         self._told: set[str] = set()
@@ -96,7 +96,11 @@ class Config:
                 )
             if path:
                 self._values[name] = read_secret(path)
-                self._from_files.add(name)
+                self.hide(name)
+
+    def hide(self, name: str) -> None:
+        """Keep an option's value out of CONFIG GET, and the option out of CONFIG REWRITE."""
+        self.hidden[name] = self._values[name]
 
     def doubt(self, line: Line) -> None:
         """Warn of characters in a directive's value that are probably a mistake."""
@@ -156,7 +160,6 @@ class Config:
                 value = {**self._values[name], **value}
             self._values[name] = value
             self._texts[name] = texts[option]
-            self._from_files.discard(name)
             if option.is_kept:
                 self._without_meaning[name] = None
 
@@ -198,9 +201,12 @@ class Config:
         return found
 
     def text(self, name: str) -> str:
-        """Return a directive's value as CONFIG GET prints it; nothing for a secret from a file."""
-        if name in self._from_files:
-            return ""
+        """Return a directive's value as CONFIG GET prints it; nothing for a hidden secret."""
+        text = self.true_text(name)
+        return "" if text == self.hidden.get(name) else text
+
+    def true_text(self, name: str) -> str:
+        """Return the text with which CONFIG SET would give a directive its value."""
         value = self._values[name]
         if isinstance(value, bool):
             return "yes" if value else "no"
@@ -251,6 +257,8 @@ def read_config(
         variable = "RESPKV_" + option.upper().replace("-", "_")
         if variable in os.environ:
             config.set(option, os.environ[variable], f"environment variable {variable}")
+            if option in HIDDEN and config[option]:
+                config.hide(option)
     for words in flags:
         config.read(list(words), f"option --{words[0]}")
     if user is not None:

@@ -18,12 +18,12 @@ def rewritten(config: Config, text: bytes) -> bytes:
     included file, since they would win over an earlier line.
     """
     written: list[bytes] = []
-    seen: set[str] = set()
+    seen = set(config.hidden)
     for line in text.removesuffix(b"\n").split(b"\n"):
         words = line_words(line)
         name = words[0].lower() if words else ""
         name = "requirepass" if name == "user" else ALIASES.get(name, name)
-        if name not in OPTIONS:
+        if name not in OPTIONS or name in config.hidden:
             written.append(line)
         elif name not in seen and name not in config.included:
             seen.add(name)

@@ -11,6 +11,8 @@ from respkv.config.option import ConfigError
 from respkv.config.words import to_text
 
 SECRETS: Final = ("requirepass", "cluster-secret")
+# Not shown either when they come from the environment.
+HIDDEN: Final = (*SECRETS, "masterauth", "tls-key-file-pass", "tls-client-key-file-pass")
 
 
 def secret_file(name: str, named: str) -> str:

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 import redis
 
+from respkv.cli.probe import probe
 from respkv.config import ConfigError, read_config
 from tests.conftest import ServerProcess
 
@@ -62,3 +63,27 @@ def test_the_server_asks_for_it_and_does_not_show_it(tmp_path: Path) -> None:
             client.config_set("requirepass", "changed")
             assert client.config_get("requirepass") == {"requirepass": "changed"}
     assert "hidden" not in server.log.read_text()
+
+
+@pytest.mark.parametrize("variable", ["RESPKV_REQUIREPASS", "RESPKV_REQUIREPASS_FILE"])
+def test_config_neither_shows_nor_writes_nor_loses_the_password_of_a_container(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, variable: str
+) -> None:
+    file, secret = tmp_path / "respkv.conf", tmp_path / "secret"
+    file.touch()
+    secret.write_text("sesame\n")
+    monkeypatch.setenv(variable, str(secret) if variable.endswith("FILE") else "sesame")
+    with (
+        ServerProcess(tmp_path / "data", str(file)) as server,
+        redis.Redis(port=server.port, password="sesame") as client,
+    ):
+        with pytest.raises(redis.ResponseError, match="Unable to update TLS"):
+            client.config_set("requirepass", "other", "tls-cluster", "yes")
+        assert server.ask(b"PING").startswith(b"-NOAUTH")
+        assert "sesame" not in str(client.config_get("*"))
+        assert probe("ping", ["--port", str(server.port)]) == 0
+        client.config_rewrite()
+        assert "sesame" not in file.read_text() + server.log.read_text()
+        client.config_set("requirepass", "other")
+        client.config_rewrite()
+    assert read_config(str(file), [])["requirepass"] == "sesame"

@@ -110,7 +110,7 @@ def config_set(session: Connection, argv: Argv) -> Reply:
         )
     if refusal is not None:
         raise refusal
-    before = [(option, config.text(option.name)) for option, _ in changes]
+    before = [(option, config.true_text(option.name)) for option, _ in changes]
     try:
         config.take(changes)
     except InvalidArgument as error:
