@@ -15,6 +15,7 @@ from respkv.config.options import OPTIONS
 from respkv.errors import InvariantViolation, LogFailed
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.files import DirectoryLocked
+from respkv.node.declared_users import declared_users
 from respkv.node.log_lines import start_logging
 from respkv.node.serving import serve
 from respkv.system import system
@@ -51,6 +52,7 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
     services = forget_services()
     try:
         config = parse_arguments(arguments)
+        users = declared_users(config)
         start_logging(config)
     except ConfigError as error:
         print(f"respkv server: {error}", file=sys.stderr)
@@ -70,7 +72,8 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
         )
     if system.hang_up:
         signal.signal(system.hang_up, signal.SIG_IGN)  # for the processes that this one starts
-    if not (config["protected-mode"] or config["requirepass"] or _is_loopback(config)):
+    is_closed = config["requirepass"] or (users is not None and b"default" in users.rules)
+    if not (config["protected-mode"] or is_closed or _is_loopback(config)):
         logging.getLogger("respkv").warning(
             "there is no password: whoever reaches this port can read and change everything; set "
             "requirepass, or let only this machine reach it (docker run -p 127.0.0.1:6379:6379)"

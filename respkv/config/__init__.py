@@ -45,6 +45,9 @@ class Config:
         self.path: str | None = None  # the file that the options were read from
         self.included: set[str] = set()  # options set in files that the main file includes
         self.hidden: dict[str, str] = {}  # secrets from files of their own, or the environment
+        self.user_lines: list[Line] = []  # `is_included`: anywhere but in the main file
+        self.declares_users = False  # by such lines; one that only gives a password does not
+        self._has_dir = False
         self._warnings: list[str] = []
         self._without_meaning: dict[str, None] = {}  # to be named in the log
         self._told: set[str] = set()
@@ -68,6 +71,11 @@ class Config:
             ConfigError: it is unknown, or its arguments are wrong; the text names `where`.
         """
         name, arguments = words[0].lower(), words[1:]
+        if name == "user":
+            whole = arguments[0].split() if len(arguments) == 1 else arguments
+            self.add_user(Line(where, [name, *whole], is_included=True))
+            return
+        self._has_dir |= name == "dir"
         option = option_of(name)
         if option is None:
             self._read_unknown(name, arguments, where)
@@ -81,6 +89,51 @@ class Config:
         except ValueError as error:
             raise ConfigError(f"{where}: '{name}': {error}") from None
         self._take({option: value}, {option: " ".join(arguments)})
+
+    @property
+    def acl_path(self) -> str:
+        """Where the aclfile is: as in Redis, a relative path starts at a `dir` that was given."""
+        directory: str = self["dir"] if self._has_dir else ""
+        return os.path.abspath(os.path.join(directory, self["aclfile"]))
+
+    @property
+    def rewrites_users(self) -> bool:
+        """Whether CONFIG REWRITE writes the users: only where the main file alone declares them."""
+        is_elsewhere = any([line.is_included for line in self.user_lines])
+        return self.declares_users and self.path is not None and not is_elsewhere
+
+    def add_user(self, line: Line) -> None:
+        """Take a `user` line; what its rules mean is not known here.
+
+        Raises:
+            ConfigError: its user has a line already.
+        """
+        for other in self.user_lines:
+            if other.words[1:2] == line.words[1:2]:
+                raise ConfigError(f"{line.where}: this user is declared at {other.where} already")
+        self.user_lines.append(line)
+
+    def read_users(self) -> None:
+        """Decide what the `user` lines mean, once all options are known.
+
+        Raises:
+            ConfigError: other options contradict them.
+        """
+        if not self.user_lines:
+            return
+        first, *others = self.user_lines
+        if self["aclfile"]:
+            raise ConfigError(f"{first.where}: there is an aclfile as well: move this line there")
+        password = None
+        if not (others or first.is_included):
+            try:
+                password = default_password(first.words[1:], self["requirepass"])
+            except ValueError as error:
+                raise ConfigError(f"{first.where}: 'user': {error}") from None
+        if password is None:
+            self.declares_users = True
+        else:
+            self.set("requirepass", password, first.where)
 
     def read_secrets(self) -> None:
         """Take the secrets that lie in files of their own.
@@ -241,16 +294,15 @@ def read_config(
     config = Config()
     for words in defaults:
         config.read(list(words), f"RESPKV_DEFAULTS: option --{words[0]}")
-    user: Line | None = None
     if path is not None:
         config.path = None if path == "-" else os.path.abspath(path)
         for line in Reader().lines(path):
             name = line.words[0].lower()
-            if name == "user" and user is None and not line.is_included:
-                user = line
+            config.doubt(line)
+            if name == "user":
+                config.add_user(line)
                 continue
             config.read(line.words, line.where)
-            config.doubt(line)
             if line.is_included:
                 config.included.add(ALIASES.get(name, name))
     for option in OPTIONS:
@@ -261,12 +313,7 @@ def read_config(
                 config.hide(option)
     for words in flags:
         config.read(list(words), f"option --{words[0]}")
-    if user is not None:
-        try:
-            password = default_password(user.words[1:], config["requirepass"])
-        except ValueError as error:
-            raise ConfigError(f"{user.where}: 'user': {error}") from None
-        config.set("requirepass", password, user.where)
+    config.read_users()
     config.read_secrets()
     try:
         config.check_replicas({})

@@ -3,7 +3,6 @@
 from hashlib import sha256
 from typing import Final
 
-from respkv.config.refused import REFUSED
 from respkv.config.words import to_bytes
 
 _ENOUGH: Final = {
@@ -18,13 +17,13 @@ _ENOUGH: Final = {
 _WITHOUT_MEANING: Final = ("sanitize-payload", "skip-sanitize-payload")
 
 
-def default_password(words: list[str], requirepass: str) -> str:
+def default_password(words: list[str], requirepass: str) -> str | None:
     """Return the password that a user's rules ask for, "" for none.
 
-    A hash in the rules is that of `requirepass`.
+    A hash in the rules is that of `requirepass`. None: the line says more than requirepass can.
 
     Raises:
-        ValueError: this is another user, a user with limited rights, or one with another password.
+        ValueError: requirepass is another password.
     """
     rights: set[str] = set()
     password: str | None = None
@@ -39,9 +38,9 @@ def default_password(words: list[str], requirepass: str) -> str:
         elif rule == "#" + sha256(to_bytes(requirepass)).hexdigest() and password is None:
             password = requirepass
         elif rule not in _WITHOUT_MEANING:
-            raise ValueError(REFUSED["user"])
+            return None
     if words[:1] != ["default"] or password is None or rights != set(_ENOUGH.values()):
-        raise ValueError(REFUSED["user"])
+        return None
     if requirepass not in ("", password):
         raise ValueError("requirepass says another password: remove one of the two")
     return password

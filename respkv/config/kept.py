@@ -14,7 +14,6 @@ from respkv.config.option import Option
 _MUTABLE: Final = """
     dbfilename dump-file = dump.rdb
     acl-pubsub-default one-of allchannels|resetchannels = resetchannels
-    acllog-max-len number 0 max = 128
     active-defrag-cycle-max number 1 99 = 25
     active-defrag-cycle-min number 1 99 = 1
     active-defrag-ignore-bytes size 1 max = 104857600
@@ -100,7 +99,6 @@ _MUTABLE: Final = """
 """
 
 _IMMUTABLE: Final = """
-    aclfile no-users = ""
     always-show-logo yes-no = no
     aof_rewrite_cpulist text = ""
     appenddirname log-directory = appendonlydir
@@ -130,7 +128,6 @@ _KINDS: Final[dict[str, Callable[[str], Any]]] = {
     "log-directory": texts.base_name("appenddirname", "dirname"),
     "log-file": texts.base_name("appendfilename", "filename"),
     "yes-no": texts.yes_no,
-    "no-users": refused.no_acl_file,
     "no-leader": refused.no_leader,
     "shutdown": texts.shutdown_options,
     "size-or-percent": texts.size_or_percent,

@@ -45,6 +45,8 @@ _OPTIONS: Final = (
     Option("protected-mode", "yes", texts.yes_no, True, "without a password, loopback only"),
     Option("requirepass", "", str, True, "password that AUTH asks for"),
     Option("requirepass-file", "", texts.plain, False, "file that holds it"),
+    Option("aclfile", "", texts.plain, False, "file of users, for the start, ACL LOAD and SAVE"),
+    Option("acllog-max-len", "128", texts.number(0, texts.INT64_MAX), True, "entries of ACL LOG"),
     Option("dir", "respkv-data", texts.directory, False, "directory of the log and its snapshots"),
     Option(
         "appendfsync",

@@ -2,14 +2,10 @@
 
 from typing import Final
 
-_USERS: Final = (
-    "users are part of the data here: remove this line, and create them once with ACL SETUSER; the "
-    "password of the user default is set with requirepass"
-)
 _MODULES: Final = "modules cannot be loaded here: remove this line if nothing needs them"
 _COMMANDS: Final = (
-    "commands keep their names here: keep strangers out with requirepass and bind, and remove this "
-    "line"
+    "commands keep their names here: keep strangers out with requirepass and bind, or take commands "
+    "from a user (-flushall), and remove this line"
 )
 
 FOLLOWS_NO_OTHER: Final = (
@@ -22,20 +18,12 @@ REFUSED: Final = {
     "loadmodule": _MODULES,
     "rename-command": _COMMANDS,
     "sentinel": "nodes elect their leaders themselves; --sentinel-port answers clients that ask for one",
-    "user": _USERS,
 }
 
 
 def module_setting(name: str) -> str | None:
     """Return why a directive is refused that only a Redis module could declare."""
     return _MODULES if "." in name else None
-
-
-def no_acl_file(text: str) -> str:
-    """Accept only an empty text: there is no file of users."""
-    if text:
-        raise ValueError(_USERS)
-    return text
 
 
 def no_leader(*words: str) -> str:

@@ -6,7 +6,7 @@ import json
 import logging
 import time
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any
 
 from respkv.cluster.client_ids import client_ids
 from respkv.cluster.forming import FormingNode
@@ -42,15 +42,13 @@ from respkv.node.partitions import Partitions
 from respkv.node.replacing import Replacing
 from respkv.node.router import ClusterRouter
 from respkv.node.upgrading import TOLD, Upgrading
+from respkv.node.users_of_peers import UsersOfPeers
 from respkv.replica.comparing import Comparing
 from respkv.replica.replica import Replica
 from respkv.replica.snapshot_keeper import SnapshotKeeper
 from respkv.steps import Steps
-from respkv.wire.reply import OK
 
 logger = logging.getLogger("respkv")
-
-USERS: Final = b"USERS"  # has another node go by all changes of users
 
 
 class Cluster:
@@ -353,10 +351,8 @@ class Cluster:
         partitions.start()
         self.handing_over = HandingOver(partitions, node.runtime)
         calls = NodeCalls(node, self.view.own_number, partitions.send, self.membership.starts)
-        calls.verbs[USERS] = lambda _, argv, answered: node.users.refresh(lambda: answered(OK))
-        node.tell_of_users = lambda then: calls.ask(
-            self.view.others_reached(), [USERS], lambda _: then()
-        )
+        has_joined = self.view.own_number > len(self.roster.genesis.members)
+        UsersOfPeers(node, self.view, calls, has_joined)
         partitions.take_node_call = calls.take
         self.metadata = Metadata(
             self.register, partitions, calls, node.config, self.learn_register, self.newcomers

@@ -31,8 +31,7 @@ from respkv.commands.table import (
 from respkv.errors import CommandError, NotForSubscribers
 from respkv.keyspace.keyspace import Watched
 from respkv.node.loop import Timer
-from respkv.node.node import Node
-from respkv.node.node_users import DEFAULT
+from respkv.node.node import LOADING_TEXT, Node
 from respkv.node.pubsub import Subscriptions
 from respkv.node.router import ClusterRouter
 from respkv.node.session import UNKNOWN, ClientTracking, Session
@@ -43,7 +42,8 @@ from respkv.replica.transaction import Transaction, execute
 from respkv.scripts.as_user import AsUser
 from respkv.scripts.cache import is_by_name, is_function
 from respkv.scripts.queued import QueuedScripts
-from respkv.users.user import User
+from respkv.users.harmless import is_harmless
+from respkv.users.user import DEFAULT, User
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command
 
@@ -60,7 +60,8 @@ FROM_BROWSERS: Final = frozenset((b"POST", b"HOST:"))
 # They look at keyspaces directly, and so have to wait while one is ahead of its log.
 LOOKS_AT_KEYS: Final = frozenset((b"DEBUG", b"CLUSTER|COUNTKEYSINSLOT", b"CLUSTER|GETKEYSINSLOT"))
 AHEAD_SECONDS: Final = 0.001  # until they look again
-NOT_QUEUED: Final = frozenset((b"ACL|DELUSER", b"ACL|SETUSER", b"MIGRATE"))  # others answer them
+# Others answer them.
+NOT_QUEUED: Final = frozenset(b"ACL|DELUSER ACL|LOAD ACL|SAVE ACL|SETUSER MIGRATE".split())
 LATER: Final = object()  # returned by a handler that answers later, and then calls `go_on`
 
 
@@ -171,8 +172,14 @@ class Dispatcher(Session):
             flags = command.flags
             if not (self.authenticated or flags & NO_AUTH) and node.users.asks_password:
                 raise CommandError(b"NOAUTH Authentication required.")
-            if self.rights is not None or asks_for_users(command, argv):
-                if not node.loading and node.users.must_wait(self):
+            if (
+                self.rights is not None
+                or asks_for_users(command, argv)
+                or (node.users.are_in_doubt and not is_harmless(command, argv))
+            ):
+                if node.loading:
+                    self._check_while_loading(command, argv)
+                elif node.users.must_wait(self):
                     self.wait_with([argv])
                     return
                 node.users.check(self, command, argv)
@@ -200,6 +207,12 @@ class Dispatcher(Session):
             self._run_monitored(command, argv)
         else:
             self._run(command, argv)
+
+    def _check_while_loading(self, command: Command, argv: Argv) -> None:
+        """Raise LOADING unless the users that this node began with are good enough for a call."""
+        may_have_changed = self.node.cluster is not None or self.node.users.are_in_doubt
+        if may_have_changed and not (command.flags & NO_AUTH or is_harmless(command, argv)):
+            raise CommandError(LOADING_TEXT)
 
     def _run_monitored(self, command: Command, argv: Argv) -> None:
         """Run one command, and show it to those who monitor; queued ones are shown with EXEC."""
@@ -321,7 +334,11 @@ class Dispatcher(Session):
             text = b"ERR MULTI calls can not be nested"
         elif command.name == b"WATCH":
             text = b"ERR WATCH inside MULTI is not allowed"
-        elif command.flags & NO_MULTI or command.name in NOT_QUEUED:
+        elif (
+            command.flags & NO_MULTI
+            or command.name in NOT_QUEUED
+            or (command.name == b"CONFIG|REWRITE" and self.node.config.rewrites_users)
+        ):
             text = b"ERR Command not allowed inside a transaction"
             self._transaction_broken = True
         if transaction is None or text:

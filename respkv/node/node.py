@@ -50,6 +50,7 @@ from respkv.replica.replica import Replica
 from respkv.replica.snapshot_keeper import SnapshotKeeper
 from respkv.scripts.cache import ScriptCache
 from respkv.scripts.pauses import Run
+from respkv.users.commands import NEED_UPGRADE, SEMANTICS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command
 
@@ -156,8 +157,10 @@ class Node:
             lambda: self.replicas(),
             loop,
             runtime.now_ms,
-            self._confirm,
+            self.confirm_users,
+            self.change_users,
             self.close_soon,
+            self.update_guard,
         )
         self.usage.tell_refused = self.users.script_refused
         self.usage.users_changed = self.users.changed
@@ -224,7 +227,9 @@ class Node:
 
     def update_guard(self) -> None:
         """Decide anew whether each command has to be looked at: it may wait, or be shown."""
-        self.guarded = self.loading or self.pause.active or len(self.monitors) > 0
+        self.guarded = (
+            self.loading or self.users.are_in_doubt or self.pause.active or len(self.monitors) > 0
+        )
 
     def _monitors_changed(self) -> None:
         self.usage.tell_script_call = self.monitors.tell_script_call if self.monitors else None
@@ -271,12 +276,14 @@ class Node:
     def change_users(self, argv: Argv, client: Client) -> None:
         """Have a change of users made, everywhere; the client gets OK or an error."""
         router = self.router
-        if isinstance(router, ClusterRouter):
+        if self.cluster is not None and self.cluster.view.semantics < SEMANTICS:
+            client.reply(CommandError(NEED_UPGRADE))
+        elif isinstance(router, ClusterRouter):
             router.calls.change_users(argv, client)
         else:
             router.submit_write(client, resolve_logged(argv), [argv], encode_command(argv))
 
-    def _confirm(self, done: Callable[[bool], None]) -> None:
+    def confirm_users(self, done: Callable[[bool], None]) -> None:
         """Call back once a copy here has all that was committed before; False: no leader said so."""
         if self.loading:  # nobody would answer
             done(False)

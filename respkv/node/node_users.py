@@ -5,27 +5,41 @@ as of that moment: a leader that no other can have replaced knows them, and any 
 So once a change has been acknowledged, no node goes by what was before.
 """
 
+import logging
 from collections.abc import Callable
 from contextlib import suppress
-from hashlib import sha256
 from typing import Final
 
-from respkv.commands.table import CONNECTION, NO_AUTH, Argv, Command, resolve
+from respkv.commands.table import NO_AUTH, SCRIPT, Argv, Command, resolve
 from respkv.config import Config
 from respkv.config.words import to_bytes
 from respkv.errors import CommandError
 from respkv.keyspace.users import Users
+from respkv.node.asker import Asker
 from respkv.node.client_line import describe
+from respkv.node.declared_users import declared_users
 from respkv.node.loop import Loop
 from respkv.node.pubsub import PATTERN
 from respkv.node.refusal_log import PASSWORD, RefusalLog, Refused
 from respkv.node.session import CURRENT, UNKNOWN, UNSURE, Session
+from respkv.replica.client import Client
 from respkv.replica.replica import Replica
+from respkv.users.commands import EDITED, NEED_UPGRADE, STARTED, loading
+from respkv.users.file import Declared
+from respkv.users.harmless import is_harmless
 from respkv.users.refusal import CHANNEL, COMMAND, KEY, Refusal
 from respkv.users.sorting import sort_refusal
-from respkv.users.user import User, user_of
+from respkv.users.user import DEFAULT, User, hash_of, user_of
+from respkv.wire.reply import Reply
 
-DEFAULT: Final = b"default"
+logger = logging.getLogger("respkv")
+
+# Kept beside the users' rules: the digest of the file that the node had last, and one of the path of
+# the configuration if its lines were that file. A node without a mark has never known the users.
+MARK: Final = b""
+NO_FILE: Final = b"-"
+HTTP_CLIENT: Final = b"respkv-http"  # the name of the connections of `respkv http`
+ASKING_TICKS: Final = 10  # between two questions of a node that has no copy
 ALL_RIGHTS: Final = b"~* &* +@all"
 REFUSALS: Final = {
     COMMAND: b"NOPERM this user has no permissions to run the '%b' command",
@@ -58,12 +72,24 @@ class NodeUsers:
         loop: Loop,
         now_ms: Callable[[], int],
         confirm: Callable[[Callable[[bool], None]], None],
+        change: Callable[[Argv, Client], None],
         close: Callable[[Session], None],
+        doubt_changed: Callable[[], None],
     ) -> None:
         """`confirm` calls back once a copy here has all that was committed before."""
         self.rules: dict[bytes, bytes] = {}
         self.log = RefusalLog()
         self.keep: Callable[[dict[bytes, bytes]], None] = lambda _: None  # for the next start
+        self.are_in_doubt = False  # `rules` never were those of the data: even `default` waits
+        self._mark = b""
+        self._file: Declared | None = None  # of this start, until the data is known to have had it
+        self._waiting_for_file: list[Callable[[bool], None]] = []
+        self._file_refusal = b""
+        self._told: list[Users] = []  # by another node, if any
+        self._logins = 0
+        self._logins_confirmed = 0  # up to this one they were right by the users of their time
+        self._loads = 0
+        self._ticks = 0
         self._is_kept = True
         self._awaits_data = False  # `rules` are those of the last run
         self._version = 0
@@ -72,7 +98,9 @@ class NodeUsers:
         self._replicas = replicas
         self._loop = loop
         self._now_ms = now_ms
-        self._confirm = confirm
+        self.confirm = confirm
+        self._change = change
+        self._doubt_changed = doubt_changed
         self._close = close
 
     # --- users -------------------------------------------------------------------------------
@@ -86,9 +114,13 @@ class NodeUsers:
         rules = self.rules.get(name)
         if rules is None and name == DEFAULT:
             password = to_bytes(self._config["requirepass"])
-            first = b"#" + sha256(password).hexdigest().encode() if password else b"nopass"
+            first = b"#" + hash_of(password) if password else b"nopass"
             return b"on %b %b" % (first, ALL_RIGHTS)
         return rules
+
+    def lines(self, names: list[bytes]) -> list[bytes]:
+        """Return these users as ACL LIST shows them."""
+        return [b"user %b %b" % (name, self.rules_of(name) or b"") for name in names]
 
     def find(self, name: bytes) -> User | None:
         """Return a user; None: there is none of that name."""
@@ -100,52 +132,165 @@ class NodeUsers:
         """Whether a client has to say who it is before it may do anything."""
         if DEFAULT not in self.rules:
             return bool(self._config["requirepass"])
-        default = user_of(self.rules[DEFAULT])
-        return not (default.is_on and default.without_password)
+        return not user_of(self.rules[DEFAULT]).is_open
 
     def begin(self, client: Session) -> None:
         """Have a client be `default`, as everybody is at first."""
         user = self.find(DEFAULT)
         if user is not None:
-            client.become(DEFAULT, user)
+            self._log_in(client, DEFAULT, user, b"")
 
-    def begin_with(self, rules: dict[bytes, bytes]) -> None:
-        """Go by these users until a copy here is known to have all that was committed."""
-        self.rules = rules
+    def _log_in(self, client: Session, name: bytes, user: User, hashed: bytes) -> None:
+        self._logins += 1
+        client.login, client.password = self._logins, hashed
+        client.become(name, user)
+
+    # --- the start ---------------------------------------------------------------------------
+
+    def begin_with(self, kept: dict[bytes, bytes]) -> None:
+        """Go by the users of the last run, or of a file that is new here, until the data's are known.
+
+        Raises:
+            ConfigError: the file is wrong.
+        """
+        self.rules = dict(kept)
+        self._mark = self.rules.pop(MARK, b"")
         self._awaits_data = True
         self._version = -1  # whatever the data has is newer
+        digest, _, place = self._mark.partition(b" ")
+        if place and place == self._place_of_lines():  # also if the last of them was removed
+            self._config.declares_users = True
+        self._file = declared_users(self._config)
+        if self._file is not None and self._file.digest != digest:
+            self.rules = self._file.rules
+            self.are_in_doubt = True
+
+    def _place_of_lines(self) -> bytes:
+        path = self._config.path
+        return b"" if self._config["aclfile"] or not path else hash_of(to_bytes(path))[:16]
+
+    def doubt_if_new(self) -> None:
+        """This node has joined others: unless it has known their users before, it trusts nobody."""
+        if self._awaits_data and not self._mark:
+            self.are_in_doubt = True
+            for client in list(self._clients.values()):
+                if client.subscriptions is not None or client.monitors:
+                    self._close(client)
+
+    def has_file(self, digest: bytes) -> None:
+        """This node's file is now one that the data has had."""
+        self._mark = b"%b %b" % (digest, self._place_of_lines())
+        self._file = None
+        self._is_kept = False
+        self.look()
+
+    def _load_file(self, file: Declared, done: Callable[[bool], None]) -> None:
+        """Make the file of this start the users of all nodes, unless it has been before."""
+        is_edited = self._mark.partition(b" ")[0] not in (b"", NO_FILE, file.digest)
+        users = self.newest()
+        if users is not None and users.has_had(file.digest, is_edited):
+            self.has_file(file.digest)
+            self._ask(done)
+            return
+
+        def answered(reply: Reply) -> None:
+            waiting, self._waiting_for_file = self._waiting_for_file, []
+            if isinstance(reply, CommandError):
+                # Until the log can take the file, it holds here: an operator has to get in.
+                lasts = reply.text.startswith((NEED_UPGRADE, b"MISCONF"))
+                if lasts and reply.text != self._file_refusal:
+                    self._file_refusal = reply.text
+                    logger.warning("the users hold on this node only: %s", reply.text.decode())
+                for each in waiting:
+                    each(lasts)
+                return
+            logger.info("the users are now those of %s", self._config["aclfile"] or "'user' lines")
+            self.has_file(file.digest)
+            for each in waiting:
+                self._ask(each)
+
+        def soon(reply: Reply) -> None:
+            self._loop.call_soon(lambda: answered(reply))
+
+        self._waiting_for_file.append(done)
+        if len(self._waiting_for_file) == 1:
+            asker = Asker(0, soon, lambda: soon(CommandError(NOT_CURRENT)))
+            self._change(loading(file, EDITED if is_edited else STARTED), asker)
 
     # --- changes -----------------------------------------------------------------------------
 
     def tick(self) -> None:
         """Go by what the data has, also if nobody has told of a change."""
-        if self._awaits_data:
+        self._ticks += 1
+        if self._awaits_data or (self._ticks % ASKING_TICKS == 0 and not self._replicas()):
             self.refresh(lambda: None)
         else:
             self.look()
+
+    def learn(self, users: Users) -> None:
+        """Another node has told which users there are."""
+        self._told = [max([users, *self._told], key=lambda each: each.version)]
+
+    def newest(self) -> Users | None:
+        """Return the latest committed users that are known here."""
+        users = [replica.keyspace.users for replica in self._replicas() if not replica.is_ahead]
+        return max(users + self._told, key=lambda each: each.version, default=None)
 
     def look(self) -> None:
         """Take over what the copies here know, as far as it is committed."""
         if self._awaits_data:
             return
-        users = [replica.keyspace.users for replica in self._replicas() if not replica.is_ahead]
-        newest = max(users, key=lambda each: each.version, default=None)
+        newest = self.newest()
         if newest is not None and newest.version > self._version:
             self._take(newest)
-        if not self._is_kept:
+        if not (self._is_kept or self.are_in_doubt):
             with suppress(OSError):  # a full disk, perhaps: the next look tries again
-                self.keep(self.rules)
+                self.keep({**self.rules, MARK: self._mark or NO_FILE})
                 self._is_kept = True
 
     def _take(self, users: Users) -> None:
-        self._version = users.version
-        self._is_kept = self._is_kept and users.rules == self.rules
-        self.rules = dict(users.rules)
+        is_first = self._version < 0
+        is_loaded = users.loads != self._loads and not is_first
+        if users.version > self._version + 1:  # a user may have been deleted in between
+            self._logins_confirmed = 0
+        before, self.rules = self.rules, dict(users.rules)
+        self._version, self._loads = users.version, users.loads
+        self._is_kept = self._is_kept and before == self.rules and not self.are_in_doubt
+        self.are_in_doubt = False
+        self._doubt_changed()
         for client in list(self._clients.values()):
-            user = self.find(client.user_name)
-            if user is not None:
-                client.become(client.user_name, user)
-            if not (client.changes_users or self.may_stay(client)):
+            name = client.user_name
+            user = self.find(name)
+            is_changed = before.get(name) != self.rules.get(name)
+            stays = not (is_loaded and name != DEFAULT) and self.may_stay(client)
+            if client.changes_users or (stays and not (is_changed and self._is_shut_out(client))):
+                client.become(name, user or User())
+            else:
+                client.become(name, User())  # for what it has sent already
+                self._close(client)
+        if is_first:
+            self._warn_of_requirepass()
+
+    def _warn_of_requirepass(self) -> None:
+        password, default = self._config["requirepass"], self.find(DEFAULT)
+        if password and default and hash_of(to_bytes(password)) not in default.passwords:
+            logger.warning("requirepass has no effect: the user default has rules of its own")
+
+    def _is_shut_out(self, client: Session) -> bool:
+        """Return whether a client could not log in any more, and its login does not outlast that.
+
+        In Redis each one does. But this node may have let the client in after the change, unaware
+        of it. And a connection of HTTP serves ever new people.
+        """
+        if client.login <= self._logins_confirmed and client.name != HTTP_CLIENT:
+            return False
+        user = self.find(client.user_name)
+        return client.authenticated and (user is None or not user.accepts(client.password))
+
+    def password_changed(self) -> None:
+        """CONFIG SET has changed requirepass."""
+        for client in list(self._clients.values()):
+            if client.name == HTTP_CLIENT and self._is_shut_out(client):
                 self._close(client)
 
     def may_stay(self, client: Session) -> bool:
@@ -164,16 +309,25 @@ class NodeUsers:
 
     def refresh(self, then: Callable[[], None]) -> None:
         """Take over all changes there are; then call `then`."""
+        self._ask(lambda _: then())
+
+    def _ask(self, done: Callable[[bool], None]) -> None:
+        """Take over all changes; `done` is told whether a leader has confirmed that these are all."""
+        file, logins = self._file, self._logins
 
         def confirmed(are_current: bool) -> None:
-            self._look_after_asking(are_current)
-            then()
+            if are_current and file is not None:
+                self._loop.call_soon(
+                    lambda: self._load_file(file, done) if self._file else self._ask(done)
+                )
+                return
+            self._awaits_data = self._awaits_data and not are_current
+            self.look()
+            if are_current:
+                self._logins_confirmed = max(logins, self._logins_confirmed)
+            done(are_current and not self.are_in_doubt)
 
-        self._confirm(confirmed)
-
-    def _look_after_asking(self, are_current: bool) -> None:
-        self._awaits_data = self._awaits_data and not are_current
-        self.look()
+        self.confirm(confirmed)
 
     def must_wait(self, client: Session) -> bool:
         """Return whether a client has to wait until this node has all changes; it goes on itself."""
@@ -183,11 +337,10 @@ class NodeUsers:
 
         def confirmed(are_current: bool) -> None:
             client.users_are = CURRENT if are_current else UNSURE
-            self._look_after_asking(are_current)
             if waits:
                 self._loop.call_soon(client.go_on)
 
-        self._confirm(confirmed)
+        self._ask(confirmed)
         waits = client.users_are == UNKNOWN
         return waits
 
@@ -195,11 +348,11 @@ class NodeUsers:
 
     def authenticate(self, client: Session, name: bytes, password: bytes, command: bytes) -> bool:
         """Have a client be a user from now on; return False if the password is wrong."""
-        user = self.find(name)
-        if user is None or not user.accepts(password):
+        user, hashed = self.find(name), hash_of(password)
+        if user is None or not user.accepts(hashed):
             self.refused(client, PASSWORD, b"toplevel", command, name)
             return False
-        client.become(name, user)
+        self._log_in(client, name, user, hashed)
         client.authenticate()
         return True
 
@@ -210,10 +363,14 @@ class NodeUsers:
             CommandError: its user may not call it, or not with these arguments.
         """
         user = client.rights
-        if user is None or command.flags & NO_AUTH:
+        if command.flags & NO_AUTH:
             return
-        if client.users_are == UNSURE and not command.flags & CONNECTION:
+        if client.users_are == UNSURE and not is_harmless(command, argv):
             raise CommandError(NOT_CURRENT)
+        if user is None:
+            return
+        if self.are_in_doubt and client.limited_user and command.flags & SCRIPT:
+            raise CommandError(NOT_CURRENT)  # it would run with the rights that the data has
         refusal = user.refusal(command, argv)
         if refusal is not None:
             client.last_command = command.display_name

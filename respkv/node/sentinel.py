@@ -201,7 +201,7 @@ class SentinelSession:
         self._entrance = self._sentinel.entrance(transport.get_extra_info("sockname")[0])
         node = self._sentinel.node
         is_local = transport.get_extra_info("peername")[0] in ("127.0.0.1", "::1")
-        if not is_local and node.config["protected-mode"] and not node.config["requirepass"]:
+        if not is_local and node.config["protected-mode"] and not node.users.asks_password:
             transport.write(encode(CommandError(PROTECTED_TEXT), 2))
             transport.close()
             return

@@ -67,6 +67,9 @@ class Session(Client):
         self.monitors = False  # it has sent MONITOR
         self.user_name = b"default"
         self.rights: User | None = None  # None: it may do everything
+        self.authenticated = False
+        self.password = b""  # the hash of the one that it has logged in with
+        self.login = 0  # which of this node's logins that was
         self.users_are = UNKNOWN
         self.changes_users = False  # and is still to be answered, even if its own user is gone
 

@@ -1,13 +1,14 @@
 """The users as this node last knew them, for the time until its data is loaded.
 
 Without them a start would let everybody be `default` for a while. The file has lines as ACL LIST
-shows them. If one is broken, nobody may be `default` for that time: it might have said so.
+shows them. If one is broken, nobody may be `default` for that time: it might have said so. The line
+without a name is a `NodeUsers` mark.
 """
 
 from typing import Final
 
 from respkv.log.files import FileSystem, join, replace_file
-from respkv.node.node_users import DEFAULT
+from respkv.users.user import DEFAULT
 
 NAME: Final = "users"
 _BEGINS: Final = b"user "

@@ -5,8 +5,9 @@ from typing import Final
 from respkv.commands.composed import run_logged
 from respkv.commands.table import COMPUTED, INTERNAL, WRITE, Argv, command
 from respkv.errors import CommandError, quoted
-from respkv.keyspace.everywhere import DROP, PUT
+from respkv.keyspace.everywhere import ALL, DROP, PUT
 from respkv.keyspace.keyspace import Keyspace
+from respkv.users.file import Declared
 from respkv.users.selector import BadRule
 from respkv.users.user import Unmatched, User, joined_selectors
 from respkv.wire.reply import OK
@@ -16,6 +17,10 @@ NEED_UPGRADE: Final = (
     b"ERR nodes of the release before know no users: run 'respkv cluster upgrade' once all nodes have "
     b"this one"
 )
+# Why a file is to be loaded: ACL LOAD, a start with another file than the node had, any other start.
+ORDERED: Final = b"ORDERED"
+EDITED: Final = b"EDITED"
+STARTED: Final = b"STARTED"
 _FLAGS: Final = WRITE | INTERNAL | COMPUTED
 
 
@@ -41,6 +46,27 @@ def set_user(keyspace: Keyspace, argv: Argv) -> str:
 def delete_users(keyspace: Keyspace, argv: Argv) -> str:
     """Delete users, as far as there are any."""
     return _change(keyspace, DROP, [name for name in argv[1:] if name in keyspace.users.rules])
+
+
+def loading(file: Declared, why: bytes) -> Argv:
+    """Return the command that loads a file."""
+    items = [name + b" " + rules for name, rules in file.rules.items()]
+    return [b"RESPKV.LOADUSERS", why, file.digest, *items]
+
+
+@command(name="RESPKV.LOADUSERS", arity=-3, flags=_FLAGS, group="internal")
+def load_users(keyspace: Keyspace, argv: Argv) -> str:
+    """Replace all users by those of a file; see `loading`."""
+    why, digest = argv[1:3]
+    if why != ORDERED and keyspace.users.has_had(digest, why == EDITED):
+        return OK
+    return _change(keyspace, ALL, [*argv[3:], keyspace.users.files_with(digest, is_loaded=True)])
+
+
+@command(name="RESPKV.SAVEUSERS", arity=2, flags=_FLAGS, group="internal")
+def save_users(keyspace: Keyspace, argv: Argv) -> str:
+    """Note the digest of a file that is about to be written, so that no start takes it for an edit."""
+    return _change(keyspace, PUT, [keyspace.users.files_with(argv[1], is_loaded=False)])
 
 
 def apply_rules(user: User, rules: list[bytes]) -> None:

@@ -9,6 +9,7 @@ from respkv.commands.table import Argv, Command
 from respkv.users.refusal import COMMAND, Refusal
 from respkv.users.selector import SYNTAX, BadRule, Selector
 
+DEFAULT: Final = b"default"
 NO_SUCH_PASSWORD: Final = b"The password you are trying to remove from the user does not exist"
 BAD_HASH: Final = (
     b"The password hash must be exactly 64 characters and contain only lowercase hexadecimal "
@@ -73,9 +74,13 @@ class User:
         else:
             self.root.apply(rule)
 
-    def accepts(self, password: bytes) -> bool:
-        """Return whether somebody with this password may be this user."""
-        hashed = _hash(password)
+    @property
+    def is_open(self) -> bool:
+        """Whether anybody may be this user."""
+        return self.is_on and self.without_password
+
+    def accepts(self, hashed: bytes) -> bool:
+        """Return whether somebody may be this user with the password that has this `hash_of`."""
         known = any([hmac.compare_digest(each, hashed) for each in self.passwords])
         return self.is_on and (known or self.without_password)
 
@@ -179,13 +184,14 @@ class Unmatched(Exception):
         self.begins = begins
 
 
-def _hash(password: bytes) -> bytes:
+def hash_of(password: bytes) -> bytes:
+    """Return a password as rules keep it."""
     return sha256(password).hexdigest().encode()
 
 
 def _hash_in(rule: bytes) -> bytes:
     if rule[:1] in (b">", b"<"):
-        return _hash(rule[1:])
+        return hash_of(rule[1:])
     if len(rule) != 65 or not _HEXADECIMAL.issuperset(rule[1:]):
         raise BadRule(BAD_HASH)
     return rule[1:]

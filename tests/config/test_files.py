@@ -82,12 +82,8 @@ def test_what_redis_refuses_is_refused_by_file_and_line(
 @pytest.mark.parametrize(
     ("line", "way_out"),
     [
-        (b"aclfile users.acl", "create them once with ACL SETUSER"),
-        (b"user alice on >a ~* &* +@all", "create them once with ACL SETUSER"),
-        (b"user default on >a ~* &* +@all -flushall", "create them once with ACL SETUSER"),
-        (b"user default on >a", "create them once with ACL SETUSER"),
-        (b"user default off >a ~* &* +@all", "create them once with ACL SETUSER"),
-        (b"user default on #" + b"0" * 64 + b" ~* &* +@all", "create them once with ACL SETUSER"),
+        (b"aclfile users.acl\nuser alice on", "move this line there"),
+        (b"user alice on\nuser alice off", "line 1 already"),
         (b"user default on nopass ~* &* +@all\nrequirepass b", "remove one of the two"),
         (b'rename-command FLUSHALL ""', "keep strangers out with requirepass"),
         (b"replicaof 10.0.0.1 6379", "copy the data once with MIGRATE"),

@@ -8,6 +8,7 @@ import redis
 from respkv.cli.probe import probe
 from respkv.config import ConfigError, read_config
 from tests.conftest import ServerProcess
+from tests.node.tls import AT_ONCE
 
 
 def written(folder: Path, data: bytes) -> str:
@@ -53,7 +54,10 @@ def test_the_server_asks_for_it_and_does_not_show_it(tmp_path: Path) -> None:
     file = tmp_path / "server.conf"
     file.write_text(f"requirepass-file {written(tmp_path, b'hidden')}\n")
     with ServerProcess(tmp_path / "data", program=("respkv", "server", str(file))) as server:
-        with redis.Redis(port=server.port) as client, pytest.raises(redis.AuthenticationError):
+        with (
+            redis.Redis(port=server.port, retry=AT_ONCE) as client,
+            pytest.raises(redis.AuthenticationError),
+        ):
             client.ping()
         with redis.Redis(port=server.port, password="hidden", decode_responses=True) as client:
             assert client.config_get("requirepass") == {"requirepass": ""}

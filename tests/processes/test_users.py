@@ -3,6 +3,7 @@
 import socket
 import ssl
 import time
+from contextlib import closing
 from itertools import count
 from pathlib import Path
 
@@ -13,12 +14,16 @@ from redis.exceptions import NoPermissionError
 from redis.retry import Retry
 
 from tests.certificates import Authority
+from tests.cluster.test_forming import wait_for_log
+from tests.cluster.test_growing import address
 from tests.conftest import ServerProcess
 from tests.node.test_loading import connect, fill
-from tests.node.tls import TlsServer
+from tests.node.tls import AT_ONCE, TlsServer
 from tests.patience import wait_until
+from tests.processes.fault_proxy import FaultProxy
 from tests.processes.one_server import OneServer
-from tests.processes.trio import Trio, replies_of
+from tests.processes.trio import Trio, TrioProcess, replies_of
+from tests.users.talking import Talk, insist
 
 
 def as_bob(port: int) -> redis.Redis:
@@ -96,7 +101,7 @@ def test_users_outlive_a_restart_and_a_snapshot(tmp_path: Path) -> None:
         before = redis.Redis(port=server.port, username="admin", password="pw").acl_list()
     with ServerProcess(tmp_path) as server:
         with pytest.raises(redis.AuthenticationError):
-            redis.Redis(port=server.port).ping()
+            redis.Redis(port=server.port, retry=AT_ONCE).ping()
         assert redis.Redis(port=server.port, username="admin", password="pw").acl_list() == before
         with pytest.raises(NoPermissionError):
             as_bob(server.port).get("b")
@@ -160,3 +165,60 @@ def test_rights_change_during_a_handshake(tmp_path: Path) -> None:
 def test_nobody_is_a_user_without_a_name(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
         assert server.ask(b'ACL SETUSER "" on nopass +eval') == b"-ERR a user needs a name\r\n"
+
+
+def test_what_a_cut_off_node_lets_in_gets_nothing_and_does_not_stay(tmp_path: Path) -> None:
+    with (
+        closing(FaultProxy(3)) as proxy,
+        OneServer(tmp_path, "--cluster-hold-ms", "300", proxy=proxy) as nodes,
+    ):
+        proxy.node_ids = [own_id(node) for node in nodes.nodes]
+        leader, away = nodes.leader(), nodes.followers()[0]
+        with Talk(away) as bob:
+            insist(leader, "ACL SETUSER bob on >pw ~* &* +@all")
+            wait_until(lambda: bob("AUTH bob pw") == b"OK")
+            assert [bob("MULTI"), bob.until_run("SET a 1")] == [b"OK", b"QUEUED"]
+            place = nodes.nodes.index(away)
+            proxy.cut(*[(a, b) for a in range(3) for b in range(3) if place in (a, b)])
+            proxy.drop_connections()
+            insist(leader, "ACL DELUSER bob")
+            insist(leader, "ACL SETUSER default >sesame")
+            for reply in bob.all("EXEC", "MONITOR", "PUBLISH a b", "ACL SETUSER bob on"):
+                assert "TRYAGAIN no leader has confirmed" in reply
+            with Talk(away) as stranger:
+                assert stranger("PING") == b"PONG"
+                proxy.cut()
+                wait_until(lambda: stranger("PING") == "closed")
+            assert bob("PING") == "closed"
+            assert insist(leader, "GET a") is None
+
+
+def own_id(node: TrioProcess) -> bytes:
+    lines: list[bytes] = node.call("RESPKV.CLUSTER", "NODES").splitlines()
+    return next(line.split()[0] for line in lines if b"myself" in line)
+
+
+def test_a_new_node_without_a_copy_goes_by_the_users_of_its_cluster(tmp_path: Path) -> None:
+    small = ("--cluster-partitions", "1", "--cluster-replication-factor", "1")
+    with Trio(tmp_path, *small, count=1) as trio, Talk(trio.nodes[0]) as admin:
+        assert admin.until_run("ACL SETUSER bob on >pw ~* &* +@all") == b"OK"
+        assert admin.until_run("ACL SETUSER default off") == b"OK"
+        new = TrioProcess(tmp_path / "new", "--cluster-join", address(trio.nodes[0]), *small)
+        trio.nodes.append(new)
+        new.launch()
+        wait_for_log(new, "respkv cluster add")
+        with Talk(new) as stranger:
+            assert admin.until_run(f"CLUSTER MEET 127.0.0.1 {new.port}") == b"OK"
+
+            def is_closed() -> bool:
+                reply = stranger("FLUSHALL")
+                assert reply != b"OK"
+                return bool(reply == "closed")
+
+            wait_until(is_closed)
+        with Talk(new) as bob:
+            assert bob("PING").startswith("NOAUTH")
+            assert bob("AUTH bob pw") == b"OK"
+            assert bob.until_run("PUBLISH a b") == 0
+            assert admin.until_run("ACL DELUSER bob") == 1
+            wait_until(lambda: bob("PING") == "closed")

@@ -1,6 +1,8 @@
 """ACL: users and what they may do (as in Redis 7.0)."""
 
+import logging
 import secrets
+from collections.abc import Callable
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
@@ -16,17 +18,25 @@ from respkv.commands.table import (
     command,
     container,
 )
+from respkv.config import ConfigError
+from respkv.config.words import to_bytes
 from respkv.errors import BadSubcommand, CommandError, WrongArity, quoted
 from respkv.node.asker import Asker
+from respkv.node.config_file import write_whole
 from respkv.node.connection import Connection
+from respkv.node.declared_users import read_acl_file
 from respkv.node.dispatch import LATER
 from respkv.node.node import LOADING_TEXT
-from respkv.node.node_users import DEFAULT
 from respkv.node.refusal_log import REASONS, Refused
+from respkv.users.commands import ORDERED, loading
+from respkv.users.file import read_acl_text
 from respkv.users.refusal import CHANNEL, COMMAND, KEY
 from respkv.users.selector import Selector, has_blanks
+from respkv.users.user import DEFAULT
 from respkv.wire.reply import OK, Reply, SetReply
 from respkv.wire.run import Argv
+
+logger = logging.getLogger("respkv")
 
 _ALWAYS: Final = CONNECTION | NOSCRIPT | LOADING | STALE
 _ADMIN: Final = _ALWAYS | ADMIN
@@ -36,8 +46,14 @@ _DRY_RUN: Final = {
     CHANNEL: b"This user has no permissions to access the '%b' channel",
 }
 _NO_FILE: Final = (
-    b"ERR users are part of the data here, so there is no file to read or write: ACL SETUSER changes "
-    b"them for good"
+    b"ERR This Redis instance is not configured to use an ACL file. You may want to specify users via "
+    b"the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis "
+    b"configuration file set) in order to store users in the Redis configuration."
+)
+_NOT_LOADED: Final = b"ERR %bWARNING: ACL errors detected, no change to the previously active ACL rules was performed"
+_NOT_SAVED: Final = (
+    b"ERR There was an error trying to save the ACLs. Please check the server logs for more "
+    b"information"
 )
 
 container("ACL", group="server")
@@ -59,27 +75,53 @@ def _check_length(argv: Argv, longest: int) -> None:
         raise BadSubcommand(b"ACL", argv[1])
 
 
-def _change(session: Connection, argv: Argv, reply: Reply) -> Reply:
-    """Have users changed; the client's next commands wait until all nodes go by it."""
+def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Reply:
+    """Have users changed; once all nodes go by it, the client gets what `finish` returns."""
     node = session.node
     if node.loading:
         raise CommandError(LOADING_TEXT)
+    is_load = argv[0] == b"RESPKV.LOADUSERS"
+
+    def refresh_all(then: Callable[[], None]) -> None:
+        node.call_soon(lambda: node.users.refresh(lambda: node.tell_of_users(then)))
+
+    def submit() -> None:
+        if session.id in node.clients:  # else its own user may be gone by now
+            session.changes_users = True
+            node.change_users(argv, Asker(0, answered, session.close_unknown))
 
     def answered(done: Reply) -> None:
-        def told() -> None:
-            node.router.answer(session, done if isinstance(done, CommandError) else reply)
-            session.changes_users = False
-            node.call_soon(session.go_on if node.users.may_stay(session) else session.quit)
-
         if isinstance(done, CommandError):
-            told()
+            end(done)
         else:
-            node.call_soon(lambda: node.users.refresh(lambda: node.tell_of_users(told)))
+            refresh_all(lambda: end(finish()))
+
+    def end(reply: Reply) -> None:
+        node.router.answer(session, reply)
+        session.changes_users = False
+        is_replaced = is_load and reply is OK and session.user_name != DEFAULT
+        stays = node.users.may_stay(session) and not is_replaced
+        node.call_soon(session.go_on if stays else session.quit)
 
     session.wait()
-    session.changes_users = True
-    node.change_users(argv, Asker(0, answered, session.close_unknown))
+    if is_load or argv[0] == b"RESPKV.SETUSER":
+        refresh_all(submit)  # so nodes know who had logged in before a password changes
+    else:
+        submit()
     return LATER
+
+
+def save_users(session: Connection, lines: list[bytes], write: Callable[[], Reply]) -> Reply:
+    """Have `write` put these lines into the node's file, once the log says that this is no edit."""
+    digest = read_acl_text(b"", b"\n".join(lines)).digest
+
+    def finish() -> Reply:
+        reply = write()
+        if reply is OK:
+            session.node.users.has_file(digest)
+        return reply
+
+    return _change(session, [b"RESPKV.SAVEUSERS", digest], finish)
 
 
 @command(name="ACL|DELUSER", arity=-3, flags=_ADMIN, group="server")
@@ -88,7 +130,7 @@ def deluser(session: Connection, argv: Argv) -> Reply:
     if DEFAULT in names:
         raise CommandError(b"ERR The 'default' user cannot be removed")
     known = [name for name in names if name in session.node.users.rules]
-    return _change(session, [b"RESPKV.DELUSER", *names], len(known))
+    return _change(session, [b"RESPKV.DELUSER", *names], lambda: len(known))
 
 
 @command(name="ACL|SETUSER", arity=-3, flags=_ADMIN, group="server")
@@ -99,7 +141,7 @@ def setuser(session: Connection, argv: Argv) -> Reply:
     if has_blanks(name):
         raise CommandError(b"ERR Usernames can't contain spaces or null characters")
     first = session.node.users.rules_of(name) if name == DEFAULT else b""
-    return _change(session, [b"RESPKV.SETUSER", name, first or b"", *argv[3:]], OK)
+    return _change(session, [b"RESPKV.SETUSER", name, first or b"", *argv[3:]], lambda: OK)
 
 
 @command(name="ACL|DRYRUN", arity=-4, flags=_ADMIN, group="server")
@@ -154,13 +196,46 @@ def _rules(selector: Selector) -> dict[bytes, Reply]:
 @command(name="ACL|LIST", arity=2, flags=_ADMIN, group="server")
 def acl_list(session: Connection, argv: Argv) -> Reply:
     users = session.node.users
-    return [b"user %b %b" % (name, users.rules_of(name) or b"") for name in users.names()]
+    return list(users.lines(users.names()))
 
 
 @command(name="ACL|LOAD", arity=2, flags=_ADMIN, group="server")
+def load(session: Connection, argv: Argv) -> Reply:
+    config = session.node.config
+    if not config["aclfile"]:
+        raise CommandError(_NO_FILE)
+    try:
+        file = read_acl_file(config)
+    except ConfigError as error:
+        why = str(error).removeprefix(config.acl_path)
+        text = f"ERR Error loading ACLs, opening file '{config['aclfile']}'{why}"
+        raise CommandError(to_bytes(text)) from None
+    if file.errors:
+        raise CommandError(_NOT_LOADED % file.errors)
+
+    def finish() -> Reply:
+        session.node.users.has_file(file.digest)
+        return OK
+
+    return _change(session, loading(file, ORDERED), finish)
+
+
 @command(name="ACL|SAVE", arity=2, flags=_ADMIN, group="server")
-def without_file(session: Connection, argv: Argv) -> Reply:
-    raise CommandError(_NO_FILE)
+def save(session: Connection, argv: Argv) -> Reply:
+    config, users = session.node.config, session.node.users
+    if not config["aclfile"]:
+        raise CommandError(_NO_FILE)
+    lines = users.lines(users.names())
+
+    def write() -> Reply:
+        try:
+            write_whole(config.acl_path, b"\n".join([*lines, b""]))
+        except OSError as error:
+            logger.warning("ACL SAVE: %s: %s", config.acl_path, error.strerror)
+            return CommandError(_NOT_SAVED)
+        return OK
+
+    return save_users(session, lines, write)
 
 
 @command(name="ACL|LOG", arity=-2, flags=_ADMIN, group="server")

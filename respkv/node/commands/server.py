@@ -23,17 +23,18 @@ from respkv.commands.table import (
     command,
     container,
 )
-from respkv.config import InvalidArgument, option_of
+from respkv.config import Config, InvalidArgument, option_of
 from respkv.config.option import Option
 from respkv.config.options import PROTECTED
 from respkv.config.words import to_bytes, to_text
 from respkv.errors import BadSyntax, CommandError, quoted
+from respkv.node.commands.acl import save_users
 from respkv.node.config_file import rewrite_config
 from respkv.node.connection import Connection
 from respkv.node.dispatch import LATER
 from respkv.node.info import info_text, led_entries, master_of, replicas_of
-from respkv.node.node_users import DEFAULT
 from respkv.node.open_files import clients_possible
+from respkv.users.user import DEFAULT
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
@@ -123,6 +124,8 @@ def config_set(session: Connection, argv: Argv) -> Reply:
     _apply(session, names, before)
     for warning in config.take_warnings():
         logger.warning("CONFIG SET: %s", warning)
+    if "requirepass" in names:
+        session.node.users.password_changed()
     session.node.config_changed()
     return OK
 
@@ -161,15 +164,23 @@ def _not_set(name: str, why: str) -> CommandError:
 @command(name="CONFIG|REWRITE", arity=2, flags=_ALWAYS | ADMIN | NOSCRIPT, group="server")
 def config_rewrite(session: Connection, argv: Argv) -> Reply:
     """Write the options in force to the file they came from, and keep its comments."""
-    path = session.node.config.path
-    if path is None:
-        raise CommandError(b"ERR The server is running without a config file")
+    config, users = session.node.config, session.node.users
+    if not config.rewrites_users:
+        return _rewrite(config, None)
+    lines = users.lines(sorted(users.rules))
+    if DEFAULT in users.rules and len(lines) == 1:  # alone it would be read as a requirepass
+        lines = [lines[0].replace(b"user default", b"user default resetpass", 1)]
+    return save_users(session, lines, lambda: _rewrite(config, lines))
+
+
+def _rewrite(config: Config, users: list[bytes] | None) -> Reply:
+    if config.path is None:
+        return CommandError(b"ERR The server is running without a config file")
     try:
-        rewrite_config(session.node.config, path)
+        rewrite_config(config, config.path, users)
     except OSError as error:
-        raise CommandError(
-            b"ERR Rewriting config file: %b" % (error.strerror or str(error)).encode()
-        ) from None
+        why = error.strerror or str(error)
+        return CommandError(b"ERR Rewriting config file: %b" % why.encode())
     return OK
 
 

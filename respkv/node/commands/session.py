@@ -18,8 +18,8 @@ from respkv.errors import BadSyntax, CommandError, InvalidDatabase, SelectInClus
 from respkv.node.connection import Connection
 from respkv.node.dispatch import LATER
 from respkv.node.info import REDIS_VERSION
-from respkv.node.node_users import DEFAULT
 from respkv.replica.batch import database_number
+from respkv.users.user import DEFAULT
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
 

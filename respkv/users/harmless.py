@@ -1,0 +1,26 @@
+"""What a node answers although no leader has confirmed the users: nothing that shows or changes data.
+
+Operators need these most when a node has no majority.
+"""
+
+from typing import Final
+
+from respkv.commands.table import Argv, Command
+
+_NAMES: Final = frozenset(
+    b"""
+    PING ECHO TIME QUIT RESET SELECT READONLY READWRITE ASKING MULTI DISCARD UNWATCH
+    UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE ACL|WHOAMI ACL|CAT ACL|GENPASS ACL|HELP
+    CLIENT|ID CLIENT|INFO CLIENT|GETNAME CLIENT|SETNAME CLIENT|SETINFO CLIENT|REPLY CLIENT|LIST
+    COMMAND COMMAND|COUNT COMMAND|DOCS COMMAND|INFO INFO ROLE SENTINEL LASTSAVE
+    SLOWLOG|LEN LATENCY|LATEST LATENCY|HISTOGRAM
+    CLUSTER|INFO CLUSTER|NODES CLUSTER|SLOTS CLUSTER|SHARDS CLUSTER|LINKS CLUSTER|MYID CLUSTER|KEYSLOT
+    RESPKV.FORM RESPKV.CLUSTER RESPKV.SEMANTICS RESPKV.REPLACEMENT
+    SCRIPT|KILL FUNCTION|KILL FUNCTION|STATS SHUTDOWN
+    """.split()
+)
+
+
+def is_harmless(command: Command, argv: Argv) -> bool:
+    """Return whether the rights that a node knew last are enough for a call."""
+    return command.name in _NAMES or (command.name == b"RESPKV.MEMBERS" and len(argv) == 1)
