@@ -39,6 +39,7 @@ class RespClient:
         password: str = "",
         timeout: float = 2.0,
         tls: "ssl.SSLContext | None" = None,
+        user: str = "",
     ) -> None:
         self.address = f"{host}:{port}"
         self._has_tls = tls is not None
@@ -50,9 +51,9 @@ class RespClient:
         except OSError as error:
             raise self._unreachable(error) from None
         self._replies = ReplyReader(REPLY_BYTES_MAX, "utf-8")
-        if password:
+        if password or user:
             try:
-                self.ask("AUTH", password)
+                self.ask("AUTH", *filter(None, [user]), password)
             except BaseException:
                 self.close()
                 raise

@@ -19,9 +19,11 @@ class Target:
         password: str,
         seconds: float = 2.0,
         tls: "ssl.SSLContext | None" = None,
+        user: str = "",
     ) -> None:
         self.host = host
         self.port = port
+        self.user = user  # empty: default
         self.password = password
         self.seconds = seconds  # that an answer may take
         self.tls = tls  # None: it is reached without
@@ -32,15 +34,15 @@ class Target:
         Raises:
             Refused, Unreachable: the server does not let us in.
         """
-        return RespClient(self.host, self.port, self.password, self.seconds, self.tls)
+        return RespClient(self.host, self.port, self.password, self.seconds, self.tls, self.user)
 
     def another(self, host: str, port: int) -> "Target":
         """Return another node of the same cluster."""
-        return Target(host, port, self.password, tls=self.tls)
+        return Target(host, port, self.password, tls=self.tls, user=self.user)
 
     def patient(self, seconds: float) -> "Target":
         """Return the same node, whose answers may take so long."""
-        return Target(self.host, self.port, self.password, seconds, self.tls)
+        return Target(self.host, self.port, self.password, seconds, self.tls, self.user)
 
     def ask(self, *argv: str) -> dict[str, Any]:
         """Return the JSON that a command answers with.

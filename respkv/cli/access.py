@@ -42,6 +42,7 @@ def defaults() -> dict[str, Any]:
     return {
         "host": os.environ.get("RESPKV_HOST", "127.0.0.1"),
         "port": int(tls_port if has_tls else port),
+        "user": "",
         "password": password_of_server(),
         "tls": has_tls,
         **{
@@ -52,9 +53,10 @@ def defaults() -> dict[str, Any]:
 
 
 def add_options(parser: "argparse.ArgumentParser") -> None:
-    """Declare --host, --port, --password and those of TLS."""
+    """Declare --host, --port, --user, --password and those of TLS."""
     parser.add_argument("--host")
     parser.add_argument("--port", type=int)
+    parser.add_argument("--user")
     parser.add_argument("--password")
     add_tls_options(parser)
     parser.set_defaults(**defaults())

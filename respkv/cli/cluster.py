@@ -196,7 +196,9 @@ def cluster(arguments: list[str]) -> int:
     members.add_verbs(verbs, shared)
     options = parser.parse_args(arguments)
     try:
-        target = Target(options.host, options.port, options.password, tls=tls_of(options))
+        target = Target(
+            options.host, options.port, options.password, tls=tls_of(options), user=options.user
+        )
     except ValueError as error:
         parser.error(str(error))
     if options.verb in ("replace", "upgrade", *members.VERBS):

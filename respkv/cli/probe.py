@@ -9,7 +9,7 @@ from respkv.cli.environment import forget_services
 
 _USAGE = (
     "respkv ping | wait-ready [--timeout S] | healthcheck   [--host H] [--port P] [--password P]\n"
-    "       [--tls --cacert FILE [--cert FILE --key FILE]]"
+    "       [--user U] [--tls --cacert FILE [--cert FILE --key FILE]]"
 )
 
 _WELL = {"ping": "PONG", "wait-ready": "ready"}
@@ -18,11 +18,11 @@ _WELL = {"ping": "PONG", "wait-ready": "ready"}
 class _Options:
     def __init__(self, arguments: list[str]) -> None:
         forget_services()
-        self.host, self.port, self.password = "", 0, ""
+        self.host, self.port, self.user, self.password = "", 0, "", ""
         self.tls = False
         self.timeout = 30.0
         vars(self).update(defaults())
-        names = {"--host", "--port", "--password", "--timeout", *TLS_FILES}
+        names = {"--host", "--port", "--user", "--password", "--timeout", *TLS_FILES}
         at = 0
         while at < len(arguments):
             name = arguments[at]
@@ -48,7 +48,7 @@ def _ask(options: _Options, timeout: float, *argv: str) -> str:
     """Return the answer to a command, or why there is none."""
     try:
         with RespClient(
-            options.host, options.port, options.password, timeout, options.context
+            options.host, options.port, options.password, timeout, options.context, options.user
         ) as client:
             return client.text(*argv)
     except (Refused, Unreachable) as error:

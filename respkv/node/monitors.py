@@ -7,6 +7,7 @@ from typing import Final
 from respkv.commands.table import ADMIN, SCRIPT, SKIP_MONITOR, Command
 from respkv.node.session import Session
 from respkv.node.slow_log import redacted
+from respkv.users.observing import shown_to
 from respkv.wire.run import Argv
 
 _ESCAPES: Final = {
@@ -51,10 +52,10 @@ class Monitors:
         self._show(db, b"lua", argv)
 
     def _show(self, db: int, who: bytes, argv: Argv) -> None:
-        words = b" ".join([_quoted(argument) for argument in redacted(argv)])
-        line = b"+%.6f [%d %b] %b\r\n" % (time.time(), db, who, words)
+        argv, now = redacted(argv), time.time()
         for client in self._clients.values():
-            client.push(line)
+            words = b" ".join([_quoted(argument) for argument in shown_to(client.rights, argv)])
+            client.push(b"+%.6f [%d %b] %b\r\n" % (now, db, who, words))
 
 
 def _quoted(argument: bytes) -> bytes:

@@ -19,6 +19,7 @@ from respkv.node.subscriber_news import SubscriberNews
 from respkv.node.visitor import Visitor
 from respkv.replica.transaction import execute
 from respkv.scripts.cache import is_by_name
+from respkv.users.observing import stats_shown_to
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
@@ -152,7 +153,10 @@ class OneServer:
 
         def answer(replies: list[Reply]) -> None:
             if not client.closing:
-                self._node.router.answer(client, combine(replies))
+                reply = combine(replies)
+                if command.name == b"FUNCTION|STATS":
+                    reply = stats_shown_to(client.rights, reply)
+                self._node.router.answer(client, reply)
                 self._node.call_soon(client.go_on)
 
         def answer_all(replies: dict[int, Reply]) -> None:

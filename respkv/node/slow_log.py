@@ -4,11 +4,12 @@ from collections import deque
 from itertools import islice
 from typing import Final
 
+from respkv.users.observing import REDACTED, shown_to
+from respkv.users.user import User
 from respkv.wire.run import Argv
 
 ARGUMENTS_MAX: Final = 32  # the last of them tells how many more there were
 ARGUMENT_BYTES_MAX: Final = 128
-REDACTED: Final = b"(redacted)"
 _SECRET_OPTIONS: Final = frozenset(
     (
         *(b"REQUIREPASS", b"MASTERAUTH", b"MASTERUSER"),
@@ -27,9 +28,14 @@ class SlowCommand:
         self.number = number
         self.time = time
         self.microseconds = microseconds
-        self.argv = argv
+        self._argv = shortened(argv)
+        self._is_whole = self._argv == argv
         self.peer = peer
         self.name = name
+
+    def argv_for(self, user: User | None) -> Argv:
+        """Return the command as a user may see it."""
+        return list(shown_to(user, self._argv, self._is_whole))
 
 
 class SlowLog:
@@ -46,8 +52,7 @@ class SlowLog:
         self, time: int, microseconds: int, argv: Argv, peer: bytes, name: bytes, most: int
     ) -> None:
         """Add a command, and drop the oldest above `most`."""
-        shown = shortened(redacted(argv))
-        entry = SlowCommand(self._next_number, time, microseconds, shown, peer, name)
+        entry = SlowCommand(self._next_number, time, microseconds, redacted(argv), peer, name)
         self._commands.appendleft(entry)
         self._next_number += 1
         while len(self._commands) > most:

@@ -6,10 +6,10 @@ from typing import Final
 
 from respkv.commands.describe import commands, find
 from respkv.commands.glob import matcher
-from respkv.commands.key_access import accesses
-from respkv.commands.table import ACL_CATEGORIES, NO_AUTH, Argv, Command
+from respkv.commands.table import ACL_CATEGORIES, ADMIN, INTERNAL, NO_AUTH, Argv, Command
 from respkv.errors import CommandError
 from respkv.users.refusal import CHANNEL, COMMAND, KEY, Refusal
+from respkv.users.used_keys import used_keys
 
 READ: Final = 1
 WRITE: Final = 2
@@ -186,19 +186,24 @@ class Selector:
     def refusal(self, command: Command, argv: Argv) -> Refusal | None:
         """Return what this call may not do, None if it may do all."""
         name = command.name
+        if command.flags & INTERNAL:  # what the tools send: no rule can name it
+            name = b"CLUSTER|MEET" if command.flags & ADMIN else b"CLUSTER|NODES"
         if name not in self.commands and not command.flags & NO_AUTH:
             first = self.first_arguments.get(name, ())
             if len(argv) < 2 or argv[1].lower() not in first:
                 return Refusal(COMMAND, 0, command.display_name.encode())
+        if name == b"DEBUG" and not self.all_keys:  # it reads and writes keys, and declares none
+            return Refusal(KEY, 0, b"*")
         if not self.all_keys and command.specs:
-            for position, access in accesses(command, argv):
-                if access != "not_key" and not self._allows_key(argv[position], access):
+            for position, access in used_keys(command, argv):
+                if access != "not_key" and not self.allows_key(argv[position], access):
                     return Refusal(KEY, position, argv[position])
         if not self.all_channels:
             return self._refused_channel(name, argv)
         return None
 
-    def _allows_key(self, key: bytes, access: str) -> bool:
+    def allows_key(self, key: bytes, access: str) -> bool:
+        """Return whether a pattern allows this, in the words of key specifications."""
         words = access.split()
         needed = READ if "access" in words else 0
         if {"insert", "update", "delete"}.intersection(words):

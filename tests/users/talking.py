@@ -33,10 +33,14 @@ class Talk:
     def __call__(self, line: str) -> Any:
         return self.all(line)[0]
 
+    def send(self, *lines: str) -> None:
+        """Send commands whose replies are read later."""
+        self._socket.sendall("".join(f"{line}\r\n" for line in lines).encode())
+
     def all(self, *lines: str) -> list[Any]:
         """Return the replies to commands that are sent at once."""
         try:
-            self._socket.sendall("".join(f"{line}\r\n" for line in lines).encode())
+            self.send(*lines)
             return [self.reply() for _ in lines]
         except ConnectionError:
             return ["closed"]

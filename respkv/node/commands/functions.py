@@ -5,6 +5,7 @@ from respkv.errors import CommandError
 from respkv.keyspace.libraries import Function
 from respkv.node.connection import Connection
 from respkv.replica.refusals import busy_text
+from respkv.users.observing import stats_shown_to
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
 
@@ -36,4 +37,5 @@ def function_stats(session: Connection, argv: Argv) -> Reply:
         b"libraries_count": len(libraries.by_name),
         b"functions_count": len(libraries.functions),
     }
-    return {b"running_script": running, b"engines": {b"LUA": counts}}
+    stats = {b"running_script": running, b"engines": {b"LUA": counts}}
+    return stats_shown_to(session.rights, stats)

@@ -42,8 +42,9 @@ def slowlog_get(session: Connection, argv: Argv) -> Reply:
         raise BadSubcommand(b"SLOWLOG", argv[1])
     if count is None or count < -1:
         raise CommandError(b"ERR count should be greater than or equal to -1")
+    user = session.rights
     return [
-        [found.number, found.time, found.microseconds, list(found.argv), found.peer, found.name]
+        [found.number, found.time, found.microseconds, found.argv_for(user), found.peer, found.name]
         for found in session.node.slow_calls.log.latest(count)
     ]
 
