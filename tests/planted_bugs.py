@@ -23,6 +23,7 @@ from tests.simulation.troubles import profile_of, share_of
 ROOT = Path(__file__).resolve().parent.parent
 CI_SEEDS = 500
 GROWTH = "tests.simulation.growth"
+REVOKING = "tests.simulation.revoking"
 NAME_WIDTH = 43
 WHAT_BROKE_WIDTH = 60
 
@@ -684,6 +685,12 @@ from respkv.wire.run import encode_command
             "number in self.wanted",
         ),
         simulation=GROWTH,
+    ),
+    PlantedBug(
+        "a deleted user, as no leader is asked",
+        "node/node_users.py",
+        [("if client.users_are != UNKNOWN:", "if client.users_are != UNKNOWN or client.rights:")],
+        simulation=REVOKING,
     ),
 ]
 

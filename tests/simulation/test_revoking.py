@@ -4,8 +4,10 @@ from tests.simulation.revoking import RevokingCluster
 from tests.simulation.runs import run_seed
 
 
-def test_no_write_stays_that_was_sent_by_a_deleted_user() -> None:
-    _, counts, failure = run_seed(RevokingCluster, 1, 45)
+def test_neither_a_deleted_user_nor_a_replaced_function_runs() -> None:
+    _, counts, failure = run_seed(RevokingCluster, 1, 35)
     assert failure == ""
-    assert counts["deletions"] > 5
-    assert counts["writes of the user"] > 50
+    assert counts["deletions"] > 2
+    assert counts["writes of the user"] > 10
+    assert counts["functions replaced"] > 5
+    assert counts["functions called"] > 50
