@@ -29,6 +29,7 @@ from bench.growing import growing
 from bench.long_runs import LONG_RUNS
 from bench.one_server import one_server
 from bench.processes import Build
+from bench.production import production
 from bench.report import BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.scenarios import SCENARIOS as ONE_NODE
 from bench.scripts import scripts
@@ -39,6 +40,7 @@ SCENARIOS = {
     **ONE_NODE,
     **DATA_TYPES,
     "scripts": scripts,
+    "production": production,
     "cluster": cluster,
     "one-server": one_server,
     "growing": growing,

@@ -65,6 +65,10 @@ class Figure:
     def add_run(self, build: str, run: Run, value: str) -> None:
         """Take one of a run's values, and the CPU it took."""
         self.add(build, getattr(run, value))
+        self.add_cpu(build, run)
+
+    def add_cpu(self, build: str, run: Run) -> None:
+        """Take the CPU that a run took."""
         self.server_cpu_us.setdefault(build, []).append(run.server_cpu_us)
         self.driver_cpu.setdefault(build, []).append(run.driver_cpu_share)
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 KEYS = 10_000
 VALUE = "x" * 64
 RANDOM = ["-r", str(KEYS)]  # which __rand_int__ is drawn from
-EVAL, EVALSHA = "EVAL", "EVALSHA"
+EVAL, EVALSHA, FCALL = "EVAL", "EVALSHA", "FCALL"
 
 
 @dataclass(frozen=True)
@@ -23,14 +23,20 @@ class Call:
         words += [f"ARGV[{place}]" for place in range(1, len(self.arguments) + 1)]
         return f"return redis.call({', '.join(words)})"
 
+    @property
+    def library(self) -> str:
+        """A library with the script as a function; both have the command's name."""
+        function = f"function(KEYS, ARGV) {self.script} end"
+        return f"#!lua name={self.name}\nredis.register_function('{self.name}', {function})"
+
     def alone(self, tag: str = "key") -> list[str]:
         """Return the command as such, of a random key."""
         return [self.name, _key(tag), *self.arguments]
 
     def by(self, form: str, tag: str = "key") -> list[str]:
-        """Return EVAL or EVALSHA of the script."""
+        """Return EVAL, EVALSHA or FCALL of the script."""
         digest = hashlib.sha1(self.script.encode()).hexdigest()
-        text = self.script if form == EVAL else digest
+        text = {EVAL: self.script, EVALSHA: digest, FCALL: self.name}[form]
         return [form, text, "1", _key(tag), *self.arguments]
 
 
