@@ -257,6 +257,8 @@ def _replication(node: Node) -> Fields:
             "slave_read_only": 0,  # it takes writes, and hands them to the leader
             "replica_announced": 1,
         }
+        if not is_up:  # tools expect the field; -1 is Redis' word for a time that is not known
+            fields["master_link_down_since_seconds"] = -1
     replicas = replicas_of(node)
     fields["connected_slaves"] = len(replicas)
     for position, (place, held, seconds) in enumerate(replicas):

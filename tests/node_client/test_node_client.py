@@ -6,7 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.certificates import Authority
 from tests.conftest import ServerProcess
+from tests.node.tls import TlsServer
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import Trio
 
@@ -36,6 +38,14 @@ def test_what_an_application_does_through_ioredis_cluster(tmp_path: Path) -> Non
     with Trio(tmp_path) as trio:
         run_client("ioredis_cluster.mjs", trio.nodes[0].port)
         assert trio.faults_logged() == []
+
+
+@needs_npm
+def test_ioredis_comes_in_by_tls_as_a_user(tmp_path: Path) -> None:
+    authority = Authority(tmp_path)
+    own, user = authority.issue("server"), ("--user", "app on >pw ~app:* +@all")
+    with TlsServer(tmp_path / "data", *user, authority=authority, own=own) as server:
+        run_client("ioredis_tls.mjs", server.tls_port, authority.cert, *server.client)
 
 
 @needs_npm

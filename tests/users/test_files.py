@@ -120,6 +120,8 @@ def test_the_file_of_one_node_holds_for_all(tmp_path: Path, kind: type[Trio]) ->
         files[0].write_text(CLOSED)
         first.start()
         assert first.ask(b"PUBLISH a b").startswith(b"-NOAUTH")  # without a leader
+        info = as_admin(first, "INFO replication")  # Datadog's check fails without the second
+        assert (b"master_link_status:down" in info) == (b"master_link_down_since" in info)
         second.start()  # with a file that is out of date, but as it was
         assert as_admin(first, "ACL USERS") == [b"admin", b"default"]
         assert as_admin(second, "ACL USERS") == [b"admin", b"default"]
