@@ -20,7 +20,7 @@ class Spent:
 
 def step_of(nanoseconds: int) -> int:
     """Return the number of the step that a duration lies in; each is 3 % wide at most."""
-    shift = max(0, nanoseconds.bit_length() - 6)
+    shift = (nanoseconds >> 6).bit_length()
     return shift * STEPS + (nanoseconds >> shift)
 
 
@@ -119,7 +119,7 @@ class Usage:
         client: object,
     ) -> None:
         if self.counts_durations:
-            step = step_of(min(int(seconds * SECOND), SECOND))
+            step = step_of(int(seconds * 1e9) if seconds < 1.0 else SECOND)
             spent.durations[step] = spent.durations.get(step, 0) + calls
         if seconds >= self.slow_seconds:
             for argv in argvs[:calls]:
