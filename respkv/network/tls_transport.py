@@ -14,7 +14,7 @@ from typing import Any, Final
 from respkv.network.handshakes import Handshakes
 
 HANDSHAKE_SECONDS: Final = 10.0
-READ_BYTES: Final = 64 << 10  # more than a record holds
+READ_BYTES: Final = 16 << 10  # the most that a record holds, so no read leaves a part of one
 
 
 class TlsTransport:
@@ -172,7 +172,7 @@ class TlsTransport:
         parts: list[bytes] = []
         ends = False
         try:
-            while not ends and (self._incoming.pending or self._ssl.pending()):
+            while not ends and self._incoming.pending:
                 part = self._ssl.read(READ_BYTES)
                 parts.append(part)
                 ends = not part
