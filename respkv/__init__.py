@@ -25,6 +25,8 @@ else:
 
     def __getattr__(name: str) -> object:
         """Load a public name when it is used: every server and every pytest imports this module."""
+        if name == "testing":
+            return import_module("respkv.testing")
         if name not in _HOMES:
             raise AttributeError(f"module 'respkv' has no attribute {name!r}")
         return getattr(import_module(f"respkv.embedded.{_HOMES[name]}"), name)

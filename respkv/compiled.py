@@ -7,7 +7,7 @@ that it was made of. RESPKV_COMPILED=no runs the source instead.
 import os
 import sys
 from collections.abc import Sequence
-from importlib.machinery import EXTENSION_SUFFIXES, ExtensionFileLoader, ModuleSpec
+from importlib.machinery import EXTENSION_SUFFIXES, ExtensionFileLoader, ModuleSpec, PathFinder
 from types import ModuleType
 from typing import Final
 
@@ -43,6 +43,19 @@ class CompiledModules:
         """It has run."""
 
 
+class SourceModules:
+    """Finds the package's other modules before pytest does.
+
+    That would rewrite all of them, as they come with a plugin: seconds, wherever it has no cache.
+    """
+
+    def find_spec(
+        self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
+    ) -> ModuleSpec | None:
+        """Return where a module comes from, None for one of another package."""
+        return PathFinder.find_spec(name, path) if name.startswith("respkv.") else None
+
+
 def _starter(name: str) -> str:
     return "init_" + name.replace(".", "___")
 
@@ -65,6 +78,7 @@ def use_source() -> None:
 
 def use_compiled_modules() -> bool:
     """Have `import` take what is compiled; return whether there is anything."""
+    sys.meta_path.insert(0, SourceModules())
     path = os.path.join(os.path.dirname(__file__), LIBRARY + EXTENSION_SUFFIXES[0])
     if os.environ.get("RESPKV_COMPILED") == "no" or not os.path.exists(path):
         return False

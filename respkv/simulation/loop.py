@@ -48,6 +48,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
     def __init__(self, world: World, connect: Connect) -> None:
         self.tasks: dict[NumberedTask, None] = {}  # that are not done, oldest first
+        self.failed_assertion: AssertionError | None = None  # the first that has ended any task
         self._world = world
         self._connect = connect
         self._waiting = WorldSelector(world)
@@ -61,8 +62,14 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         self._tasks_made += 1
         task = NumberedTask(self._tasks_made, work, loop=loop, **settings)
         self.tasks[task] = None
-        task.add_done_callback(self.tasks.pop)
+        task.add_done_callback(self._task_done)
         return task
+
+    def _task_done(self, task: NumberedTask) -> None:
+        del self.tasks[task]
+        error = None if task.cancelled() else task.exception()
+        if isinstance(error, AssertionError):
+            self.failed_assertion = self.failed_assertion or error
 
     def time(self) -> float:
         """Return virtual seconds."""

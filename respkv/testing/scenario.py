@@ -67,7 +67,7 @@ class Setting:
                 stage.begin(self.troubles, round(self.seconds * SECOND))
                 main = asyncio.ensure_future(self.scenario(simulation), loop=loop)
                 error = _failure_of(main, stage, self.seconds + OVERTIME_SECONDS)
-                events = list(stage.events)
+                error, events = loop.failed_assertion or error, list(stage.events)
                 _failure_of(loop.create_task(_tidy(stage, simulation)), stage, OVERTIME_SECONDS)
         return error, events
 

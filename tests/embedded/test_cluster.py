@@ -9,10 +9,12 @@ import redis
 
 import respkv
 
+HOLD_MS = 30_000  # a busy machine may elect at any time
+
 
 @pytest.fixture(scope="module")
 def shared():
-    with respkv.Cluster(one_server=True, cluster_hold_ms=500) as cluster:
+    with respkv.Cluster(one_server=True, cluster_hold_ms=HOLD_MS) as cluster:
         yield cluster
 
 
@@ -54,8 +56,10 @@ def test_a_node_that_is_cut_off_misses_writes_until_it_is_healed(cluster):
     for other in set(cluster.nodes) - {lonely}:
         cluster.cut(lonely, other)
     cluster.leader_of("cut").client().set("cut", 1)
+    lonely.client().config_set("cluster-hold-ms", 1)
     with pytest.raises(redis.exceptions.MasterDownError):
         lonely.client().get("cut")
+    lonely.client().config_set("cluster-hold-ms", HOLD_MS)
     cluster.heal()
     assert lonely.client().get("cut") == b"1"
 

@@ -105,8 +105,8 @@ def test_forked_copies_of_the_program_neither_stop_it_nor_keep_it(left_behind):
 ELSEWHERE = """
 import os, respkv, respkv.testing
 
-with respkv.Cluster(one_server=True) as cluster:
-    client = cluster.client()
+with respkv.Cluster(one_server=True, cluster_hold_ms=30_000) as cluster:
+    client = cluster.client(socket_timeout=None)
     client.set("large", bytes(3_000_000))
     client.save()
     client.eval("redis.call('set', 'small', 1)", 0)

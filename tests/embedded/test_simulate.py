@@ -117,6 +117,17 @@ def test_a_scenario_that_hangs_fails_with_where_it_waits():
         simulate(waits_for_ever, [1], nodes=1)
 
 
+def test_an_assertion_counts_in_a_task_that_nobody_awaits():
+    async def watch():
+        raise AssertionError("seen aside")
+
+    async def scenario(simulation):
+        await asyncio.wait([asyncio.create_task(watch())])
+
+    with pytest.raises(SimulationFailed, match="seen aside"):
+        simulate(scenario, [1])
+
+
 def test_a_failure_that_does_not_repeat_is_told_all_the_same():
     parent = os.getpid()
 
