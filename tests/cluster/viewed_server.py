@@ -9,14 +9,13 @@ import json
 import logging
 import sys
 from pathlib import Path
-from typing import Any
 
 from respkv.cli.server import parse_arguments
 from respkv.cluster.view import ClusterView, NodeInfo
 from respkv.keyspace.keyspace import Keyspace
-from respkv.node import process
 from respkv.node.cluster_service import Follower, Link, Publications
 from respkv.node.node import Node
+from respkv.node.serving import serve
 
 
 def read_view(path: Path) -> ClusterView:
@@ -74,13 +73,10 @@ def main(arguments: list[str]) -> None:
     config = parse_arguments(arguments[1:])
     logging.basicConfig(level=logging.INFO)
 
-    class ViewedProcess(process.Process):
-        def __init__(self, *arguments: Any) -> None:
-            super().__init__(*arguments)
-            self.node.cluster = ViewedCluster(self.node, view)
+    def begun(node: Node) -> None:
+        node.cluster = ViewedCluster(node, view)
 
-    process.Process = ViewedProcess  # type: ignore[misc]
-    process.serve(config)
+    serve(config, begun=begun)
 
 
 if __name__ == "__main__":
