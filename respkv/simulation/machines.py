@@ -43,12 +43,18 @@ class Machines(Generic[Kind]):
                 self.tell(node, number, node.member.network.announcement)
 
     def dialed(self, node: Kind, number: int) -> None:
-        """A node that runs has heard of another member, and reaches it if that runs too."""
+        """A node that runs has heard of another member, and reaches it if that runs too.
+
+        The other one may have been dialing in vain: it is let in from now on.
+        """
         other = self.nodes[self.places[number]]
 
         def open_link() -> None:
             if node.booted and other.booted and other.number == number:
                 self._link_opens(node, other)
+                back = other.member.network.links.get(node.number)
+                if back is not None and not back.up:
+                    other.handle(partial(self._link_opens, other, node))
 
         node.later(MILLISECOND, open_link)
 

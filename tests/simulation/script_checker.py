@@ -5,10 +5,11 @@ A step is (name, argument, whether a script does it); an operation takes some, a
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from itertools import combinations
 from typing import Any
 
 from respkv.scripts.lua_state import KILLED
-from tests.simulation.checker import ANONYMOUS, Operation
+from tests.simulation.checker import ANONYMOUS, Loses, Operation
 
 State = Any  # of one slot's keys; None: they are not there
 Step = tuple[str, Any, bool]
@@ -149,6 +150,26 @@ def _anonymous(operation: Operation, seen: set[bytes]) -> Operation:
         for name, argument, by_script in operation.argument
     )
     return Operation(operation.name, steps, operation.invoked)
+
+
+def losing_elements(history: list[Operation]) -> Loses:
+    """Return whether a list can no longer become what was read of it, last at the history's end.
+
+    Each element is pushed once: it does not come back, and never changes places with another.
+    """
+    at_end = history[-1].result[0]
+    in_order: set[tuple[bytes, bytes]] = set()
+    for operation in history:
+        for one, reply in zip(operation.argument, operation.result or (), strict=False):
+            if one[0] == "read elements" and isinstance(reply, list):
+                in_order.update(combinations(reply, 2))
+
+    def loses(before: State, after: State, _: int) -> bool:
+        if any([each in at_end and each not in after for each in before or ()]):
+            return True
+        return not in_order.isdisjoint(combinations(reversed(after or ()), 2))
+
+    return loses
 
 
 def step(state: State, operation: Operation) -> list[State]:

@@ -14,10 +14,10 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import World
 from tests.simulation import script_texts as texts
-from tests.simulation.checker import Loses, Operation, explain
+from tests.simulation.checker import Operation, explain
 from tests.simulation.connection import SimulatedConnection
 from tests.simulation.marks import Marks
-from tests.simulation.script_checker import Failure, with_anonymous_tokens
+from tests.simulation.script_checker import Failure, losing_elements, with_anonymous_tokens
 from tests.simulation.script_checker import step as step_of_scripts
 from tests.simulation.script_steps import STEPS, Step, Thing, acquiring, reading, releasing, rounds
 from tests.simulation.workload import UNKNOWN_WEIGHT, Call
@@ -210,7 +210,7 @@ class Scripts:
             history = [*thing.history, Operation("read", _what([last]), now, now, [reply])]
             if thing.kind in ("value", "list"):
                 history = with_anonymous_tokens(history)
-            loses = _losing_elements(reply) if thing.kind == "list" else None
+            loses = losing_elements(history) if thing.kind == "list" else None
             broken = explain(history, step=step_of_scripts, loses=loses)
             if broken is not None:
                 raise Violation(f"the history of {thing.tag!r} is not linearizable: {broken}")
@@ -218,15 +218,6 @@ class Scripts:
 
 def _what(steps: list[Step]) -> tuple[tuple[str, Any, bool], ...]:
     return tuple([(step.name, step.argument, step.is_script) for step in steps])
-
-
-def _losing_elements(at_end: list[bytes]) -> Loses:
-    """Return whether an element is taken that is there at the end: each is pushed once."""
-
-    def loses(before: Any, after: Any, _: int) -> bool:
-        return any([each in at_end and each not in after for each in before or ()])
-
-    return loses
 
 
 def _seen(thing: Thing, reply: Any) -> Any:

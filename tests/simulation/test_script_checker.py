@@ -3,7 +3,13 @@
 from typing import Any
 
 from tests.simulation.checker import UNKNOWN, Operation, explain
-from tests.simulation.script_checker import COUNT_MAX, Failure, step, with_anonymous_tokens
+from tests.simulation.script_checker import (
+    COUNT_MAX,
+    Failure,
+    losing_elements,
+    step,
+    with_anonymous_tokens,
+)
 
 WRONG_TYPE = Failure(b"WRONGTYPE Operation against a key holding the wrong kind of value script: x")
 NO_SCRIPT = Failure(b"NOSCRIPT No matching script. Please use EVAL.")
@@ -95,3 +101,12 @@ def test_many_lost_writes_are_judged_quickly() -> None:
     assert is_possible(*with_anonymous_tokens(history))
     history.append(done(220, ("read", None, b"never written")))
     assert not is_possible(*with_anonymous_tokens(history))
+
+
+def test_many_lost_pushes_are_judged_by_the_order_that_was_read() -> None:
+    elements = [b"v%d" % (number * 5 % 12) for number in range(12)]
+    pushes = [lost(at, ("push", element)) for at, element in enumerate(sorted(elements))]
+    history = [*pushes, done(100, ("read elements", None, elements))]
+    assert explain(history, step=step, loses=losing_elements(history)) is None
+    history.append(done(200, ("read elements", None, elements[::-1])))
+    assert explain(history, step=step, loses=losing_elements(history)).startswith("after")
