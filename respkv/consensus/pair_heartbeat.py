@@ -87,6 +87,8 @@ class PairHeartbeats:
         # For each peer, the list that each recent beat stood for, by the beat's number.
         self._sent: dict[int, dict[int, list[Resting]]] = {}
         self._agreed: dict[int, int] = {}  # by peer, the number to acknowledge next
+        # The last list to each peer, and from it (negative), with its digest: most beats repeat it.
+        self._digests: dict[int, tuple[list[Resting], int]] = {}
 
     def add(self, partition: int, raft: Raft) -> None:
         """Include this partition from now on; while it rests, it sends no heartbeats of its own."""
@@ -102,6 +104,8 @@ class PairHeartbeats:
         """Forget a node that is no longer a member."""
         self._sent.pop(peer, None)
         self._agreed.pop(peer, None)
+        self._digests.pop(peer, None)
+        self._digests.pop(-peer, None)
 
     def beats(self) -> list[PairMessage]:
         """Return this tick's heartbeats: one to each node that holds a copy of something here.
@@ -128,7 +132,7 @@ class PairHeartbeats:
         if kind == BEAT:
             self._take_ack(sender, message.acked, ())
             agreeing = self._followed(sender)
-            if digest_of(agreeing) != message.digest:
+            if self._digest(-sender, agreeing) != message.digest:
                 return PairMessage(ASK, self._node_id, sender, message.number)
             for partition, _, _ in agreeing:
                 self._rafts[partition].leader_lives()
@@ -147,7 +151,13 @@ class PairHeartbeats:
     def _beat(self, peer: int, rows: list[Resting]) -> PairMessage:
         self._remember(peer, rows)
         acked = self._agreed.pop(peer, 0)
-        return PairMessage(BEAT, self._node_id, peer, self._number, digest_of(rows), acked)
+        return PairMessage(BEAT, self._node_id, peer, self._number, self._digest(peer, rows), acked)
+
+    def _digest(self, way: int, rows: list[Resting]) -> int:
+        last = self._digests.get(way)
+        if last is None or last[0] != rows:
+            last = self._digests[way] = (rows, digest_of(rows))
+        return last[1]
 
     def _remember(self, peer: int, rows: list[Resting]) -> None:
         sent = self._sent.setdefault(peer, {})

@@ -2,15 +2,16 @@
 
 from collections.abc import Callable
 from heapq import heappop, heappush
-from typing import Protocol
-from zlib import crc32
+from typing import Final, Protocol
 
-from respkv.clock import SeededChance
+from respkv.simulation.chance import BulkChance
 from respkv.simulation.violation import Violation
 
-MILLISECOND = 1000  # times are microseconds
-SECOND = 1000 * MILLISECOND
-EVENTS_AT_ONE_TIME_MAX = 20_000
+MILLISECOND: Final = 1000  # times are microseconds
+SECOND: Final = 1000 * MILLISECOND
+EVENTS_AT_ONE_TIME_MAX: Final = 20_000
+TRACE_PRIME: Final = 1_000_000_007
+SEQUENCE_BITS: Final = 32
 
 
 class World:
@@ -19,17 +20,20 @@ class World:
     def __init__(self, seed: int) -> None:
         self.seed = seed
         self.now = 0
-        self.chance = SeededChance(seed * 2 + 1)
+        self.chance = BulkChance(seed * 2 + 1)
         self.counts: dict[str, int] = {}
         self.trace = 0  # a checksum of everything that happened, to compare two runs
-        self._events: list[tuple[int, int, Callable[[], None]]] = []
+        self._events: list[int] = []  # a heap of time and sequence in one number
+        self._calls: dict[int, Callable[[], None]] = {}  # by event
         self._sequence = 0
         self._events_at_this_time = 0
 
     def after(self, delay: int, call: Callable[[], None]) -> None:
         """Call something `delay` microseconds from now; equal times keep their order."""
         self._sequence += 1
-        heappush(self._events, (self.now + delay, self._sequence, call))
+        event = (self.now + delay << SEQUENCE_BITS) + self._sequence
+        self._calls[event] = call
+        heappush(self._events, event)
 
     def run_until(self, time: int) -> None:
         """Handle events up to `time`.
@@ -38,21 +42,22 @@ class World:
             Violation: so much happens at one time that it would never pass.
         """
         events = self._events
-        while events and events[0][0] <= time:
-            now, sequence, call = heappop(events)
+        while events and events[0] >> SEQUENCE_BITS <= time:
+            event = heappop(events)
+            now = event >> SEQUENCE_BITS
             if now != self.now:
                 self._events_at_this_time = 0
             self._events_at_this_time += 1
             if self._events_at_this_time > EVENTS_AT_ONE_TIME_MAX:
                 raise Violation(f"turns never end at {now} us")
             self.now = now
-            self.trace = crc32(b"%d %d" % (now, sequence), self.trace)
-            call()
+            self.trace = (self.trace * 31 + event) % TRACE_PRIME
+            self._calls.pop(event)()
         self.now = time
 
     def next_time(self) -> int:
         """Return when the next event is due, or a second from now if there is none."""
-        return self._events[0][0] if self._events else self.now + SECOND
+        return self._events[0] >> SEQUENCE_BITS if self._events else self.now + SECOND
 
     def count(self, what: str, number: int = 1) -> None:
         """Count something for the report."""

@@ -20,7 +20,10 @@ INTERPRETED = ("respkv/network/", "respkv/node/runtime.py", "respkv/replica/reco
 BUSY_AS_WELL = (  # here, where a second brings few commands and many turns
     *("respkv/node/cluster.py", "respkv/node/leader_calls.py", "respkv/node/node.py"),
     *("respkv/node/waiting.py", "respkv/log/recovery.py"),
-    *[f"respkv/simulation/{name}.py" for name in ("host", "machine", "machines", "peers", "world")],
+    *[
+        f"respkv/simulation/{name}.py"
+        for name in ("chance", "host", "machine", "machines", "peers", "world")
+    ],
 )
 # `limits` changes them, and a constant would be compiled into the code.
 NOT_CONSTANT = {

@@ -1,10 +1,14 @@
 """What a process keeps in modules of the product; here one process plays many."""
 
 from collections.abc import Callable
+from typing import Final
 
 from respkv.replica import recover
 from respkv.scripts import engine
 from tests.simulation.watched import WatchedReplica
+
+OF_ENGINE: Final = vars(engine)
+OF_RECOVER: Final = vars(recover)
 
 
 class Process:
@@ -15,10 +19,10 @@ class Process:
 
     def run(self, call: Callable[[], object]) -> None:
         """Call something in this process."""
-        outer, engine._engine = engine._engine, self._engine
-        outer_class, vars(recover)["Replica"] = vars(recover)["Replica"], WatchedReplica
+        outer, OF_ENGINE["_engine"] = OF_ENGINE["_engine"], self._engine
+        outer_class, OF_RECOVER["Replica"] = OF_RECOVER["Replica"], WatchedReplica
         try:
             call()
         finally:
-            vars(recover)["Replica"] = outer_class
-            self._engine, engine._engine = engine._engine, outer
+            OF_RECOVER["Replica"] = outer_class
+            self._engine, OF_ENGINE["_engine"] = OF_ENGINE["_engine"], outer
