@@ -57,6 +57,7 @@ class ServerProcess:
             with contextlib.suppress(FileExistsError):
                 (source / "tests").symlink_to(Path.cwd() / "tests")
         with self.log.open("ab") as log:
+            self._log_from = log.tell()
             self.process = subprocess.Popen(
                 [
                     self.python, "-m", *self.program,
@@ -76,7 +77,11 @@ class ServerProcess:
             raise RuntimeError(f"the server did not start:\n{self.log.read_text()}")
 
     def _answers(self) -> bool:
-        return self.ask(b"PING") in (b"+PONG\r\n", b"-NOAUTH Authentication required.\r\n")
+        reply = self.ask(b"PING")
+        if reply.startswith(b"-NOAUTH"):  # said while it loads too; then only its log tells
+            said = self.log.read_bytes()[self._log_from :]
+            return b"ready on" in said or not {"--logfile", "--loglevel"}.isdisjoint(self.options)
+        return reply == b"+PONG\r\n"
 
     def ask(self, line: bytes, seconds: float = 2) -> bytes:
         """Send one inline command; empty when nobody answers."""

@@ -9,8 +9,9 @@ import pytest
 
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.full_disk import full_flag
-from tests.processes.trio import Trio, TrioProcess
+from tests.processes.trio import NOT_RUN, Trio, TrioProcess
 
+REFUSALS = ("MISCONF No room", *NOT_RUN)  # the others while its leadership moves
 MEGABYTE = b"x" * (1 << 20)
 FILLING_WRITES_MAX = 200  # of a megabyte: several segments
 
@@ -36,7 +37,7 @@ def test_others_lead_and_write_until_there_is_room_again(trio: Trio) -> None:
     key = trio.key_led_by(full)
     full_flag(full.directory).touch()
     answer = fill(full, key)
-    assert answer.startswith(("MOVED", "MISCONF No room"))
+    assert answer.startswith(REFUSALS)
     wait_until(lambda: full.port not in trio.leaders(), full.log_text)
     assert trio.at_leader(b"SET", key, b"written elsewhere") == b"OK"
     assert str(full.call(b"SET", key, b"refused")).startswith("MOVED")
@@ -68,4 +69,4 @@ def test_where_all_disks_are_full_leaders_stay_and_say_so(trio: Trio) -> None:
         return any("no follower that is reached takes over" in n.log_text() for n in trio.nodes)
 
     wait_until(say_so)
-    assert all(answer.startswith(("MOVED", "MISCONF No room")) for answer in answers)
+    assert [answer for answer in answers if not answer.startswith(REFUSALS)] == []

@@ -8,7 +8,6 @@ import socket
 from collections.abc import Iterator
 from pathlib import Path
 
-import hiredis
 import pytest
 
 from respkv.wire.run import encode_command
@@ -231,9 +230,5 @@ def test_a_leader_that_hands_over_finishes_what_it_has_begun(tmp_path: Path) -> 
             other = next(node for node in trio.nodes if node is not leader)
             while trio.leader_of(b"l") is leader:
                 other.call("CLUSTER", "FAILOVER")
-            deleted = trio.leader_of(b"l").call("DEL", "l")
-            while isinstance(deleted, hiredis.ReplyError):  # it has moved on, or back
-                assert str(deleted).startswith("MOVED")
-                deleted = trio.leader_of(b"l").call("DEL", "l")
-            assert deleted == 1
+            assert trio.at_leader(b"DEL", b"l") == 1
             assert replies_of(reading, 1) == [items]

@@ -109,7 +109,7 @@ def test_a_cluster_has_functions_at_every_key(tmp_path: Path) -> None:
         assert nodes[0].call("FUNCTION", "LOAD", large) == b"counters"
         for number in range(40):
             key = b"key:%d" % number
-            assert trio.leader_of(key).call("FCALL", "count", "1", key, "3") == 3
+            assert trio.at_leader(b"FCALL", b"count", b"1", key, b"3", key_at=3) == 3
         assert "already exists" in str(nodes[0].call("FUNCTION", "LOAD", large))
         assert "already exists" in str(nodes[1].call("FUNCTION", "LOAD", COUNTER))
         for node in nodes:
@@ -168,7 +168,7 @@ KEYS = [b"key:%d" % number for number in range(80)]  # of all partitions
 
 def versions(trio: Trio) -> set[str]:
     """Return what the function `version` returns at the leaders of all partitions."""
-    return {str(trio.leader_of(key).call("FCALL_RO", "version", "1", key)) for key in KEYS}
+    return {str(trio.at_leader(b"FCALL_RO", b"version", b"1", key, key_at=3)) for key in KEYS}
 
 
 def load_version(node: TrioProcess, number: int) -> str:

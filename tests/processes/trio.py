@@ -225,8 +225,8 @@ class Trio:
         wait_until(is_known, self._logs)
         return found[0]
 
-    def at_leader(self, *argv: bytes, asked: TrioProcess | None = None) -> Any:
-        """Return what whoever leads its first key replies; it is sent again while nobody runs it.
+    def at_leader(self, *argv: bytes, asked: TrioProcess | None = None, key_at: int = 1) -> Any:
+        """Return what whoever leads its key replies; it is sent again while nobody runs it.
 
         Raises:
             OSError: the connection broke, and it may have run.
@@ -235,7 +235,7 @@ class Trio:
 
         def has_run() -> bool:
             with contextlib.suppress(ConnectionRefusedError):
-                replies.append(self.leader_of(argv[1], asked).call(*argv))
+                replies.append(self.leader_of(argv[key_at], asked).call(*argv))
                 return not str(replies[-1]).startswith(NOT_RUN)
             return False
 
