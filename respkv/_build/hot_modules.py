@@ -26,7 +26,7 @@ OTHERS = {
     "keyspace/": ("hash", "list", "members", "order", "set", "slots", "stream", "values", "zset"),
     "log/": ("partition", "records", "wal"),
     "network/": ("peer_link", "peer_network", "peer_protocol", "peer_queue", "tls_transport"),
-    "node/": ("asker", "gathering", "lanes", "partitions", "router", "visitor"),
+    "node/": ("asker", "gathering", "lanes", "node", "partitions", "router", "visitor"),
     "replica/": (
         *("forwarding", "handing_on", "log_clock", "log_writer", "peer_codec", "replica"),
         *("runtime", "transaction", "waiting_reads", "waits"),

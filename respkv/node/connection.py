@@ -116,9 +116,10 @@ class Connection(Dispatcher):
             self.abort()
 
     def _read(self, data: bytes) -> None:
-        """Parse and dispatch; replies that are there already go out at once."""
+        """Parse and dispatch; replies that are there already do not wait for the log."""
         node = self.node
-        node.runtime.current_client = self
+        runtime = node.runtime
+        runtime.current_client = self
         self.users_are = UNKNOWN
         node.router.begin_input()
         parser = self._parser
@@ -142,9 +143,9 @@ class Connection(Dispatcher):
         self._unanswered_bytes += len(data)
         if self._unanswered_bytes > UNANSWERED_BYTES_MAX:
             self._catch_up()
-        node.runtime.current_client = None
+        runtime.current_client = None
         if self.replies:
-            self.send_replies()
+            runtime.input_answered(self)
 
     def _catch_up(self) -> None:
         """Read no more until the commands under way have been answered."""
@@ -253,6 +254,7 @@ class Connection(Dispatcher):
 
     def eof_received(self) -> bool:
         """The client has finished sending; what it sent is still answered."""
+        self.send_replies()
         if self._holds_end or BACKLOG in self._unread_for:
             self._has_ended = True
             self.last_input = self.node.turn_time

@@ -189,6 +189,10 @@ class Host:
             self._ready_clients.append(client)
             self.request_sending()
 
+    def input_answered(self, client: Client) -> None:
+        """Send at once: one client is read at a time."""
+        client.send_replies()
+
     def fail(self, error: BaseException) -> None:
         """Nothing is worked around."""
         raise error
