@@ -155,6 +155,7 @@ class Forwarding:
         self.start = start
         self.sent = 0  # in this term
         self.unanswered = 0  # of these
+        self.given_up: list[int] = []  # numbers that the leader may still wait for
         self.ticks = 0  # since the last answer, or since all were sent again
         self.patience = RESENT_AFTER_TICKS
         self._taken: dict[int, tuple[int, int]] = {}  # by node: its start, and its last number
@@ -168,6 +169,7 @@ class Forwarding:
     def begin_term(self) -> None:
         """Another leader counts from 1."""
         self.sent = self.unanswered = self.ticks = 0
+        self.given_up = []
         self.patience = RESENT_AFTER_TICKS
 
     def begin_leading(self) -> None:
@@ -186,6 +188,15 @@ class Forwarding:
         self.unanswered -= 1
         self.ticks = 0
         self.patience = RESENT_AFTER_TICKS
+        if self.given_up:
+            self.given_up = []  # the leader is past them
+
+    def give_up(self, number: int) -> None:
+        """This node will not learn whether the leader has taken a batch."""
+        self.unanswered -= 1
+        self.ticks = 0
+        self.patience = RESENT_AFTER_TICKS
+        self.given_up.append(number)
 
     def is_late(self) -> bool:
         """Count a tick; return whether what was sent may have been lost."""

@@ -77,6 +77,10 @@ class HandingOn(Running):
         """Send all that the leader has not answered again: some of it may have been lost."""
         forwarding, raft = self._forwarding, self.raft
         if forwarding is not None and raft.role == FOLLOWER and raft.leader_id:
+            for number in forwarding.given_up if self.applied_term == raft.term else ():
+                empty = Batch(0)
+                empty.term, empty.number = raft.term, number
+                self._send_forward(empty, forwarding)
             for batch in self._proposed:
                 if batch.number and batch.term == raft.term:
                     self._send_forward(batch, forwarding)
@@ -202,7 +206,6 @@ class HandingOn(Running):
         It begins anew, here or at another leader. A script that the last leader may have died of
         does not.
         """
-        self._has_older = False
         for batch in self._proposed:
             if not 0 < batch.term < term:
                 continue
@@ -213,6 +216,7 @@ class HandingOn(Running):
             batch.term = batch.index = batch.number = 0
             batch.results = None
             self._has_unproposed = True
+        self._has_older = any([0 < batch.term < self._leading_term for batch in self._proposed])
         if self._forwarding is not None:
             self._forwarding.begin_term()
         self._log_writer.touch(self)

@@ -33,7 +33,7 @@ class ParkedCall:
         self.argv = argv
         self.is_over = self.was_served = False
         self._waiter_id: WaiterId | None = waiter_id
-        self._reason = b""  # to end it, once it is parked again
+        self._reason = b""  # to end it; a new leader may park it again before that is applied
         self._end_wait = end_wait
 
     def unparked(self) -> None:
@@ -58,7 +58,6 @@ class ParkedCall:
 
     def end(self, reason: bytes) -> None:
         """Have an entry end the wait, unless one has already."""
-        if self._waiter_id is None:
-            self._reason = reason
-        else:
+        self._reason = reason
+        if self._waiter_id is not None:
             self._end_wait(self._waiter_id, reason)

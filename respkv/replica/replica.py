@@ -68,8 +68,12 @@ class Replica(HandingOn):
             batch = self._proposed.popleft()
             self.pending_bytes -= batch.payload_bytes
             batch.abandon()
+            if batch.number and self._forwarding is not None:
+                self._forwarding.give_up(batch.number)
             self._done_serial = batch.serial
             self._resolve_unproposed()
+        if term > self.applied_term:
+            self._take_back_lost(term)
         self._committed = deque(entry for entry in self._committed if entry.index > index)
         self._run = None
         self._go_on_from(keyspace, index, term)

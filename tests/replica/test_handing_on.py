@@ -4,9 +4,16 @@ from typing import Any
 
 from respkv.clock import SeededChance
 from respkv.commands.table import resolve
-from respkv.consensus.messages import APPEND, COMMITTED, READ, Message
+from respkv.consensus.messages import APPEND, APPEND_REPLY, COMMITTED, READ, VOTE_REPLY, Message
 from respkv.entry import FORWARDED, NOOP, VOID, Entry
-from respkv.replica.forwarding import Forward, with_origin
+from respkv.keyspace.keyspace import Keyspace
+from respkv.replica.forwarding import (
+    RESENT_AFTER_TICKS,
+    UNANSWERED_MAX,
+    Forward,
+    Origin,
+    with_origin,
+)
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import HandClient, OneVoter
 
@@ -47,6 +54,23 @@ class Follower(OneVoter):
         """Send one message."""
         self.replica.step(Message(kind, LEADER, 1, self.term, **fields))
         self.turns()
+
+    def install(self, index: int) -> None:
+        """Send a snapshot without keys that ends in this term."""
+        self.last = (index, self.term)
+        self.append()
+        assert self.replica.raft.install_snapshot(index, self.term, self.now)
+        self.replica.snapshot_installed(Keyspace(1), index, self.term)
+        self.replica.snapshot_recorded()
+        self.turns()
+
+    def lead(self) -> None:
+        """The replica wins the next term."""
+        self.replica.raft.campaign()
+        self.log_writer.touch(self.replica)
+        self.turns()
+        self.term = self.replica.raft.term
+        self.step(VOTE_REPLY)
 
     def forwarded(self) -> list[tuple[bytes, int]]:
         """Take what was forwarded, as the leader's log has it."""
@@ -107,3 +131,79 @@ def test_who_sent_what_ends_every_process_is_told_so_and_others_go_on() -> None:
     assert other.replies == [b"$-1\r\n"]
     node.elect()
     assert node.forwarded() == []
+
+
+def test_a_leader_with_a_backlog_applies_its_lost_write_once_and_before_later_ones() -> None:
+    node = Follower()
+    client = HandClient()
+    replica, raft = node.replica, node.replica.raft
+    node.lead()
+    kept = node.last = (raft.last_index, node.term)
+    node.write(client, b"APPEND", b"key", b"first")
+    node.term += 1
+    instead = Entry(node.term, kept[0] + 1, node.now, b"", NOOP)
+    replica._awaits_record = True  # so that it is still behind when it leads again
+    node.step(APPEND, index=kept[0], log_term=kept[1], commit=kept[0], entries=[instead])
+    node.lead()
+    replica.snapshot_recorded()
+    node.turns()
+    node.write(client, b"APPEND", b"key", b"second")
+    for _ in range(3):
+        node.step(APPEND_REPLY, index=raft.last_index)
+    assert client.replies == [b":5\r\n", b":11\r\n"]
+
+
+def test_what_a_leader_has_lost_is_handed_on_after_a_snapshot_of_a_later_term() -> None:
+    node = Follower()
+    client = HandClient()
+    node.lead()
+    node.write(client, b"APPEND", b"key", b"once")
+    node.term += 1
+    node.install(node.replica.raft.last_index - 1)
+    node.append(*node.forwarded())
+    assert client.replies == [b":4\r\n"]
+
+
+def numbers(batches: list[tuple[bytes, int]]) -> list[int]:
+    return [Origin(payload).number for payload, _ in batches]
+
+
+def test_batches_count_from_one_after_a_snapshot_of_a_later_term() -> None:
+    node = Follower()
+    node.write(HandClient(), b"SET", b"key", b"old")
+    node.append(*node.forwarded())
+    node.term += 1
+    node.install(20)
+    node.write(HandClient(), b"SET", b"key", b"new")
+    assert numbers(node.forwarded()) == [1]  # the leader would take no other
+
+
+def test_the_leader_does_not_wait_for_batches_that_were_given_up_for_a_snapshot() -> None:
+    node = Follower()
+    lost, client = HandClient(), HandClient()
+    for _ in range(UNANSWERED_MAX):
+        node.write(lost, b"APPEND", b"key", b"lost")
+    node.install(20)
+    assert lost.closed
+    node.write(client, b"APPEND", b"key", b"new")
+    node.forwarded()  # out of turn
+    for _ in range(RESENT_AFTER_TICKS):
+        node.tick()
+    batches = node.forwarded()
+    assert numbers(batches) == list(range(1, UNANSWERED_MAX + 2))
+    node.append(*batches)
+    assert client.replies == [b":3\r\n"]
+
+
+def test_a_wait_whose_time_is_up_while_the_leader_changes_ends() -> None:
+    node = Follower()
+    client = HandClient()
+    node.write(client, b"BLPOP", b"key", b"1")
+    node.append(*node.forwarded())
+    client.waits[0].end(b"TIMEOUT")
+    node.turns()
+    node.forwarded()  # lost with the leader
+    node.elect()
+    while batches := node.forwarded():
+        node.append(*batches)
+    assert client.replies == [b"*-1\r\n"]

@@ -143,9 +143,11 @@ class Cluster(Machines[SimulatedNode]):
             if len(self.leading(partition)) != 1:
                 raise Violation(f"after healing partition {partition} has not one serving leader")
             deadline = self.world.now + SECOND  # a sweep may just be on its way
-            while len({replica.applied_index for replica in copies}) > 1:
+            while len({replica.applied_index for replica in copies}) > 1 or any(
+                [not replica.is_settled for replica in copies]
+            ):
                 if self.world.now > deadline:
-                    applied = sorted(replica.applied_index for replica in copies)
+                    applied = [(each.applied_index, each.is_settled) for each in copies]
                     raise Violation(f"after healing the replicas of {partition} stand at {applied}")
                 self.world.run_until(self.world.now + 10 * MILLISECOND)
             if len({replica.keyspace.digest() for replica in copies}) != 1:

@@ -18,7 +18,10 @@ ROOT = Path(__file__).resolve().parent.parent.parent
 # The simulator has others in place of classes that these hold, or that they name.
 INTERPRETED = ("respkv/network/", "respkv/node/runtime.py", "respkv/replica/recover.py")
 BUSY_AS_WELL = (  # here, where a second brings few commands and many turns
-    *("respkv/node/cluster.py", "respkv/node/leader_calls.py",),
+    *(
+        "respkv/node/cluster.py",
+        "respkv/node/leader_calls.py",
+    ),
     *("respkv/node/waiting.py", "respkv/log/recovery.py"),
     *[
         f"respkv/simulation/{name}.py"

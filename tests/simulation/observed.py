@@ -20,6 +20,7 @@ class Observed:
     connection: Any = None
     number: int = 0  # of the calls on that connection, in the order they were sent
     parked: int = field(default=0, kw_only=True)
+    first_parked: int = field(default=0, kw_only=True)  # each new leader parks it again
     times_out: int = field(default=0, kw_only=True)
     waits: bool = field(default=False, kw_only=True)  # for a key, if nothing is there
     found_nothing: bool = field(default=False, kw_only=True)  # it was answered nil

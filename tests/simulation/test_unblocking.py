@@ -8,7 +8,7 @@ from tests.simulation.unblocking import Unblock, problem
 def wait(completed: int, *, nothing: bool = False, error: bytes = b"") -> Observed:
     """BLPOP, parked at 5 and not timed out before 50."""
     call = Observed(1, completed, error != b"", object(), parked=5, times_out=50, waits=True)
-    call.answered = completed
+    call.answered, call.first_parked = completed, call.parked
     call.found_nothing, call.error = nothing, error
     return call
 

@@ -59,7 +59,7 @@ def problem(calls: Iterable[Observed], unblocks: list[Unblock]) -> str:
 
 def _may_end(unblock: Unblock, call: Observed) -> bool:
     """Return whether the call waited when it was done: it may have been held up behind others."""
-    return 0 < call.parked <= unblock.completed and not 0 < call.answered < unblock.invoked
+    return 0 < call.first_parked <= unblock.completed and not 0 < call.answered < unblock.invoked
 
 
 class Unblocking:

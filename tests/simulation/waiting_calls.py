@@ -46,6 +46,7 @@ def call_of(
             observed.parked = UNKNOWN
             return
         observed.parked = world.now
+        observed.first_parked = observed.first_parked or world.now
         times_out = world.now + waits_ms * CLOCKS_AGREE_PER_MILLE * MILLISECOND // 1000
         if any([not unblock.answered for unblock in observed.connection.unblocks]):
             times_out = world.now

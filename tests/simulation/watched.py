@@ -7,6 +7,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.batch_run import BatchRun
 from respkv.replica.parked_calls import ParkedCall
 from respkv.replica.replica import Replica
+from respkv.simulation.violation import Violation
 from tests.simulation.connection import ObservedConnection
 
 if TYPE_CHECKING:
@@ -30,9 +31,25 @@ class WatchedReplica(Replica):
     def _apply(self, entry: Entry) -> int:
         self._invariants.check_entry(self._host, self, entry)
         applied = super()._apply(entry)
+        self._check_open_batches()
         if entry.index % DIGEST_EVERY == 0:
             self._invariants.state_seen(self._host, entry.index, self.keyspace.digest())
         return applied
+
+    def _check_open_batches(self) -> None:
+        """They wait in the order of the log, in one term, and none for what is decided."""
+        term = numbered = 0
+        has_gap = False
+        for batch in self._proposed:
+            if not batch.term:
+                has_gap = has_gap or batch.needs_entry()
+                continue
+            term = term or batch.term
+            if has_gap or batch.term != term or term < self.applied_term:
+                raise Violation(f"node {self._host.id} has a batch of {batch.term} out of turn")
+            numbered += batch.number > 0
+        if self._forwarding is not None and self._forwarding.unanswered != numbered:
+            raise Violation(f"node {self._host.id} miscounts what it has handed on")
 
     def persisted(self, term: int, index: int) -> bool:
         """What it takes for durable has to be on the disk."""
