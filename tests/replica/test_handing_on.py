@@ -61,7 +61,7 @@ class Follower(OneVoter):
         self.append()
         assert self.replica.raft.install_snapshot(index, self.term, self.now)
         self.replica.snapshot_installed(Keyspace(1), index, self.term)
-        self.replica.snapshot_recorded()
+        self.log_writer.add_snapshot(0, index, self.term, self.replica.snapshot_recorded)
         self.turns()
 
     def lead(self) -> None:
