@@ -199,7 +199,10 @@ class FormingNode:
             genesis = Genesis.decode(data)
             for peer, status in zip(self.peers, statuses, strict=True):
                 if not genesis.number_of(status[0].decode()):
-                    return f"at {_shown(peer)} is a new node: {NOT_A_MEMBER}"
+                    return (
+                        f"at {_shown(peer)} is a new node, and the cluster had not formed yet: give "
+                        "it its directory back, or start all nodes with empty ones"
+                    )
         return ""
 
     def _different_kinds(self, statuses: list[list[bytes]]) -> str:

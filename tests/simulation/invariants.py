@@ -256,6 +256,7 @@ class Invariants:
     def check_genesis(self, node: "SimulatedNode") -> None:
         """A cluster forms once and never twice, and of those who were there at its genesis."""
         self.told(node)
+        node.has_joined = True
         node.let_in = node.let_in or node.told_id in self.cluster.let_in
         if node.is_lost:
             raise Violation(f"node {node.id} has forgotten what it promised and takes part again")

@@ -64,6 +64,7 @@ class SimulatedNode(Machine):
         # What was durable when its disk was lost: from then on it must never take part again.
         self.lost_disk: FaultyDisk | None = None
         self.let_in = False  # unless an operator has given it its place back
+        self.has_joined = False  # ever
         self.power_losses = 700  # per mille: of crashes at a disk operation
         self.told = b""  # the genesis that others have heard this node keeps
         self.told_id = ""

@@ -186,6 +186,7 @@ def test_a_directory_wiped_before_all_have_confirmed_stops_forming() -> None:
     cluster.world.run_until(PATIENCE)
     assert not any(node.booted for node in cluster.nodes.values())
     assert "at 127.0.0.1:7002 is a new node" in cluster.nodes[1].complaint
+    assert "start all nodes with empty ones" in cluster.nodes[1].complaint
 
 
 @pytest.mark.parametrize("number", [1, 2, 3])

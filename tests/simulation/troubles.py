@@ -175,9 +175,10 @@ class Troubles:
             self.world.after(SECOND, self._wipe)
 
     def _may_lose(self, node: "SimulatedNode") -> bool:
-        """One disk, the others go on; two might be a majority."""
+        """One disk, once others know that the cluster has formed; two might be a majority."""
         lost = any(other.is_lost for other in self.cluster.nodes.values())
-        return node.booted and not (lost or self.over)
+        others = [other for other in self.cluster.nodes.values() if other is not node]
+        return node.booted and any([each.has_joined for each in others]) and not (lost or self.over)
 
     def _pause(self, node: "SimulatedNode", milliseconds: int) -> None:
         if node.alive and not node.paused:
