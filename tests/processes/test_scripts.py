@@ -21,7 +21,11 @@ if redis.call('get', KEYS[1]) == ARGV[1] then
 end
 return 0
 """
-ENDLESS = "redis.call('set', KEYS[1], 0) while true do redis.call('incr', KEYS[1]) end"
+ENDLESS = """
+local filler = string.rep('x', 4000)
+redis.call('set', KEYS[1], 0)
+while true do redis.call('incr', KEYS[1]) redis.call('set', 'filler', filler) end
+"""
 HALFWAY = "redis.call('set', KEYS[1], 'written') error('and no further')"
 
 
@@ -48,7 +52,7 @@ def _write(server: ServerProcess) -> Any:
             change(["a", "list"], [50, 51], client=pipeline)
             pipeline.get("a")
             assert pipeline.execute() == [1, b"51"]
-        assert int(client.get("half")) > 100_000  # then it was ended, on every replica alike
+        assert int(client.get("half")) > 1_000  # then it was ended, on every replica alike
         return client.execute_command("DEBUG", "DIGEST")
 
 
