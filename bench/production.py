@@ -19,7 +19,7 @@ from tests.processes.ports import listening_port
 POLICY = "everysec"
 RUNS_IN_SECONDS = 8  # so many runs share the time of one measurement of other scenarios
 TRIAL_REQUESTS = 8_000
-TLS_LENGTH = 4  # its runs are longer and fewer, or 50 handshakes would be a tenth of each
+TLS_LENGTH = 8  # its runs are longer and fewer, or 50 handshakes would be much of each
 TLS_SHARES = {16: 0.8, 1: 0.55}  # by pipeline
 USUAL = "slowlog-log-slower-than 10000 latency-monitor-threshold 0 latency-tracking yes"
 RECORDING = "slowlog-log-slower-than 10000 latency-monitor-threshold 10 latency-tracking yes"
@@ -65,7 +65,7 @@ def production(bench: Bench) -> list[Figure]:
     tls = ("--tls-port", port, "--tls-auth-clients", "no")
     files = ("--tls-cert-file", own.cert, "--tls-key-file", own.key)
     pairs = _pairs(["-p", port, "--tls", "--cacert", authority.cert])
-    for build in bench.respkv_builds():
+    for build in bench.builds:
         with running(build, bench.scratch, POLICY, *tls, *files) as server:
             fill(server.port, KEYS, VALUE.encode())
             with Client(server.port) as client:

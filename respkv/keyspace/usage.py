@@ -15,7 +15,11 @@ class Spent:
     def __init__(self) -> None:
         self.calls: int = 0
         self.seconds: float = 0.0
-        self.durations: dict[int, int] = {}  # calls by `step_of` how long each took
+        self.by_step: list[int] = []  # calls by `step_of` how long each took
+
+    def durations(self) -> dict[int, int]:
+        """Return how many calls each step has that has any, the shortest first."""
+        return {step: calls for step, calls in enumerate(self.by_step) if calls}
 
 
 def step_of(nanoseconds: int) -> int:
@@ -120,7 +124,10 @@ class Usage:
     ) -> None:
         if self.counts_durations:
             step = step_of(int(seconds * 1e9) if seconds < 1.0 else SECOND)
-            spent.durations[step] = spent.durations.get(step, 0) + calls
+            by_step = spent.by_step
+            while len(by_step) <= step:
+                by_step.append(0)
+            by_step[step] += calls
         if seconds >= self.slow_seconds:
             for argv in argvs[:calls]:
                 self.tell_slow(handler, argv, seconds, client)

@@ -315,15 +315,15 @@ def _latencystats(node: Node) -> Fields:
             [f"p{word}={_percentile(spent, percent):.3f}" for word, percent in wanted]
         )
         for name, spent in node.usage.spent.items()
-        if spent.durations
+        if spent.by_step
     }
 
 
 def _percentile(spent: Spent, percent: float) -> float:
     """Return the microseconds within which so many of a hundred calls were done."""
-    calls = percent / 100 * sum(spent.durations.values())
-    for step in sorted(spent.durations):
-        calls -= spent.durations[step]
+    calls = percent / 100 * sum(spent.by_step)
+    for step in spent.durations():
+        calls -= spent.by_step[step]
         if calls <= 0:
             break
     return longest_of(step) / MICROSECOND

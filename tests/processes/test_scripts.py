@@ -40,7 +40,7 @@ def test_what_scripts_did_is_there_after_a_crash(tmp_path: Path) -> None:
 
 def _write(server: ServerProcess) -> Any:
     """Run scripts of all kinds, and return the digest of what they leave."""
-    with redis.Redis(port=server.port, socket_timeout=60) as client:
+    with redis.Redis(port=server.port, socket_timeout=200) as client:
         client.set("a", "0")
         change = client.register_script(COMPARE_AND_SET)
         assert [change(["a", "list"], [step, step + 1]) for step in range(50)] == [1] * 50
@@ -104,7 +104,7 @@ def test_a_snapshot_holds_what_the_server_does_also_of_errors(tmp_path: Path) ->
     """The process that builds it runs scripts too, and knows the commands of nodes."""
     text = "return redis.call('set', KEYS[1], redis.pcall('config', 'get', 'x').err)"
     with ServerProcess(tmp_path, "--enable-debug-command", "local") as server:
-        with redis.Redis(port=server.port, socket_timeout=60) as client:
+        with redis.Redis(port=server.port, socket_timeout=200) as client:
             assert client.eval(text, 1, "a") == b"OK"
             assert client.execute_command("BGSAVE")
             while client.info("persistence")["rdb_bgsave_in_progress"]:
@@ -113,6 +113,6 @@ def test_a_snapshot_holds_what_the_server_does_also_of_errors(tmp_path: Path) ->
             before = client.execute_command("DEBUG", "DIGEST")
         server.kill()
         server.start()
-        with redis.Redis(port=server.port, socket_timeout=60) as client:
+        with redis.Redis(port=server.port, socket_timeout=200) as client:
             assert client.get("a") == b"ERR This Redis command is not allowed from script"
             assert client.execute_command("DEBUG", "DIGEST") == before

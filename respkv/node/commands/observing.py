@@ -110,7 +110,7 @@ def latency_histogram(session: Connection, argv: Argv) -> Reply:
     """How many calls of each command took up to 1, 2, 4, ... microseconds."""
     spent = session.node.usage.spent
     wanted = [to_text(name).lower() for name in argv[2:]]
-    names = [name for name in spent if spent[name].durations]
+    names = [name for name in spent if spent[name].by_step]
     if wanted:
         names = [
             name for each in wanted for name in names if name == each or name.startswith(f"{each}|")
@@ -120,7 +120,7 @@ def latency_histogram(session: Connection, argv: Argv) -> Reply:
 
 def _histogram(spent: Spent) -> Reply:
     counts: dict[int, int] = {}  # by the power of two, in nanoseconds, that is not exceeded
-    for step, calls in spent.durations.items():
+    for step, calls in spent.durations().items():
         power = max(SHORTEST, longest_of(step - 1).bit_length())
         counts[power] = counts.get(power, 0) + calls
     total = 0
