@@ -26,6 +26,8 @@ REPORTS: Final = {  # folder -> what it is about
     "restarts": "Restarts under load, three nodes",
     "one-server": "Three nodes that look like one server",
     "growing": "Nodes that join and leave",
+    "production": "TLS, records of slow commands, and functions",
+    "fixtures": "Fixtures and simulate",
 }
 NO: Final = " NO"
 
