@@ -13,14 +13,17 @@ const { Plugins, Queue, Scheduler, Worker } = createRequire(client)(resque);
 const { Cluster, Redis } = createRequire(resque)("ioredis"); // the one that it compares with
 
 const [port, pid] = process.argv.slice(3).map(Number);
-const until = Date.now() + 60_000;
+const until = Date.now() + 50_000;
 
-const redis =
-  process.argv[2] === "Cluster"
-    ? new Cluster([{ host: "127.0.0.1", port }])
-    : new Redis(port, "127.0.0.1");
-redis.on("error", () => {}); // of connections to the killed node
-const connection = { redis, namespace: "{resque}" };
+function connect() {
+  const redis =
+    process.argv[2] === "Cluster"
+      ? new Cluster([{ host: "127.0.0.1", port }])
+      : new Redis(port, "127.0.0.1");
+  redis.on("error", () => {}); // of connections to the killed node
+  return { redis, namespace: "{resque}" };
+}
+const connection = connect();
 
 let attempts = 0;
 const jobs = {
@@ -43,7 +46,8 @@ const jobs = {
 
 const queue = new Queue({ connection }, jobs);
 const worker = new Worker({ connection, queues: ["math"], timeout: 20 }, jobs);
-const scheduler = new Scheduler({ connection, timeout: 20 });
+// On one connection the worker's EXEC would end the scheduler's WATCH, and a retry could be deleted.
+const scheduler = new Scheduler({ connection: connect(), timeout: 20 });
 const results = new Map();
 const failures = [];
 worker.on("success", (_, job, result) => results.set(`${job.class}(${job.args})`, result));

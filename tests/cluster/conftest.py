@@ -24,6 +24,6 @@ def trio(shared_trio: Trio) -> Trio:
         sizes = [node.call("DBSIZE") for node in shared_trio.nodes]
         return flushed == [b"OK"] * 3 and sizes == [0] * 3
 
-    shared_trio.wait_ready()
+    shared_trio.wait_balanced()
     wait_until(is_empty)  # a leader may change meanwhile: who should lead asks for it
     return shared_trio

@@ -78,7 +78,7 @@ def test_clients_that_leave_while_their_commands_are_held_leave_nothing(trio: Tr
         node.launch()
     for node in trio.nodes:
         node.wait_ready()
-    trio.wait_ready()
+    trio.wait_balanced()
     wait_until(lambda: b"connected_clients:1\r\n" in left.call("INFO", "clients"))
     # What they sent may have run, and nobody was told.
     assert sum(node.call("DBSIZE") for node in trio.nodes) <= 30

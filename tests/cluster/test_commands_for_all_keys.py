@@ -59,8 +59,7 @@ def away(trio: Trio, node: TrioProcess) -> Iterator[list[TrioProcess]]:
         yield others
     finally:
         node.start()
-        trio.wait_ready()
-        wait_until(lambda: node.port in trio.leaders())
+        trio.wait_balanced()
 
 
 def test_flushall_at_any_node_removes_all_keys(filled: Trio) -> None:

@@ -25,6 +25,6 @@ def test_one_save_covers_every_partition_and_the_node_starts_from_it(tmp_path: P
         assert sorted(map(int, durable)) == [*range(PARTITIONS), METADATA]
         node.kill()
         node.start()
-        trio.wait_ready()
+        trio.wait_balanced()
         assert sum(other.call("DBSIZE") for other in trio.nodes) == 200
         assert trio.faults_logged() == []

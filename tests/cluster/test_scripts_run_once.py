@@ -90,7 +90,7 @@ def test_a_state_that_was_never_committed_is_made_anew(tmp_path: Path) -> None:
         with Trio(tmp_path, proxy=proxy) as trio:
             proxy.node_ids = [node.call("CLUSTER", "MYID") for node in trio.nodes]
             proxy.drop_connections()
-            trio.wait_ready()
+            trio.wait_balanced()
             leader, other, _ = trio.nodes
             key = trio.key_led_by(leader)
             assert trio.at_leader(b"SET", key, b"before") == b"OK"

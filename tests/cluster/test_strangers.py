@@ -186,7 +186,7 @@ def test_bits_that_flip_between_nodes_end_connections_and_change_nothing(guarded
                 written += node.call("SET", key, b"value of " + key) == b"OK"
     finally:
         guarded.proxy.flip_bits(0)
-    guarded.trio.wait_ready()
+    guarded.trio.wait_balanced()
     assert written
     for key, value in guarded.values().items():
         assert value in (b"value of " + key, b"x" * 999)

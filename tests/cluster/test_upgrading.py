@@ -40,7 +40,6 @@ def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trio]:
             forget_semantics(node)
         for node in trio.nodes:
             node.launch()
-        trio.wait_ready()
         trio.wait_balanced()
         yield trio
         assert trio.faults_logged() == []
@@ -81,7 +80,7 @@ def test_it_waits_for_every_node_and_is_for_good(trio: Trio) -> None:
     wait_until(lambda: respkv("cluster", "upgrade", "--port", str(two.port)).returncode == 0)
     two.stop()
     two.start()
-    trio.wait_ready()
+    trio.wait_balanced()
     for node in trio.nodes:
         assert (told(node)["semantics"], told(node)["upgrade"]) == (SEMANTICS, None)
     fill(trio)

@@ -359,14 +359,14 @@ TIMES = """
     XREADGROUP GROUP g a STREAMS s >
     XGROUP CREATECONSUMER s g idle
     XREADGROUP GROUP g a STREAMS s 0
-    XCLAIM s g a 0 1-1 IDLE 1000
+    XCLAIM s g a 0 1-1 IDLE 1000000
     XCLAIM s g a 0 2-1 TIME 5 RETRYCOUNT 3
     XPENDING s g - + 10
     XPENDING s g - + 1
     XPENDING s g (1-1 + 10
     XPENDING s g - (3-1 10 a
-    XPENDING s g IDLE 999 - + 10
-    XPENDING s g IDLE 999 - + 1 a
+    XPENDING s g IDLE 999999 - + 10
+    XPENDING s g IDLE 999999 - + 1 a
     XPENDING s g IDLE -1 - + 10
     XINFO CONSUMERS s g
     XINFO CONSUMERS s h
@@ -390,9 +390,9 @@ test_replies_are_those_of_redis = replies_test(CASES)
 def without_times(reply: bytes) -> bytes:
     """Return a reply with its times rounded: some are points in time, some small differences."""
     reply = re.sub(rb":1[0-9]{12}\r\n", b":TIME\r\n", reply)
-    reply = re.sub(rb":1[0-9]{3}\r\n", b":1000\r\n", reply)
+    reply = re.sub(rb":10[0-9]{5}\r\n", b":1000000\r\n", reply)
     reply = re.sub(rb"(idle\r\n):[0-9]+\r\n", rb"\1:IDLE\r\n", reply)
-    return re.sub(rb"(\$1\r\n[ab]\r\n):[0-9]{1,2}(\r\n:[0-9]\r\n)", rb"\1:IDLE\2", reply)
+    return re.sub(rb"(\$1\r\n[ab]\r\n):[0-9]{1,5}(\r\n:[0-9]\r\n)", rb"\1:IDLE\2", reply)
 
 
 @pytest.mark.parametrize("resp", [2, 3])

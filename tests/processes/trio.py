@@ -144,6 +144,8 @@ class Trio:
             if len(self.running()) < len(self.nodes):
                 ended = [node.log_text() for node in self.nodes if node not in self.running()]
                 raise RuntimeError("a node has ended: " + "".join(ended))
+            if type(self) is Trio:  # a node that was slow to start is still to get its partitions
+                self.wait_balanced()
         except BaseException:
             self.__exit__()
             raise
@@ -176,6 +178,7 @@ class Trio:
 
     def wait_balanced(self) -> None:
         """Wait until the ring's choice leads each partition, so that no leader changes unasked."""
+        self.wait_ready()
         kept = json.loads((self.nodes[0].directory / "cluster").read_text())
         genesis = Genesis.decode(kept["genesis"].encode())
         wanted = [
@@ -191,6 +194,7 @@ class Trio:
             )
 
         wait_until(is_balanced, self._logs)
+        self.wait_ready()
 
     def _logs(self) -> str:
         return "\n".join(f"{node.port}:\n{node.log_text()}" for node in self.nodes)
