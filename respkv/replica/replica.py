@@ -44,7 +44,8 @@ class Replica(HandingOn):
             self._look_at_script()
             return
         has_work = self.raft.tick()
-        if self.fatal.tick() or has_work:
+        # Commands may wait for what ends by time alone, such as a handover that nobody takes.
+        if self.fatal.tick() or has_work or not self.is_settled:
             self._log_writer.touch(self)
         self._sweep_if_due()
         self._give_up_old_proposals()

@@ -4,7 +4,16 @@ from typing import Any
 
 from respkv.clock import SeededChance
 from respkv.commands.table import resolve
-from respkv.consensus.messages import APPEND, APPEND_REPLY, COMMITTED, READ, VOTE_REPLY, Message
+from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
+from respkv.consensus.messages import (
+    APPEND,
+    APPEND_REPLY,
+    COMMITTED,
+    READ,
+    TRANSFER_REQUEST,
+    VOTE_REPLY,
+    Message,
+)
 from respkv.entry import FORWARDED, NOOP, VOID, Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.forwarding import (
@@ -207,3 +216,25 @@ def test_a_wait_whose_time_is_up_while_the_leader_changes_ends() -> None:
     while batches := node.forwarded():
         node.append(*batches)
     assert client.replies == [b"*-1\r\n"]
+
+
+def test_a_quiet_leader_writes_again_when_its_successor_never_takes_over() -> None:
+    node = Follower()
+    client = HandClient()
+    raft = node.replica.raft
+    node.lead()
+    raft.paired = True  # as on a node: at rest no message comes for this replica
+    node.step(APPEND_REPLY, index=raft.last_index)
+
+    def rest() -> None:
+        for _ in range(2 * ELECTION_TIMEOUT_TICKS):
+            raft.follower_lives(LEADER, node.term)
+            node.tick()
+
+    rest()
+    node.step(TRANSFER_REQUEST)
+    assert raft.is_handing_over
+    node.write(client, b"SET", b"key", b"value")
+    rest()
+    node.step(APPEND_REPLY, index=raft.last_index)
+    assert client.replies == [b"+OK\r\n"]
