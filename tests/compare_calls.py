@@ -119,7 +119,7 @@ OF_CLUSTERS: Final = """
 
 REFUSALS: Final = (
     *(b" is not taken here: ", b"there would be 2 nodes for 3 copies"),
-    *(b"users are part of the data here", b"modules cannot be loaded here"),
+    b"modules cannot be loaded here",
     *(b"FAILOVER requires connected replicas", b"a Redis replica cannot follow this server"),
     *(b"No scripts in execution right now", b"No samples available for event"),
 )
@@ -132,7 +132,9 @@ class Build:
         directory.mkdir()
         self.path = directory / "respkv.sock"
         file = directory / "respkv.conf"  # CONFIG REWRITE needs one
-        file.write_text(f"unixsocket {self.path}\n{OPTIONS}")
+        users = directory / "users.acl"
+        users.touch()
+        file.write_text(f"unixsocket {self.path}\naclfile {users}\n{OPTIONS}")
         self.process = ServerProcess(directory / "data", program=("respkv", "server", str(file)))
         self.process.python = python
         self.process.start()

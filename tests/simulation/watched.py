@@ -4,7 +4,9 @@ from typing import TYPE_CHECKING
 
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
+from respkv.replica.batch import Handler
 from respkv.replica.batch_run import BatchRun
+from respkv.replica.client import Client
 from respkv.replica.parked_calls import ParkedCall
 from respkv.replica.replica import Replica
 from respkv.simulation.violation import Violation
@@ -67,6 +69,12 @@ class WatchedReplica(Replica):
     def _log_run(self, run: BatchRun) -> bool:
         self._host.simulation.troubles.batch_ran(self._host)
         return super()._log_run(run)
+
+    def _read_in_lease(self, client: Client, handler: Handler, argvs: list[list[bytes]]) -> bool:
+        is_answered = super()._read_in_lease(client, handler, argvs)
+        if is_answered and self._run is not None:  # users notice it only if that batch is lost
+            raise Violation(f"node {self._host.id} reads what is not committed")
+        return is_answered
 
     def _deliver(self, run: BatchRun) -> None:
         self._host.world.count("batches that ran first")
