@@ -337,7 +337,7 @@ class Machine(Host):
         if self._saving:
             return
         due = due_snapshots(self.keepers.values(), self.wal, LOG_BYTES_BETWEEN_SNAPSHOTS)
-        due = [keeper for keeper in due if keeper.partition in self.wal.pinning()]
+        due = [each for each in due if each.is_wanted or each.partition in self.wal.pinning()]
         if due:
             self._saving = True
             child = self.new_child()
