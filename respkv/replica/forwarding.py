@@ -185,18 +185,19 @@ class Forwarding:
 
     def answered(self) -> None:
         """A batch of this node has been applied, or refused."""
-        self.unanswered -= 1
-        self.ticks = 0
-        self.patience = RESENT_AFTER_TICKS
+        self._wait_for_one_less()
         if self.given_up:
             self.given_up = []  # the leader is past them
 
     def give_up(self, number: int) -> None:
         """This node will not learn whether the leader has taken a batch."""
+        self._wait_for_one_less()
+        self.given_up.append(number)
+
+    def _wait_for_one_less(self) -> None:
         self.unanswered -= 1
         self.ticks = 0
         self.patience = RESENT_AFTER_TICKS
-        self.given_up.append(number)
 
     def is_late(self) -> bool:
         """Count a tick; return whether what was sent may have been lost."""

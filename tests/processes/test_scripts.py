@@ -104,7 +104,7 @@ def test_a_snapshot_holds_what_the_server_does_also_of_errors(tmp_path: Path) ->
     """The process that builds it runs scripts too, and knows the commands of nodes."""
     text = "return redis.call('set', KEYS[1], redis.pcall('config', 'get', 'x').err)"
     with ServerProcess(tmp_path, "--enable-debug-command", "local") as server:
-        with redis.Redis(port=server.port, socket_timeout=200) as client:
+        with redis.Redis(port=server.port, socket_timeout=60) as client:
             assert client.eval(text, 1, "a") == b"OK"
             assert client.execute_command("BGSAVE")
             while client.info("persistence")["rdb_bgsave_in_progress"]:
@@ -113,6 +113,6 @@ def test_a_snapshot_holds_what_the_server_does_also_of_errors(tmp_path: Path) ->
             before = client.execute_command("DEBUG", "DIGEST")
         server.kill()
         server.start()
-        with redis.Redis(port=server.port, socket_timeout=200) as client:
+        with redis.Redis(port=server.port, socket_timeout=60) as client:
             assert client.get("a") == b"ERR This Redis command is not allowed from script"
             assert client.execute_command("DEBUG", "DIGEST") == before
