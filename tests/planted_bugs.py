@@ -169,7 +169,7 @@ BUGS = [
         elif client.batch_serial in [batch.serial for batch in self._proposed]:
             for batch in self._proposed:
                 if batch.serial == client.batch_serial:
-                    batch.items.append((client, handler, argvs, client.db, READ))
+                    batch.items.append((client, handler, argvs, client.db, READ, client.author))
         elif client.batch_serial == self._batch.serial:
 """,
             )
@@ -229,7 +229,7 @@ from respkv.wire.run import encode_command
                     command = lookup(b"DEL")
                     assert command is not None
                     self._join_batch(None, command.handler, [argv], LOGGED, db)
-                    self._batch.items[-1] = (None, command.handler, [argv], db, LOGGED)
+                    self._batch.items[-1] = (None, command.handler, [argv], db, LOGGED, self._batch.author)
 """,
             ),
         ],
@@ -690,6 +690,12 @@ from respkv.wire.run import encode_command
         "a deleted user, as no leader is asked",
         "node/node_users.py",
         [("if client.users_are != UNKNOWN:", "if client.users_are != UNKNOWN or client.rights:")],
+        simulation=REVOKING,
+    ),
+    PlantedBug(
+        "rights checked again by one replica only",
+        "replica/replay.py",
+        [("        handler = checked(handler, author, keyspace)\n", "")],
         simulation=REVOKING,
     ),
 ]

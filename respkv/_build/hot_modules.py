@@ -29,7 +29,7 @@ OTHERS = {
     "node/": ("asker", "gathering", "lanes", "node", "partitions", "router", "visitor"),
     "replica/": (
         *("forwarding", "handing_on", "log_clock", "log_writer", "peer_codec", "replica"),
-        *("runtime", "transaction", "waiting_reads", "waits"),
+        *("author", "runtime", "transaction", "waiting_reads", "waits"),
     ),
     "wire/": ("frames",),
 }

@@ -121,7 +121,7 @@ class Connection(Dispatcher):
         runtime = node.runtime
         runtime.current_client = self
         self.users_are = UNKNOWN
-        node.router.begin_input()
+        self.begin_input()
         parser = self._parser
         self.last_input = node.turn_time
         runs = parser.feed(data)
@@ -214,7 +214,7 @@ class Connection(Dispatcher):
         self._holds_end = self._waits_for_long = False
         if waiting is None or self.closing:
             return
-        self.node.router.begin_input()
+        self.begin_input()
         for position, (argvs, raw) in enumerate(waiting):
             self.dispatch(argvs, raw)
             if self.closing:

@@ -35,6 +35,7 @@ from respkv.node.node import LOADING_TEXT, Node
 from respkv.node.pubsub import Subscriptions
 from respkv.node.router import ClusterRouter
 from respkv.node.session import UNKNOWN, ClientTracking, Session
+from respkv.replica.author import Author
 from respkv.replica.batch import database_number, select_in_transaction
 from respkv.replica.client import Wait
 from respkv.replica.refusals import OUT_OF_MEMORY
@@ -47,9 +48,11 @@ from respkv.users.user import DEFAULT, User
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command
 
-# These change how replies are written, or the rights of scripts that are still to be sent to the
-# leader. So they run once all before has been answered.
-CHANGES_REPLIES: Final = frozenset((b"AUTH", b"HELLO", b"RESET", b"CLIENT|REPLY"))
+# These change how replies are written, or the rights of commands that are still on their way. So
+# they run once all before has been answered.
+CHANGES_REPLIES: Final = frozenset(
+    b"AUTH HELLO RESET CLIENT|REPLY ACL|DELUSER ACL|LOAD ACL|SETUSER".split()
+)
 ECHOES: Final = frozenset((b"PING", b"ECHO"))  # they look at nothing but their argument
 # With RESP2 there is no telling a message from a reply, so a subscriber may send only these.
 ALLOWED_TO_SUBSCRIBERS: Final = frozenset(
@@ -81,6 +84,14 @@ class Dispatcher(Session):
         self._watches: list[Watched] = []
         self._blocked_timer: Timer | None = None
         self._comes_again = False  # the command that runs has been put off
+        self._next_author = self.author  # once all is answered that older users have allowed
+
+    def begin_input(self) -> None:
+        """Commands that are dispatched together follow."""
+        router = self.node.router
+        router.begin_input()
+        if self.author is not self._next_author and router.is_idle(self):
+            self.author = self._next_author
 
     def dispatch(self, argvs: list[Argv], raw: bytes) -> None:
         """Run commands of one name and argument count; `raw` is their RESP form."""
@@ -500,9 +511,12 @@ class Dispatcher(Session):
         self.subscriptions = subscriptions
         self._update_special()
 
-    def become(self, name: bytes, user: User) -> None:
+    def become(self, author: Author, user: User) -> None:
         """Be this user from now on, with these rights."""
-        self.user_name = name
+        self.user_name = name = author.name
+        self._next_author = author
+        if name != self.author.name or author.version < self.author.version:
+            self.author = author
         may_do_all = user.may_do_all
         # Others than `default` may be deleted at any time.
         self.rights = None if may_do_all and name == DEFAULT else user

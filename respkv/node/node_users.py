@@ -22,12 +22,13 @@ from respkv.node.loop import Loop
 from respkv.node.pubsub import PATTERN
 from respkv.node.refusal_log import PASSWORD, RefusalLog, Refused
 from respkv.node.session import CURRENT, UNKNOWN, UNSURE, Session
+from respkv.replica.author import FOR_GOOD, Author
 from respkv.replica.client import Client
 from respkv.replica.replica import Replica
 from respkv.users.commands import EDITED, NEED_UPGRADE, STARTED, loading
 from respkv.users.file import Declared
 from respkv.users.harmless import is_harmless
-from respkv.users.refusal import CHANNEL, COMMAND, KEY, Refusal
+from respkv.users.refusal import CHANNEL, COMMAND, KEY
 from respkv.users.sorting import sort_refusal
 from respkv.users.user import DEFAULT, User, hash_of, user_of
 from respkv.wire.reply import Reply
@@ -41,11 +42,6 @@ NO_FILE: Final = b"-"
 HTTP_CLIENT: Final = b"respkv-http"  # the name of the connections of `respkv http`
 ASKING_TICKS: Final = 10  # between two questions of a node that has no copy
 ALL_RIGHTS: Final = b"~* &* +@all"
-REFUSALS: Final = {
-    COMMAND: b"NOPERM this user has no permissions to run the '%b' command",
-    KEY: b"NOPERM this user has no permissions to access one of the keys used as arguments",
-    CHANNEL: b"NOPERM this user has no permissions to access one of the channels used as arguments",
-}
 CHANGED: Final = (
     b"NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. "
     b"This command is no longer allowed for the following reason: %b"
@@ -143,7 +139,12 @@ class NodeUsers:
     def _log_in(self, client: Session, name: bytes, user: User, hashed: bytes) -> None:
         self._logins += 1
         client.login, client.password = self._logins, hashed
-        client.become(name, user)
+        client.become(self._author(name), user)
+
+    def _author(self, name: bytes) -> Author:
+        """A file that the log does not have yet holds here, whatever users the log has."""
+        by_file = self.are_in_doubt and self._file is not None
+        return Author(name, FOR_GOOD if by_file else max(self._version, 0))
 
     # --- the start ---------------------------------------------------------------------------
 
@@ -264,9 +265,9 @@ class NodeUsers:
             is_changed = before.get(name) != self.rules.get(name)
             stays = not (is_loaded and name != DEFAULT) and self.may_stay(client)
             if client.changes_users or (stays and not (is_changed and self._is_shut_out(client))):
-                client.become(name, user or User())
+                client.become(self._author(name), user or User())
             else:
-                client.become(name, User())  # for what it has sent already
+                client.become(self._author(name), User())  # for what it has sent already
                 self._close(client)
         if is_first:
             self._warn_of_requirepass()
@@ -376,7 +377,7 @@ class NodeUsers:
             client.last_command = command.display_name
             context = b"toplevel" if client.transaction is None else b"multi"
             self.refused(client, refusal.kind, context, refusal.thing, client.user_name)
-            raise CommandError(text_of(refusal))
+            raise CommandError(refusal.text())
         sorting = sort_refusal(user, command, argv)
         if sorting and client.transaction is None:  # else EXEC says so, as in Redis
             raise CommandError(sorting)
@@ -418,9 +419,3 @@ def _may_listen(client: Session, user: User) -> bool:
             for name in names
         ]
     )
-
-
-def text_of(refusal: Refusal) -> bytes:
-    """Return the error for a client whose command is refused."""
-    text = REFUSALS[refusal.kind]
-    return text % refusal.thing if refusal.kind == COMMAND else text

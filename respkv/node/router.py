@@ -364,9 +364,9 @@ class ClusterRouter:
 
     def _stream(self, connection: Session, partition: int) -> Stream:
         streams = self._lane(connection).streams
-        stream = streams.get(partition)
-        if stream is None:
+        if (stream := streams.get(partition)) is None:
             stream = streams[partition] = Stream(connection, self.drain, self._moved)
+        stream.author = connection.author
         return stream
 
     def _expect(self, connection: Session, stream: Stream) -> None:

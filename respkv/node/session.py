@@ -8,6 +8,7 @@ from respkv.commands.table import Command
 from respkv.config import BufferLimit
 from respkv.node.prefixes import ClientPrefixes
 from respkv.node.pubsub import Subscriptions
+from respkv.replica.author import Author
 from respkv.replica.client import Client, Wait
 from respkv.replica.transaction import Transaction
 from respkv.users.user import User
@@ -67,6 +68,7 @@ class Session(Client):
         self.monitors = False  # it has sent MONITOR
         self.user_name = b"default"
         self.rights: User | None = None  # None: it may do everything
+        self.limited_user = b""  # with whose rights its scripts run; empty: with all
         self.authenticated = False
         self.password = b""  # the hash of the one that it has logged in with
         self.login = 0  # which of this node's logins that was
@@ -82,7 +84,7 @@ class Session(Client):
         """The client has said who it is."""
         raise NotImplementedError
 
-    def become(self, name: bytes, user: User) -> None:
+    def become(self, author: Author, user: User) -> None:
         """Be this user from now on, with these rights."""
         raise NotImplementedError
 

@@ -7,6 +7,7 @@ from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
 from respkv.commands.table import SCRIPT, lookup
 from respkv.errors import CommandError, InvalidDatabase
 from respkv.keyspace.keyspace import Keyspace
+from respkv.replica.author import NODE, Author
 from respkv.replica.client import Client
 from respkv.replica.forwarding import Forward, Origin
 from respkv.wire.reply import OK, Reply
@@ -20,8 +21,8 @@ COMPOSED: Final = 4  # calls other commands, which are logged in its place
 
 Argv = list[bytes]
 Handler = Callable[[Any, Argv], Reply]
-# client (None: nobody waits), handler, commands of that one handler, database, one of the above
-Item = tuple[Client | None, Handler, list[Argv], int, int]
+# client (None: nobody waits), handler, commands of that one handler, database, one of the above, author
+Item = tuple[Client | None, Handler, list[Argv], int, int, Author]
 
 
 def count_commands(items: list[Item]) -> int:
@@ -40,6 +41,7 @@ class Batch:
         self.since = 0.0  # when the first item came, by the clock of `Usage`
         self.weight = 0  # memory that its commands may need beyond the payload; see weighing.py
         self.payload_db = 0  # database the payload's next command would run in; -1: not known
+        self.author = NODE  # whose the payload's next command would be
         self.term = 0
         self.index = 0
         self.runs_first = False  # the batch runs before it is logged; see batch_run.py
@@ -66,7 +68,7 @@ class Batch:
         return any(
             [
                 kind in (READ, AWAITED_READ) and not is_script(argvs)
-                for *_, argvs, _, kind in self.items
+                for _, _, argvs, _, kind, _ in self.items
             ]
         )
 
@@ -95,7 +97,7 @@ class Batch:
     def abandon(self) -> None:
         """Close the batch's clients; its logged commands still apply if the entry is committed."""
         self.is_abandoned = True
-        for client, _, _, _, _ in self.items:
+        for client, *_ in self.items:
             if client is not None:
                 client.close_unknown()
         self.items = [(None, *item[1:]) for item in self.items if item[4] in (LOGGED, COMPOSED)]
@@ -106,6 +108,12 @@ class Batch:
             number = b"%d" % db
             self.log(b"*2\r\n$6\r\nSELECT\r\n$%d\r\n%b\r\n" % (len(number), number))
             self.payload_db = db
+
+    def sign(self, author: Author) -> None:
+        """Make the payload continue with commands of this author."""
+        if author.version != self.author.version or author.name != self.author.name:
+            self.log(author.encode())
+            self.author = author
 
     def log(self, raw: bytes) -> None:
         """Append one command's RESP bytes to the payload."""

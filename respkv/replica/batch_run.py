@@ -14,7 +14,7 @@ from respkv.keyspace.keyspace import Change, Keyspace
 from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Batch, Item
 from respkv.replica.effects import EntryEffects
 from respkv.replica.serving import serve_ready
-from respkv.replica.transaction import answer_to
+from respkv.replica.transaction import answer_to, checked
 from respkv.scripts.pauses import Run
 from respkv.wire.reply import Reply, frozen
 
@@ -74,10 +74,10 @@ class BatchRun:
     def abandon(self) -> None:
         """Close the batch's clients: this node cannot tell them whether the entry is committed."""
         for outcome in self.outcomes:
-            client, handler, argvs, db, kind = outcome.item
+            client = outcome.item[0]
             if client is not None:
                 client.close_unknown()
-                outcome.item = None, handler, argvs, db, kind
+                outcome.item = None, *outcome.item[1:]
 
     def _run_items(self) -> None:
         keyspace = self._keyspace
@@ -96,21 +96,26 @@ class BatchRun:
             keyspace.applying = False
 
     def _run_item(self, item: Item) -> None:
-        client, handler, argvs, db, kind = item
+        client, handler, argvs, db, kind, author = item
         keyspace, effects, outcome = self._keyspace, self.effects, self._outcome
         if keyspace.db_index != db:
             keyspace.select(db)
         effects.is_logged = kind in (LOGGED, COMPOSED)
         ends = keyspace.usage.ends_of(handler, argvs)
         began = keyspace.usage.clock()
+        run = checked(handler, author, keyspace)
         for argv in argvs:
+            refusal = author.refusal(keyspace, argv) if kind == LOGGED else None
+            if refusal is not None:  # this entry names no authors, so it holds only what has run
+                outcome.replies.append(refusal)
+                continue
             keyspace.applying = kind == LOGGED
             if kind == LOGGED:
                 effects.log(db, argv)
             elif kind == COMPOSED:
                 effects.begin(db)
             try:
-                reply = handler(keyspace, argv)
+                reply = run(keyspace, argv)
             except Exception as error:
                 reply = answer_to(error, argv)
             if isinstance(reply, CommandError):  # a script may return one as well

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from respkv.errors import CommandError
+from respkv.replica.author import NODE, Author
 from respkv.wire.long_reply import Encoded
 from respkv.wire.reply import Reply, encode
 
@@ -38,7 +39,7 @@ class Client:
         self.held: list[tuple[int, Callable[[], None]]] = []
         self.reads_followers: bool = False  # takes what a follower has applied, which may be old
         self.is_parked: bool = False  # its last command waits until an entry answers it
-        self.limited_user: bytes = b""  # with whose rights its scripts run; empty: with all
+        self.author: Author = NODE  # of all its commands that are not answered yet
         self.written_index: int = 0  # of the last entry applied with a write of this client
 
     def hold(self, submit: Callable[[], None]) -> None:

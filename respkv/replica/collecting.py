@@ -1,7 +1,16 @@
 """The batch of this turn: what is put into it, by clients and by the replica itself."""
 
 from respkv.commands.table import Command
-from respkv.replica.batch import AWAITED_READ, LOGGED, READ, Argv, Batch, Handler, is_script
+from respkv.replica.batch import (
+    AWAITED_READ,
+    COMPOSED,
+    LOGGED,
+    READ,
+    Argv,
+    Batch,
+    Handler,
+    is_script,
+)
 from respkv.replica.client import Client
 from respkv.replica.state import ReplicaState
 from respkv.wire.run import encode_command
@@ -20,13 +29,22 @@ class Collecting(ReplicaState):
                 batch = self._cut_batch()
             batch.runs_first |= runs_first
         if client is not None:
-            batch.items.append((client, handler, argvs, client.db if db < 0 else db, kind))
+            author = batch.author if kind in (LOGGED, COMPOSED) else client.author
+            batch.items.append((client, handler, argvs, client.db if db < 0 else db, kind, author))
             client.batch_serial = batch.serial
         else:
-            batch.items.append((None, handler, argvs, 0, kind))
+            batch.items.append((None, handler, argvs, 0, kind, batch.author))
         if len(batch.items) == 1:
             batch.since = self.keyspace.usage.clock()
         self._log_writer.touch(self)
+
+    def _continue_as(self, client: Client) -> None:
+        """Make the payload continue in a client's database, and as its user."""
+        batch = self._batch
+        if client.db != batch.payload_db:
+            batch.select(client.db)
+        if client.author is not batch.author and self.raft.semantics >= 4:
+            batch.sign(client.author)
 
     def _log(self, command: Command, *arguments: bytes) -> None:
         """Log one of the replica's own commands."""

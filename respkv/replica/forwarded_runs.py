@@ -11,6 +11,7 @@ from typing import Final
 from respkv.commands.blocking import Parked
 from respkv.commands.table import SCRIPT, Argv, lookup
 from respkv.errors import CommandError, InvariantViolation
+from respkv.replica.author import NODE, read_author
 from respkv.replica.batch import LOCAL, Handler, Item, select_in_transaction
 from respkv.replica.batch_run import Outcome
 from respkv.replica.effects import encode_watched, read_watched
@@ -21,8 +22,6 @@ from respkv.wire.request import RequestParser
 from respkv.wire.run import encode_command
 
 _ITEM: Final = b"RESPKV.ITEM"
-# No user has this name, so the scripts of a client that is gone may do nothing.
-NOBODY: Final = b" "
 _TRANSACTION: Final = b"RESPKV.TRANSACTION"
 RESULTS_BYTES_MAX: Final = 64 << 20  # of one batch
 TOO_LONG: Final = (
@@ -40,12 +39,12 @@ _REPLY: Final = struct.Struct("<?I")  # whether it is an error, bytes
 def encode_items(items: list[Item]) -> bytes:
     """Return what the leader has to run: the items of a batch, without those of connections."""
     parts: list[bytes] = []
-    for client, handler, argvs, db, kind in items:
+    for client, handler, argvs, db, kind, author in items:
         if kind == LOCAL:
             continue
-        resp, user = (2, NOBODY) if client is None else (client.resp, client.limited_user)
+        resp = 2 if client is None else client.resp
         name = _TRANSACTION if isinstance(handler, Transaction) else _ITEM
-        words = [b"%d" % db, b"%d" % kind, b"%d" % resp, *filter(None, [user])]
+        words = [b"%d" % db, b"%d" % kind, b"%d" % resp, *author.words()]
         parts.append(encode_command([name, *words]))
         if isinstance(handler, Transaction):
             parts += map(encode_watched, handler.watches)
@@ -60,27 +59,26 @@ def read_items(text: bytes) -> tuple[list[Item], list[int]]:
     items: list[Item] = []
     versions: list[int] = []
     transaction: Transaction | None = None
-    user = b""
+    author = NODE
     for argvs, _ in parser.feed(text):
         for argv in argvs:
             name = argv[0]
             if name in (_ITEM, _TRANSACTION):
                 db, kind, resp = map(int, argv[1:4])
-                user = b"".join(argv[4:])
+                author = read_author(argv[4:])
                 versions.append(resp)
                 transaction = Transaction() if name == _TRANSACTION else None
                 handler: Handler | None = transaction
-                items.append(
-                    (None, handler or _unknown, [[b"EXEC"]] if transaction else [], db, kind)
-                )
+                called = [[b"EXEC"]] if transaction else []
+                items.append((None, handler or _unknown, called, db, kind, author))
             elif transaction is not None and name == b"RESPKV.WATCHED":
                 transaction.watches.append(read_watched(argv))
             elif transaction is not None:
-                transaction.commands.append((_handler(argv, user), argv, False))
+                transaction.commands.append((_handler(argv, author.name), argv, False))
             else:
-                _, _, called, db, kind = items[-1]
+                _, _, called, db, kind, _ = items[-1]
                 called.append(argv)
-                items[-1] = None, _handler(argv, user), called, db, kind
+                items[-1] = None, _handler(argv, author.name), called, db, kind, author
     return items, versions
 
 

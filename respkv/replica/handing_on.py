@@ -181,7 +181,7 @@ class HandingOn(Running):
         items = batch.items
         done = 0
         for item in items:
-            client, *_, kind = item
+            client, *_, kind, _ = item
             if kind == LOCAL:
                 self._run_items([item])
             elif results:

@@ -9,7 +9,7 @@ from respkv.errors import CommandError, LogTimeBehind, NotLeader, NotReady, Take
 from respkv.keyspace.keyspace import Watched
 from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, count_commands
 from respkv.replica.client import Client
-from respkv.replica.transaction import Watch, execute
+from respkv.replica.transaction import Watch, checked, execute
 from respkv.replica.waits import Waits
 from respkv.wire.reply import Reply
 
@@ -162,9 +162,10 @@ class Reading(Waits):
         remaining: list[Argv] = []
         ends = keyspace.usage.ends_of(handler, argvs)
         began = keyspace.usage.clock()
+        run = checked(handler, client.author, keyspace)
         try:
             for argv in argvs:
-                replies.append(execute(handler, keyspace, argv))
+                replies.append(execute(run, keyspace, argv))
                 if ends is not None:
                     ends.append(keyspace.usage.clock())
         except LogTimeBehind:
@@ -221,7 +222,9 @@ class Reading(Waits):
         kind = AWAITED_READ if awaited else READ
         if not self._waiting_reads.any_unasked():
             self._waiting_reads.since = self.keyspace.usage.clock()
-        self._waiting_reads.add((client, handler, argvs, client.db, kind), client.batch_serial)
+        self._waiting_reads.add(
+            (client, handler, argvs, client.db, kind, client.author), client.batch_serial
+        )
         client.reads_pending += 1
         self._log_writer.touch(self)
 
@@ -248,7 +251,7 @@ class Reading(Waits):
             if round_ is None:
                 return
             self.keyspace.usage.waited("read", count_commands(round_.items), round_.since)
-            for client, handler, argvs, db, kind in round_.items:
+            for client, handler, argvs, db, kind, _ in round_.items:
                 if client is None:
                     continue
                 awaited = kind == AWAITED_READ
@@ -264,7 +267,7 @@ class Reading(Waits):
 
         Those that are confirmed go with them, else later ones of the same client would overtake.
         """
-        for client, handler, argvs, db, _ in self._waiting_reads.take_all():
+        for client, handler, argvs, db, _, _ in self._waiting_reads.take_all():
             if client is not None:
                 self._join_batch(client, handler, argvs, AWAITED_READ, db)
 

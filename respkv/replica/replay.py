@@ -12,12 +12,13 @@ from respkv.commands.table import CONNECTION, SCRIPT, lookup
 from respkv.entry import COMMANDS, FORWARDED, SEMANTICS, Entry
 from respkv.errors import InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
+from respkv.replica.author import AUTHOR, NODE, read_author
 from respkv.replica.batch import Handler, select_in_transaction
 from respkv.replica.effects import read_watched
 from respkv.replica.forwarding import commands_of
 from respkv.replica.script_marks import ScriptMarks
 from respkv.replica.serving import serve_ready
-from respkv.replica.transaction import Transaction, answer_to
+from respkv.replica.transaction import Transaction, answer_to, checked
 from respkv.scripts import commands as _scripts  # noqa: F401 - declares EVAL
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Run
@@ -48,13 +49,16 @@ def _replay(keyspace: Keyspace, entry: Entry, text: bytes, marks: ScriptMarks | 
     if parser.error is not None or parser.buffered_bytes:
         raise InvariantViolation(f"an entry's payload is not RESP: {text[:64]!r}")
     runs = iter(all_runs)
-    db = 0
+    db, author = 0, NODE
     ready = keyspace.waiters.ready
     keyspace.applying = True
     for argvs, _ in runs:
         name = argvs[0][0]
         handler = _handlers.get(name)
         if handler is None:
+            if name == AUTHOR:
+                author = read_author(argvs[-1][1:])
+                continue
             if name.upper() == b"SELECT":
                 db = int(argvs[-1][1])
                 if db >= len(keyspace.databases):  # this log does not say how many there are
@@ -66,6 +70,7 @@ def _replay(keyspace: Keyspace, entry: Entry, text: bytes, marks: ScriptMarks | 
                 handler = _handler(name, runs, entry, all_runs, marks)
         if keyspace.db_index != db:
             keyspace.select(db)
+        handler = checked(handler, author, keyspace)
         for argv in argvs:
             try:  # as `execute` does; its call alone would cost 60 ns of some 900
                 handler(keyspace, argv)

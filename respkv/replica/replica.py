@@ -358,7 +358,7 @@ class Replica(HandingOn):
 
     def _refuse_batch(self, batch: Batch) -> None:
         """Answer a batch that is certain never to be applied."""
-        for client, handler, argvs, _, kind in batch.items:
+        for client, handler, argvs, _, kind, _ in batch.items:
             if client is None:
                 continue
             for argv in argvs:

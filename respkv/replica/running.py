@@ -13,7 +13,7 @@ from respkv.replica.forwarded_runs import encode_results
 from respkv.replica.forwarding import BEGUN, ENDED, Forward, ForwardAnswer, with_origin
 from respkv.replica.refusals import PENDING_BYTES_MAX, busy_text
 from respkv.replica.serving import serve_ready
-from respkv.replica.transaction import LaterReply, answer_to, execute
+from respkv.replica.transaction import LaterReply, answer_to, checked, execute
 from respkv.replica.writing import ENTRY_BYTES_MAX, Writing
 from respkv.scripts.pauses import Run
 from respkv.steps import Steps
@@ -29,7 +29,7 @@ class Running(Writing):
         keyspace = self.keyspace
         ready = keyspace.waiters.ready
         keyspace.publish = self._runtime.audience.publish
-        for client, handler, argvs, db, kind in items:
+        for client, handler, argvs, db, kind, author in items:
             if kind == LOCAL:
                 if client is not None:
                     for argv in argvs:
@@ -44,9 +44,10 @@ class Running(Writing):
             replies: list[Reply] = []
             ends = keyspace.usage.ends_of(handler, argvs)
             began = keyspace.usage.clock()
+            run = checked(handler, author, keyspace)
             for argv in argvs:
                 try:
-                    replies.append(handler(keyspace, argv))
+                    replies.append(run(keyspace, argv))
                 except Exception as error:
                     replies.append(answer_to(error, argv))
                     keyspace.usage.fail(handler, argv)
@@ -225,7 +226,7 @@ class Running(Writing):
         batch = self._batch
         items, batch.items, batch.runs_first = batch.items, [], True  # the payload still has them
         for item in items:
-            client, handler, argvs, _, kind = item
+            client, handler, argvs, _, kind, _ = item
             if client is None or id(client) in behind:
                 batch.items.append(item)
                 continue
@@ -249,7 +250,7 @@ class Running(Writing):
         """Send the replies and messages of a batch that ran before, and is committed now."""
         audience = self._runtime.audience
         for outcome in run.outcomes:
-            client, *_, kind = outcome.item
+            client, *_, kind, _ = outcome.item
             for channel, message, to_shard in outcome.messages:
                 audience.publish(channel, message, to_shard)
             if client is None:

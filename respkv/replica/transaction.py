@@ -8,6 +8,7 @@ from respkv.commands.table import PUBSUB, RUNS_FIRST, Handler, lookup, resolve
 from respkv.errors import CommandError, InvariantViolation, LogTimeBehind, TakesLong
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.keyspace.usage import Usage
+from respkv.replica.author import NODE, Author
 from respkv.replica.client import Client
 from respkv.replica.effects import EntryEffects
 from respkv.wire.long_reply import joined
@@ -73,6 +74,7 @@ class Transaction:
 
     def __init__(self, client: Client | None = None) -> None:
         self.client = client
+        self.author = NODE  # see `checked`
         self.commands: list[tuple[Handler, list[bytes], bool]] = []
         self.watches: list[Watched] = []
         self.last_db = -1  # the database selected at its end; -1: it has not run
@@ -99,7 +101,7 @@ class Transaction:
             if local:
                 reply = execute(handler, self.client, command_argv)
             else:
-                reply = frozen(execute(handler, keyspace, command_argv))
+                reply = self._run(keyspace, handler, command_argv)
                 # A transaction that only reads is not logged, so no replica counts its commands.
                 if keyspace.applying:
                     keyspace.position += 1
@@ -135,7 +137,7 @@ class Transaction:
                     reply = execute(handler, self.client, command_argv)
             elif flags & RUNS_FIRST or not effects.is_logged:
                 keyspace.applying = False
-                reply = frozen(execute(handler, keyspace, command_argv))
+                reply = self._run(keyspace, handler, command_argv)
             else:
                 reply = self._run_logged(keyspace, effects, handler, command_argv)
             began = keyspace.usage.took(handler, [command_argv], 1, began, self.client)
@@ -145,10 +147,15 @@ class Transaction:
         self.last_db = keyspace.db_index
         return LaterReply(self._finish)
 
-    @staticmethod
+    def _run(self, keyspace: Keyspace, handler: Handler, argv: list[bytes]) -> Reply:
+        return frozen(execute(checked(handler, self.author, keyspace), keyspace, argv))
+
     def _run_logged(
-        keyspace: Keyspace, effects: EntryEffects, handler: Handler, argv: list[bytes]
+        self, keyspace: Keyspace, effects: EntryEffects, handler: Handler, argv: list[bytes]
     ) -> Reply:
+        refusal = self.author.refusal(keyspace, argv)
+        if refusal is not None:
+            return refusal
         try:
             effects.add(keyspace.db_index, argv)
         except CommandError as error:  # there is no room for it
@@ -194,6 +201,16 @@ class Transaction:
         if broken and self.client is not None:
             self.uncount(keyspace.usage)
         return broken
+
+
+def checked(handler: Handler, author: Author, keyspace: Keyspace) -> Handler:
+    """Return the handler, or one that checks each command again if the users have changed."""
+    if author.version >= keyspace.users.version:
+        return handler
+    if isinstance(handler, Transaction):
+        handler.author = author
+        return handler
+    return author.checking(handler)
 
 
 class Watch:

@@ -100,7 +100,7 @@ class Waits(Collecting):
         command = lookup(argv[0])
         if command is None:
             raise InvariantViolation(f"a parked call that is not known here: {argv[0]!r}")
-        self._batch.select(call.client.db)
+        self._continue_as(call.client)
         self._batch.log(encode_command(argv))
         self._join_batch(call.client, command.handler, [argv], LOGGED)
 

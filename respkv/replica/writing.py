@@ -47,16 +47,14 @@ class Writing(Reading):
         batch = self._batch
         if batch.payload_bytes + len(raw) > ENTRY_BYTES_MAX and batch.payload:
             batch = self._cut_batch()
-        if client.db != batch.payload_db:
-            batch.select(client.db)
         if command.flags & RUNS_FIRST:
             if self._leading_term == 0 and batch.has_reads():
                 batch = self._cut_batch()
-                batch.select(client.db)
             batch.runs_first = True
-            batch.items.append((client, command.handler, argvs, client.db, COMPOSED))
+            batch.items.append((client, command.handler, argvs, client.db, COMPOSED, client.author))
         else:
-            batch.items.append((client, command.handler, argvs, client.db, LOGGED))
+            self._continue_as(client)
+            batch.items.append((client, command.handler, argvs, client.db, LOGGED, batch.author))
             batch.payload.append(raw)
         batch.payload_bytes += len(raw)
         client.batch_serial = batch.serial
@@ -107,7 +105,7 @@ class Writing(Reading):
             self._cut_batch()
         batch = self._batch
         batch.runs_first |= transaction.runs_first
-        batch.select(client.db)
+        self._continue_as(client)
         batch.log(b"*1\r\n$5\r\nMULTI\r\n")
         for watched in transaction.watches:
             batch.log(encode_watched(watched))

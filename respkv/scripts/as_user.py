@@ -3,7 +3,7 @@
 from respkv.commands.table import Argv, Handler
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
-from respkv.users.user import User, user_of
+from respkv.users.user import DEFAULT, User, user_of
 from respkv.wire.reply import Reply
 
 
@@ -22,15 +22,16 @@ class AsUser:
             keyspace.user = b""
 
 
-def rights_in(keyspace: Keyspace) -> User | None:
-    """Return with whose rights a script runs; None: it may call everything.
+def rights_in(keyspace: Keyspace, name: bytes) -> User | None:
+    """Return a user's rights at this place of the log; None: it may call everything.
 
     Raises:
         CommandError: the user does not exist any more.
     """
-    if not keyspace.user:
-        return None
-    rules = keyspace.users.rules.get(keyspace.user)
+    rules = keyspace.users.rules.get(name)
     if rules is None:
+        if name in (b"", DEFAULT):
+            return None
         raise CommandError(b"NOPERM the user who has sent this does not exist any more")
-    return user_of(rules)
+    user = user_of(rules)
+    return None if user.may_do_all else user

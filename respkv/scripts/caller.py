@@ -112,7 +112,7 @@ class Caller:
         self._calls = keyspace.usage.calls
         self._tell = keyspace.usage.tell_script_call
         self._user = keyspace.user
-        self._rights = rights_in(keyspace)
+        self._rights = rights_in(keyspace, self._user)
         if self._rights is not None:
             self._checked = -1  # no command is called without a look at it
 

@@ -11,6 +11,7 @@ from respkv.consensus.messages import APPEND_REPLY, Message
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.wal import Wal
 from respkv.replica import running, writing
+from respkv.replica.author import NODE
 from respkv.replica.batch import COMPOSED
 from respkv.replica.forwarded_runs import encode_items
 from respkv.replica.forwarding import BEGUN, ENDED, Forward, ForwardAnswer
@@ -139,7 +140,7 @@ def test_a_follower_hears_of_its_scripts_run_only_when_it_begins() -> None:
     node.replica.forward_as(1)
     term, last = node.replica.raft.term, node.replica.raft.last_index
     script = [b"EVAL", SET, b"1", b"key"]
-    items = encode_items([(HandClient(), resolve(script).handler, [script], 0, COMPOSED)])
+    items = encode_items([(HandClient(), resolve(script).handler, [script], 0, COMPOSED, NODE)])
     node.replica.take_forward(Forward(2, 1, term, 1, 1, True, items))
     node.turns()
     assert node.told == []  # an entry before it is not committed
