@@ -72,10 +72,8 @@ class Snapshots:
         """Start the snapshots that the log has grown long enough for."""
         if not self.last_ok and time.time() - self.began < AFTER_FAILURE_SECONDS:
             return
-        due = due_snapshots(self._keepers(), self._runtime.wal, self._config["snapshot-log-bytes"])
-        if due and self._config["cluster-enabled"]:  # only those that keep the oldest segment
-            pinning = self._runtime.wal.pinning()
-            due = [keeper for keeper in due if keeper.is_wanted or keeper.partition in pinning]
+        between, is_cluster = self._config["snapshot-log-bytes"], self._config["cluster-enabled"]
+        due = due_snapshots(self._keepers(), self._runtime.wal, between, oldest_only=is_cluster)
         if due:
             self._start(due, None)
 

@@ -41,11 +41,18 @@ class SnapshotJob:
 
 
 def due_snapshots(
-    keepers: Iterable["SnapshotKeeper"], wal: Wal, log_bytes_between: int
+    keepers: Iterable["SnapshotKeeper"], wal: Wal, log_bytes_between: int, oldest_only: bool
 ) -> list["SnapshotKeeper"]:
-    """Return those whose next snapshot is wanted; all, if the log has grown enough or room is short."""
+    """Return those whose next snapshot is wanted.
+
+    If the log has grown enough or room is short, all are due, or those that keep its oldest segment.
+    """
     is_long = wal.bytes_held() >= log_bytes_between or wal.is_cramped()
-    return [keeper for keeper in keepers if (is_long or keeper.is_wanted) and keeper.has_news()]
+    due = [keeper for keeper in keepers if (is_long or keeper.is_wanted) and keeper.has_news()]
+    if due and oldest_only:
+        pinning = wal.pinning()
+        return [keeper for keeper in due if keeper.is_wanted or keeper.partition in pinning]
+    return due
 
 
 def begin_snapshots(

@@ -336,8 +336,9 @@ class Machine(Host):
     def _snapshot_if_due(self) -> None:
         if self._saving:
             return
-        due = due_snapshots(self.keepers.values(), self.wal, LOG_BYTES_BETWEEN_SNAPSHOTS)
-        due = [each for each in due if each.is_wanted or each.partition in self.wal.pinning()]
+        due = due_snapshots(
+            self.keepers.values(), self.wal, LOG_BYTES_BETWEEN_SNAPSHOTS, oldest_only=True
+        )
         if due:
             self._saving = True
             child = self.new_child()
