@@ -4,7 +4,9 @@ mypyc would make a library of each module beside it; `respkv/compiled.py` needs 
 library starts faster, and takes a third of the time to build.
 """
 
+import gc
 import os
+import re
 from concurrent.futures import ThreadPoolExecutor
 
 import setuptools
@@ -13,9 +15,11 @@ from mypyc.build import mypycify
 from setuptools.command.build_ext import build_ext
 
 # Sums and products of floats are state: none may be fused, as some processors would.
-FLAGS = ("-g0", "-w", "-ffp-contract=off", "-fvisibility=hidden")
+FLAGS = ("-g0", "-w", "-pipe", "-ffp-contract=off", "-fvisibility=hidden")
 LEVELS = {"command": "-O1", "other": "-Og"}  # -O2 is no faster
-FILES = 4  # of each level
+FILES = 2  # of each level
+RUNTIME = ("bytes_ops.c", "dict_ops.c", "int_ops.c", "list_ops.c")  # mypyc's, used by each command
+TOP_LEVEL = re.compile(r"^char CPyDef_\w+___top_level__\(void\)", re.MULTILINE)  # long, and runs once
 
 
 class BuildLibrary(build_ext):
@@ -56,7 +60,10 @@ def with_library(build):  # type: ignore[no-untyped-def]
 def _library():  # type: ignore[no-untyped-def]
     # The build environment has no dependencies; types were checked before, in one that has.
     options = ["--config-file=", "--ignore-missing-imports", "--follow-imports=silent"]
+    options.append(f"--cache-dir={os.devnull}")
+    gc.disable()  # looking through mypy's objects takes seconds, also at the exit
     made, *_ = mypycify([*options, *hot_modules()], multi_file=True, group_name="respkv")
+    gc.freeze()
     made.name = "respkv." + made.name
     made.extra_compile_args = list(FLAGS)
     made.include_dirs.append("build")
@@ -69,12 +76,15 @@ def _joined(sources):  # type: ignore[no-untyped-def]
     each_command = {
         f"__native_{file.removesuffix('.py').replace('/', '___')}.c"
         for file in files_of(EACH_COMMAND)
-    }
+    }.union(RUNTIME)
     files = {f"build/{level}{number}.c": "" for level in LEVELS for number in range(FILES)}
     lengths = dict.fromkeys(files, 0)
     for source in sorted(sources, key=os.path.getsize, reverse=True):
         level = "command" if os.path.basename(source) in each_command else "other"
         shortest = min([file for file in files if level in file], key=lengths.__getitem__)
+        with open(source, encoding="utf-8") as code:
+            for head in TOP_LEVEL.findall(code.read()):
+                files[shortest] += f'__attribute__((optimize("O0"))) {head};\n'
         files[shortest] += f'#include "{os.path.abspath(source)}"\n'
         lengths[shortest] += os.path.getsize(source)
     for path, text in files.items():
