@@ -26,6 +26,7 @@ from bench.elements import ELEMENT, elements
 from bench.faults import FAULTS, RESUME
 from bench.fixtures import fixtures
 from bench.growing import growing
+from bench.large import huge_commands, many_keys
 from bench.long_runs import LONG_RUNS
 from bench.one_server import one_server
 from bench.processes import Build
@@ -39,6 +40,8 @@ DATA_TYPES = {"types": types, "elements": elements, "containers": containers}
 SCENARIOS = {
     **ONE_NODE,
     **DATA_TYPES,
+    "many-keys": many_keys,
+    "huge-commands": huge_commands,
     "scripts": scripts,
     "production": production,
     "cluster": cluster,
@@ -219,7 +222,7 @@ def _plots(figures: list[Figure], folder: Path) -> None:
     )
     report.plot(
         figures,
-        lambda figure: "3 nodes" in figure.name,
+        lambda figure: "3 nodes" in figure.name and figure.unit == "requests/s",
         "Three nodes on one machine, every write synced by a majority, 64 bytes",
         folder / "cluster.svg",
     )

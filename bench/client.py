@@ -80,8 +80,13 @@ def fill(port: int, keys: int, value: bytes) -> None:
             client.reply()
 
 
-def probe(port: int, seconds: float, event: Callable[[Client], None] | None = None) -> list[float]:
-    """Return latencies in ms of SETs sent one after the other, sorted.
+def probe(
+    port: int,
+    seconds: float,
+    event: Callable[[Client], None] | None = None,
+    until: Callable[[], bool] = lambda: False,
+) -> list[float]:
+    """Return latencies in ms of SETs sent one after the other, sorted; `until` ends it early.
 
     `event` is called once, on a connection of its own, when a tenth of the time has passed; it must
     only send, so that what it waits for is not missing from the latencies.
@@ -90,7 +95,7 @@ def probe(port: int, seconds: float, event: Callable[[Client], None] | None = No
     command = encode_command([b"SET", b"probe", b"x" * 64])
     with Client(port) as client, Client(port) as other:
         started = before = time.perf_counter()
-        while before - started < seconds:
+        while before - started < seconds and not until():
             if event is not None and before - started > seconds / 10:
                 event(other)
                 event = None

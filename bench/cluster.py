@@ -3,6 +3,7 @@
 import os
 import statistics
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 from bench.bench import Bench
@@ -14,6 +15,7 @@ from bench.loads import (
     etcd_command,
     shown_resp,
 )
+from bench.one_server import OneServerNodes
 from bench.processes import Build
 from bench.report import COMPILED, ETCD, FASTEST, PURE, REDIS, Asked, Figure, of_both
 from bench.trios import EtcdNodes, RedisNodes, RespkvNodes, home_of, running_nodes
@@ -23,20 +25,20 @@ LEAST = "a round trip and one fdatasync"
 SYNCS = 200
 
 
-def _plans() -> list[tuple[Figure, Load]]:
+def _plans(nodes: str) -> list[tuple[Figure, Load]]:
     plans = []
     for clients in (1, 32, 128):
-        name = f"SET, 3 nodes, {clients} client{'s' * (clients > 1)}"
+        name = f"SET, {nodes}, {clients} client{'s' * (clients > 1)}"
         asked = {
             PURE: [Asked("≥", 0.5, REDIS)],
             COMPILED: [Asked("≥", 1, FASTEST), Asked("≥", 3, ETCD)],
         }
         plans.append((Figure(name, "requests/s", asked), Load("set", clients)))
-    name = f"SET, 3 nodes, 32 clients -P {PIPELINE}"
+    name = f"SET, {nodes}, 32 clients -P {PIPELINE}"
     asked = of_both(Asked("≥", 40_000))
     plans.append((Figure(name, "requests/s", asked), Load("set", 32, PIPELINE)))
     for clients in (32, 128):
-        name = f"linearizable GET, 3 nodes, {clients} clients"
+        name = f"linearizable GET, {nodes}, {clients} clients"
         asked = {PURE: [Asked("≥", 3, ETCD)], COMPILED: [Asked("≥", 5, ETCD)]}
         plans.append((Figure(name, "requests/s", asked), Load("get", clients)))
     return plans
@@ -45,16 +47,23 @@ def _plans() -> list[tuple[Figure, Load]]:
 def cluster(bench: Bench) -> list[Figure]:
     """SET and linearizable GET of 64 bytes; each kind of cluster in turn, round by round."""
     program = compiled_load(bench.scratch)
-    plans = _plans()
+    plans, as_one = _plans("3 nodes"), _plans("3 nodes, one server")
     alone = Figure("SET p50, 3 nodes, 1 client", "ms", {COMPILED: [Asked("≤", 1.5, LEAST)]})
     for number in range(bench.rounds):
         bench.say(f"three nodes, round {number + 1} of {bench.rounds}")
         if bench.etcd is not None:
             _measure_etcd(bench, bench.etcd, plans)
         for build in bench.builds:
-            _measure_resp(bench, program, build, plans, alone, number)
-    figures = [figure for figure, _ in plans]
-    return [*figures, alone, *map(_cpu_of, figures[1:3])]
+            kind = RedisNodes if build.is_redis else RespkvNodes
+            _measure_resp(bench, program, build, kind, plans, alone, number)
+        for build in bench.respkv_builds():
+            _measure_resp(bench, program, build, OneServerNodes, as_one, None, number)
+    figures, of_one = [figure for figure, _ in plans], [figure for figure, _ in as_one]
+    for figure, beside in zip(of_one, figures, strict=True):  # the peers have only this one form
+        figure.rounds = beside.rounds | figure.rounds
+        figure.server_cpu_us = beside.server_cpu_us | figure.server_cpu_us
+        figure.driver_cpu = beside.driver_cpu | figure.driver_cpu
+    return [*figures, *of_one, alone, *map(_cpu_of, figures[1:3] + of_one[1:3])]
 
 
 def _cpu_of(rate: Figure) -> Figure:
@@ -68,16 +77,17 @@ def _measure_resp(
     bench: Bench,
     program: str,
     build: Build,
+    kind: Callable[[Build, Path], RedisNodes | RespkvNodes],
     plans: list[tuple[Figure, Load]],
-    alone: Figure,
+    alone: Figure | None,
     seed: int,
 ) -> None:
     """redis-server is asked for writes only: its reads are not linearizable."""
     with home_of(bench.scratch) as home:
-        nodes = (RedisNodes if build.is_redis else RespkvNodes)(build, home)
+        nodes = kind(build, home)
         with running_nodes(nodes):
             drive_resp(program, nodes, Load("fill", 8, PIPELINE), 0, seed)
-            if build.name == REDIS:
+            if alone is not None and build.name == REDIS:
                 trip = drive_resp(program, nodes, Load("get", 1), 1, seed)
                 alone.add(LEAST, trip.p50_ms + _sync_ms(home))
             for figure, load in plans:
@@ -85,7 +95,7 @@ def _measure_resp(
                     continue
                 run = drive_resp(program, nodes, load, bench.seconds, seed)
                 figure.add_run(build.name, run, "rps")
-                if load.clients == 1:
+                if alone is not None and load.clients == 1:
                     alone.add(build.name, run.p50_ms)
                 figure.commands[build.name] = nodes.shown()
                 figure.commands[f"driver of {build.name}"] = shown_resp(load, build.is_redis)

@@ -16,8 +16,8 @@ SUCCESS = 0.999
 DOWN_SECONDS = 5.0  # of the node that is killed
 CLIENTS = 32
 SCANNED_KEYS = 1_000_000
-IDLE_NODES, IDLE_PARTITIONS, IDLE_SECONDS = 5, 64, 60
-IDLE_SHARE_MAX = 0.003
+IDLE_SECONDS = 30
+IDLE_PERCENT_MAX = 0.3
 
 
 def availability(bench: Bench) -> list[Figure]:
@@ -84,14 +84,20 @@ def _listing_keys(nodes: RespkvNodes) -> Iterator[None]:
 
 
 def idle(bench: Bench) -> list[Figure]:
-    """What each of five nodes takes of a core while nobody asks anything; the busiest counts."""
-    name = f"core of the busiest of {IDLE_NODES} idle nodes, {IDLE_PARTITIONS} partitions"
-    figure = Figure(name, "share", of_both(Asked("≤", IDLE_SHARE_MAX)))
+    """What each node takes of a core while nobody asks anything; the busiest counts."""
+    return [
+        _idle(bench, 3, "default partitions"),
+        _idle(bench, 5, "64 partitions", "--cluster-partitions", "64"),
+    ]
+
+
+def _idle(bench: Bench, count: int, what: str, *more: str) -> Figure:
+    name = f"the busiest of {count} idle nodes, {what}"
+    figure = Figure(name, "% of a core", of_both(Asked("≤", IDLE_PERCENT_MAX)))
 
     def measure(build: Build) -> None:
         with home_of(bench.scratch) as home:
-            more = ("--cluster-partitions", str(IDLE_PARTITIONS))
-            nodes = RespkvNodes(build, home, *more, count=IDLE_NODES)
+            nodes = RespkvNodes(build, home, *more, count=count)
             with running_nodes(nodes):
                 before = [node.cpu_seconds() for node in nodes.nodes]
                 began = time.monotonic()
@@ -99,13 +105,13 @@ def idle(bench: Bench) -> list[Figure]:
                 after = [node.cpu_seconds() for node in nodes.nodes]
                 elapsed = time.monotonic() - began
         spent = [(last - first) / elapsed for first, last in zip(before, after, strict=True)]
-        figure.add(build.name, max(spent))
+        figure.add(build.name, 100 * max(spent))
         figure.commands[build.name] = nodes.shown()
         bench.say(f"idle, {build.name}: {', '.join(f'{share:.1%}' for share in spent)}")
 
     for build in bench.respkv_builds():
         measure(build)
-    return [figure]
+    return figure
 
 
 LONG_RUNS: dict[str, Callable[[Bench], list[Figure]]] = {

@@ -10,7 +10,7 @@ from bench.client import Client
 from bench.driver import DRIVER, DriverProcess
 from bench.processes import Build
 from bench.report import Asked, Figure, of_both
-from bench.trios import Node, RespkvNodes, home_of, running_nodes
+from bench.trios import Node, RespkvNodes, even_tags, home_of, running_nodes
 
 CALLS = 500  # of one client, in turn at the leader and at a follower
 MORE_MS_MAX = 0.15
@@ -48,6 +48,10 @@ class OneServerNodes(RespkvNodes):
     def is_ready(self) -> bool:
         """Whether all nodes that run have the same leader."""
         return self.leader() is not None
+
+    def endpoints(self) -> list[str]:
+        """Return the leader with all tags, as `load` wants it."""
+        return [f"{self.led_and_others()[0].port}:{','.join(even_tags())}"]
 
     def led_and_others(self) -> tuple[Node, list[Node]]:
         """Return the leader and the other nodes, once they agree."""

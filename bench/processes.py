@@ -141,6 +141,16 @@ class Server(Process):
         self.start_seconds = time.perf_counter() - started
         return self.start_seconds
 
+    def snapshot(self) -> None:
+        """Have it write what it holds, so that its next start has little log to read."""
+        with Client(self.port, START_SECONDS) as client:
+            if not self.build.is_redis:
+                client.call(b"SAVE")
+                return
+            client.call(b"BGREWRITEAOF")
+            while client.info("aof_rewrite_in_progress") != "0":
+                time.sleep(0.01)
+
     def _serves(self) -> bool:
         with contextlib.suppress(OSError, RuntimeError), Client(self.port) as client:
             return client.call(b"SET", b"started", b"1") == b"OK"

@@ -12,7 +12,7 @@ REDIS, VALKEY, ETCD = PEERS = "redis-server", "valkey-server", "etcd"
 PURE, COMPILED = "respkv", "respkv compiled"
 BUILDS = (*PEERS, PURE, COMPILED)
 FASTEST = "the fastest peer"
-GROUPS_A_ROW = 7  # of bars in a plot
+GROUPS_A_ROW = 6  # of bars in a plot
 
 
 class Asked:

@@ -92,13 +92,14 @@ def start(bench: Bench) -> list[Figure]:
 
 
 def memory_and_recovery(bench: Bench) -> list[Figure]:
-    """A million keys: what they weigh, and how fast their log is replayed after kill -9."""
+    """A million keys: what they weigh, and how fast their log and their snapshot load after kill -9."""
     memory = Figure("memory of 1,000,000 keys of 64 bytes", "MB", of_both(Asked("≤", 1.4, FASTEST)))
     asked = {PURE: [Asked("≥", 500_000)], COMPILED: [Asked("≥", 1, FASTEST)]}
     recovery = Figure("recovery from the log", "commands/s", asked)
+    loading = Figure("loading a snapshot", "keys/s", {COMPILED: [Asked("≥", 1, FASTEST)]})
 
     def measure(build: Build) -> None:
-        more = [] if build.is_redis else ["--save", ""]
+        more = ["--auto-aof-rewrite-percentage", "0"] if build.is_redis else ["--save", ""]
         with running(build, bench.scratch, "everysec", *more) as server:
             empty_bytes = server.memory_bytes()
             empty_seconds = _restart(server)
@@ -106,13 +107,15 @@ def memory_and_recovery(bench: Bench) -> list[Figure]:
             memory.add(build.name, (server.memory_bytes() - empty_bytes) / 1e6)
             seconds = _restart(server)
             recovery.add(build.name, KEYS / max(0.001, seconds - empty_seconds))
+            server.snapshot()
+            loading.add(build.name, KEYS / max(0.001, _restart(server) - empty_seconds))
             with Client(server.port) as client:
                 if int(client.call(b"DBSIZE")) < KEYS:
                     raise RuntimeError(f"{build.name} lost keys")
         memory.commands[build.name] = build.shown("everysec", *more)
 
     bench.each("memory and recovery", measure)
-    return [memory, recovery]
+    return [memory, recovery, loading]
 
 
 def _restart(server: Server) -> float:

@@ -1,0 +1,89 @@
+"""One node with ten million keys, and single commands on a million elements."""
+
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+from bench.bench import Bench
+from bench.client import Client, fill, percentile, probe
+from bench.processes import START_SECONDS, Build, running
+from bench.report import Asked, Figure, of_both
+from bench.scenarios import KEYS, VALUE
+from respkv.wire.run import encode_command
+
+POLICY = "everysec"
+ON_ORDER = ("--snapshot-log-bytes", "2gb")  # no snapshot begins but the one that is measured
+TIMES = 10  # as many keys
+ELEMENTS = 1_000_000
+
+
+def many_keys(bench: Bench) -> list[Figure]:
+    """A snapshot under SETs, and a start from it. That takes minutes, so there is one round."""
+    sizes = (KEYS, TIMES * KEYS)
+    saves = [Figure(f"snapshot of {keys:,} keys", "s") for keys in sizes]
+    starts = [Figure(f"start with {keys:,} keys", "s") for keys in sizes]
+    waits = [
+        Figure(f"p99.9 of SETs during the {save.name}: more by", "ms", of_both(Asked("≤", 5)))
+        for save in saves
+    ]
+    for build in bench.respkv_builds():
+        for keys, save, start, wait in zip(sizes, saves, starts, waits, strict=True):
+            bench.say(f"{keys:,} keys, {build.name}")
+            with running(build, bench.scratch, POLICY, *ON_ORDER) as server:
+                fill(server.port, keys, VALUE)
+                quiet = probe(server.port, bench.seconds)
+                seconds, meanwhile = _beside(server.port, server.snapshot)
+                save.add(build.name, seconds)
+                wait.add(build.name, percentile(meanwhile, 0.999) - percentile(quiet, 0.999))
+                server.kill()
+                start.add(build.name, server.start())
+            save.commands[build.name] = build.shown(POLICY, *ON_ORDER)
+    return [*saves, _growth(*saves), *starts, _growth(*starts), *waits]
+
+
+def _growth(few: Figure, many: Figure) -> Figure:
+    figure = Figure(f"{many.name}, of that of {KEYS:,}", "×", of_both(Asked("≤", TIMES)))
+    for build, (seconds,) in many.rounds.items():
+        figure.add(build, seconds / few.rounds[build][0])
+    return figure
+
+
+def huge_commands(bench: Bench) -> list[Figure]:
+    """How long another client waits beside commands that run in one go."""
+    numbers = [b"%d" % (number * 7_919 % ELEMENTS) for number in range(ELEMENTS)]
+    argvs = {
+        "RPUSH": [b"RPUSH", b"list", *numbers],
+        "SADD": [b"SADD", b"set", *numbers],
+        "ZUNIONSTORE": [b"ZUNIONSTORE", b"sorted", b"1", b"set"],
+        "a script's LRANGE": [b"EVAL", b"return #redis.call('LRANGE', 'list', 0, -1)", b"0"],
+    }
+    asked = of_both(Asked("≤", 50))
+    plans = {
+        Figure(f"longest wait beside {name} of {ELEMENTS:,}", "ms", asked): encode_command(argv)
+        for name, argv in argvs.items()
+    }
+
+    def call(client: Client, command: bytes) -> None:
+        client.send(command)
+        client.reply()
+
+    def measure(build: Build) -> None:
+        with running(build, bench.scratch, POLICY) as server, Client(server.port) as client:
+            for figure, command in plans.items():
+                _, meanwhile = _beside(server.port, partial(call, client, command))
+                figure.add(build.name, meanwhile[-1])
+                figure.commands[build.name] = build.shown(POLICY)
+
+    bench.each("huge commands", measure)
+    return list(plans)
+
+
+def _beside(port: int, work: Callable[[], None]) -> tuple[float, list[float]]:
+    """Return the seconds that work takes, and what `probe` returns for that time."""
+    with ThreadPoolExecutor(1) as pool:
+        began = time.perf_counter()
+        working = pool.submit(work)
+        latencies = probe(port, START_SECONDS, until=working.done)
+        working.result()
+        return time.perf_counter() - began, latencies
