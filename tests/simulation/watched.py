@@ -4,6 +4,7 @@ from typing import TYPE_CHECKING
 
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
+from respkv.node.lanes import Stream
 from respkv.replica.batch import Handler
 from respkv.replica.batch_run import BatchRun
 from respkv.replica.client import Client
@@ -98,6 +99,9 @@ class WatchedReplica(Replica):
 
     def _park_again(self, call: ParkedCall) -> None:
         self._host.world.count("waits that another leader took over")
-        if isinstance(call.client, ObservedConnection):
-            call.client.lose_place()
+        client = call.client
+        if isinstance(client, Stream):  # cluster mode: this node has been elected again
+            client = client.connection
+        if isinstance(client, ObservedConnection):
+            client.lose_place()
         super()._park_again(call)
