@@ -58,6 +58,11 @@ class Place:
         """Return who is to vote in the end."""
         return self.wanted or self.voters
 
+    @property
+    def may_move(self) -> bool:
+        """Whether its voters may yet change: a move that was cancelled may have been done already."""
+        return bool(self.wanted) or 0 in self.others.values()
+
     def want(self, wanted: list[int]) -> None:
         """Have the copies moved there.
 

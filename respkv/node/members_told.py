@@ -44,7 +44,7 @@ def members_told(cluster: Cluster, entrance: Entrance) -> dict[str, Any]:
         "waiting": waiting,
         "crowded": register.crowded(),
         "without_majority": sum([not _has_majority(cluster, place) for place in places]),
-        "moving": sum([bool(place.wanted) for place in places]),
+        "moving": sum([place.may_move for place in places]),
         "bytes": {
             partition: replica.keyspace.used_bytes()
             for partition, replica in cluster.partitions.replicas.items()

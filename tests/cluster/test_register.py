@@ -125,6 +125,16 @@ def test_moves_that_are_cancelled_leave_everything_where_it_is() -> None:
     assert register.members[2].duty == "holding"
 
 
+def test_a_cancelled_move_is_not_over_until_its_leader_has_told_how_far_it_got() -> None:
+    register = register_of(4)
+    place = register.places[0]
+    register.move(0, next(number for number in register.members if number not in place.voters))
+    register.cancel()
+    assert place.may_move
+    place.take_told(place.index, place.voters, list(register.members))
+    assert not place.may_move
+
+
 def test_one_copy_moves_within_its_zone() -> None:
     register = register_of(6, zones=3)
     target = register.places[0].target()
