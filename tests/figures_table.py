@@ -19,6 +19,7 @@ END: Final = "<!-- figures end -->"
 REPORTS: Final = {  # folder -> what it is about
     ".": "One node",
     "cluster": "Three nodes",
+    "large": "Many keys, huge commands, idle nodes",
     "types": "Data types, one node",
     "scripts": "Lua scripts",
     "elements": "Memory of an element",
