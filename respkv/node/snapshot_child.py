@@ -16,7 +16,7 @@ import gc
 import os
 import sys
 
-import respkv.node.commands  # noqa: F401 - scripts may call them
+import respkv.node.commands  # noqa: F401 - scripts may call them, and users' rules name them
 from respkv.log.damage import LogDamaged
 from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem

@@ -10,6 +10,7 @@ from respkv.commands.table import INTERNAL, SCRIPT, TABLE, Argv, Handler, resolv
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts.as_user import AsUser, rights_in
+from respkv.scripts.program import sha_of
 from respkv.users.sorting import sort_refusal
 from respkv.wire.reply import Reply
 from respkv.wire.run import encode_command
@@ -55,7 +56,7 @@ class Author:
             sorting = sort_refusal(user, command, argv)
             return CommandError(sorting) if sorting else None
         by_name = _BY_NAME.get(command.name)  # the node has turned EVALSHA into EVAL
-        if by_name is not None and user.refusal(TABLE[by_name], argv) is None:
+        if by_name and user.refusal(TABLE[by_name], [by_name, sha_of(argv[1]), *argv[2:]]) is None:
             return None
         return CommandError(refusal.text())
 

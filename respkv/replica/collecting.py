@@ -29,7 +29,8 @@ class Collecting(ReplicaState):
                 batch = self._cut_batch()
             batch.runs_first |= runs_first
         if client is not None:
-            author = batch.author if kind in (LOGGED, COMPOSED) else client.author
+            is_replayed = kind in (LOGGED, COMPOSED) and not batch.runs_first
+            author = batch.author if is_replayed else client.author
             batch.items.append((client, handler, argvs, client.db if db < 0 else db, kind, author))
             client.batch_serial = batch.serial
         else:

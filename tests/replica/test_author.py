@@ -1,5 +1,8 @@
 """Commands whose user loses a right while they are on their way."""
 
+import subprocess
+import sys
+
 import pytest
 
 from respkv.clock import SeededChance
@@ -7,6 +10,7 @@ from respkv.commands.table import SCRIPT, resolve, resolve_logged
 from respkv.entry import COMMANDS
 from respkv.replica.author import Author
 from respkv.replica.transaction import Transaction
+from respkv.scripts.program import sha_of
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.wire.run import encode_command
 from tests.replica.one_voter import HandClient, OneVoter
@@ -98,7 +102,12 @@ def test_a_transaction_runs_what_is_still_allowed(node: Leader, first: list[byte
 
 @pytest.mark.parametrize(
     ("rules", "written"),
-    [(b"~own +@all", b"own"), (b"~* +set", b""), (b"~* +set +evalsha", b"key own")],
+    [
+        (b"~own +@all", b"own"),
+        (b"~* +set", b""),
+        (b"~* +set +evalsha", b"key own"),
+        (b"~* +set +evalsha|" + sha_of(SETS), b"key own"),
+    ],
 )
 def test_a_script_needs_the_right_to_itself_and_to_its_calls(rules: bytes, written: bytes) -> None:
     node, bob = Leader(runs_first=False), client_of(b"bob")
@@ -116,3 +125,13 @@ def test_a_follower_that_has_missed_a_change_neither_writes_nor_reads_against_it
     node.confirm_reads()
     assert writer.replies == reader.replies == [NO_KEY]
     assert not node.replica.keyspace.contains(b"key")
+
+
+def test_the_process_that_builds_snapshots_knows_all_commands_that_rules_may_name() -> None:
+    """A user with a rule that it does not know may do nothing there, and its writes would be lost."""
+    names = "import {}; from respkv.users.selector import all_names; print(sorted(all_names()))"
+    child, server = (
+        subprocess.check_output([sys.executable, "-c", names.format(f"respkv.node.{module}")])
+        for module in ("snapshot_child", "serving")
+    )
+    assert child == server
