@@ -55,8 +55,4 @@ class Followers:
 
 def _majority(electorates: list[list[int]], reached: dict[int, int]) -> int:
     """Return the highest number that a majority of each electorate has reached."""
-    if len(electorates) == 1 and len(electorates[0]) == 3:  # the usual case, without sorting
-        voters = electorates[0]
-        first, second, third = reached[voters[0]], reached[voters[1]], reached[voters[2]]
-        return max(min(first, second), min(max(first, second), third))
     return min([sorted([reached[voter] for voter in by])[(len(by) - 1) // 2] for by in electorates])
