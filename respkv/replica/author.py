@@ -74,9 +74,8 @@ class Author:
         return run
 
 
-NODE: Final = Author(
-    b"", FOR_GOOD
-)  # of what nodes send themselves, and of what scripts have called
+# The author of what nodes send themselves, and of what scripts have called.
+NODE: Final = Author(b"", FOR_GOOD)
 
 
 def read_author(words: Argv) -> Author:

@@ -103,7 +103,7 @@ class BatchRun:
         effects.is_logged = kind in (LOGGED, COMPOSED)
         ends = keyspace.usage.ends_of(handler, argvs)
         began = keyspace.usage.clock()
-        run = checked(handler, author, keyspace)
+        run = handler if kind == LOGGED else checked(handler, author, keyspace)
         for argv in argvs:
             refusal = author.refusal(keyspace, argv) if kind == LOGGED else None
             if refusal is not None:  # this entry names no authors, so it holds only what has run
