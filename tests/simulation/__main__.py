@@ -5,65 +5,28 @@ seeds, a kind of trouble that never came, or too few successes while all was wel
 """
 
 import argparse
-import gc
-import logging
 import os
 import signal
 import sys
 import time
-import traceback
 from concurrent.futures import ProcessPoolExecutor
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from respkv.replica import transaction
-from respkv.simulation.faulty_disk import SimulatedCrash
 from tests.reports import commit, write_report
 from tests.simulation.cluster import Cluster
 from tests.simulation.report import Totals
+from tests.simulation.runs import Result, run_seed
 from tests.simulation.troubles import PROFILES, SHARES, profile_of, share_of
 
 IGNORE_INTERRUPT = (signal.SIGINT, signal.SIG_IGN)  # of the processes that run seeds
-
-
-@dataclass
-class Result:
-    """One seed's run; `failure` is empty when nothing was violated."""
-
-    seed: int
-    profile: str
-    counts: dict[str, int]
-    trace: int
-    failure: str
-
-
-def run_seed(seed: int, seconds: int) -> Result:
-    """Run one seed in this process."""
-    logging.disable(logging.CRITICAL)
-    gc.disable()  # a tenth of the time; what refers to itself goes between seeds
-    gc.collect()
-    gc.freeze()  # what is left stays: nothing needs to look at it again
-    cluster = Cluster(seed)
-    failure = ""
-    internal_errors = transaction.internal_errors
-    try:
-        cluster.run(seconds)
-        if transaction.internal_errors != internal_errors:
-            failure = "a command handler failed with an internal error"
-    except AssertionError as error:
-        failure = f"{type(error).__name__}: {error}"
-    except (Exception, SimulatedCrash) as error:
-        failure = f"{type(error).__name__}: {error}\n{traceback.format_exc()}"
-    world = cluster.world
-    return Result(seed, cluster.troubles.profile, world.counts, world.trace, failure)
 
 
 def _report_failure(result: Result, seconds: int) -> None:
     print(
         f"seed={result.seed} commit={commit()} command=python -m tests.simulation "
         f"--seed {result.seed} --seconds {seconds}\n"
-        f"  ({result.profile}) {result.failure}",
+        f"  ({profile_of(result.seed)}) {result.failure}",
         flush=True,
     )
 
@@ -91,7 +54,7 @@ def main() -> int:
         seeds = [seed for seed in seeds if share_of(seed) == arguments.share]
     started = time.monotonic()
     totals = Totals()
-    run = partial(run_seed, seconds=arguments.seconds)
+    run = partial(run_seed, Cluster, seconds=arguments.seconds)
     jobs = min(arguments.jobs, len(seeds))
     with ProcessPoolExecutor(jobs, initializer=signal.signal, initargs=IGNORE_INTERRUPT) as pool:
         try:

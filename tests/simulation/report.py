@@ -1,5 +1,7 @@
 """Totals over seeds, and whether they prove anything."""
 
+from collections.abc import Sequence
+
 MUST_HAPPEN = (
     "ok",
     "unknown",
@@ -123,9 +125,10 @@ class Totals:
         for what, count in counts.items():
             self.counts[what] = self.counts.get(what, 0) + count
 
-    def table(self) -> list[str]:
-        """Return a line for each kind of count."""
-        return [f"{what:<44}{self.counts[what]:>12,}" for what in sorted(self.counts)]
+    def table(self, shown: Sequence[str] = ()) -> list[str]:
+        """Return a line for each of these counts, or for all."""
+        kinds = shown or sorted(self.counts)
+        return [f"{what:<44}{self.counts.get(what, 0):>12,}" for what in kinds]
 
     def summary(self, seconds: int) -> str:
         """Return the figures to quote."""

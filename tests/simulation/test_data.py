@@ -10,9 +10,9 @@ SEEDS = (3, 5, 6)
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_replicas_stay_alike_through_every_trouble(seed: int) -> None:
-    _, counts, failure = run_seed(DataCluster, seed, 40)
-    assert failure == ""
-    assert counts["commands of every type answered"] > 100
-    assert counts["digests compared"] > 20
-    assert counts["snapshots built"] > 0
-    assert counts["kills"] + counts["power losses"] > 0
+    result = run_seed(DataCluster, seed, 40)
+    assert result.failure == ""
+    assert result.counts["commands of every type answered"] > 100
+    assert result.counts["digests compared"] > 20
+    assert result.counts["snapshots built"] > 0
+    assert result.counts["kills"] + result.counts["power losses"] > 0

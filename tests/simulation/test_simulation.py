@@ -6,7 +6,8 @@ import sys
 
 import pytest
 
-from tests.simulation.__main__ import run_seed
+from tests.simulation.cluster import Cluster
+from tests.simulation.runs import run_seed
 from tests.simulation.troubles import PROFILES, profile_of, share_of
 
 SEEDS = range(2 * len(PROFILES), 3 * len(PROFILES) + 3)
@@ -14,7 +15,7 @@ SEEDS = range(2 * len(PROFILES), 3 * len(PROFILES) + 3)
 
 @pytest.mark.parametrize("seed", SEEDS, ids=lambda seed: f"{profile_of(seed)} {share_of(seed)}")
 def test_nothing_is_violated(seed: int) -> None:
-    result = run_seed(seed, 40)
+    result = run_seed(Cluster, seed, 40)
     assert result.failure == ""
     assert result.counts["ok"] > 50
 
@@ -23,8 +24,9 @@ def test_nothing_is_violated(seed: int) -> None:
 def test_a_run_repeats_exactly_in_another_process(seed: int) -> None:
     """Python hashes bytes differently in each process: no run may depend on that."""
     script = (
-        "from tests.simulation.__main__ import run_seed;"
-        f"result = run_seed({seed}, 30); print(result.trace, sorted(result.counts.items()))"
+        "from tests.simulation.runs import Cluster, run_seed;"
+        f"result = run_seed(Cluster, {seed}, 30);"
+        "print(result.trace, sorted(result.counts.items()))"
     )
     seen = {
         subprocess.run(

@@ -8,7 +8,7 @@ from tests.simulation.upgrades import UpgradedCluster
 
 @pytest.mark.parametrize("seed", [2, 4, 8])
 def test_replicas_stay_alike_while_semantics_are_switched_on(seed: int) -> None:
-    _, counts, failure = run_seed(UpgradedCluster, seed, 45)
-    assert failure == ""
-    assert counts["entries by the semantics before"] > 20
-    assert counts["digests compared"] > 20
+    result = run_seed(UpgradedCluster, seed, 45)
+    assert result.failure == ""
+    assert result.counts["entries by the semantics before"] > 20
+    assert result.counts["digests compared"] > 20
