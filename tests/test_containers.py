@@ -22,7 +22,7 @@ from respkv.cli.server import parse_arguments
 from tests.cli.dev import environment, free_ports, respkv
 from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS, until, wait_until
-from tests.processes.full_disk import full_flag
+from tests.processes.full_disk import full_flag, make_full
 from tests.processes.ports import listening_port
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -105,7 +105,7 @@ def test_the_health_check_says_when_there_is_no_room_for_writes(tmp_path: Path) 
     with ServerProcess(tmp_path / "data", program=program) as server:
         check = ("healthcheck", "--port", str(server.port))
         assert respkv(*check).stdout == "ready\n"
-        full_flag(server.directory).touch()
+        make_full(server.directory)
         with redis.Redis(port=server.port, retry=None) as client:
             with contextlib.suppress(redis.ResponseError):
                 for _ in range(WRITES_MAX):

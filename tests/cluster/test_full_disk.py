@@ -8,7 +8,7 @@ import hiredis
 import pytest
 
 from tests.patience import PATIENCE_SECONDS, wait_until
-from tests.processes.full_disk import full_flag
+from tests.processes.full_disk import full_flag, make_full
 from tests.processes.trio import NOT_RUN, Trio, TrioProcess
 
 REFUSALS = ("MISCONF No room", *NOT_RUN)  # the others while its leadership moves
@@ -35,7 +35,7 @@ def fill(node: TrioProcess, key: bytes, seconds: float = PATIENCE_SECONDS) -> st
 def test_others_lead_and_write_until_there_is_room_again(trio: Trio) -> None:
     full = trio.leader_of(b"key")
     key = trio.key_led_by(full)
-    full_flag(full.directory).touch()
+    make_full(full.directory)
     answer = fill(full, key)
     assert answer.startswith(REFUSALS)
     wait_until(lambda: full.port not in trio.leaders(), full.log_text)
@@ -57,7 +57,7 @@ def test_others_lead_and_write_until_there_is_room_again(trio: Trio) -> None:
 
 def test_where_all_disks_are_full_leaders_stay_and_say_so(trio: Trio) -> None:
     for node in trio.nodes:
-        full_flag(node.directory).touch()
+        make_full(node.directory)
     answers = []
 
     def say_so() -> bool:

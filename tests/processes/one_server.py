@@ -22,16 +22,20 @@ class OneServer(Trio):
         super().__exit__(*error)
 
     def wait_ready(self) -> None:
-        """Wait until every running node has the same leader."""
-        wait_until(lambda: self._leader_port() != 0, self._logs)
+        """Wait until every running node has loaded, and has the same leader."""
+        self.leader()
         self.clients = [redis.Redis(port=node.port, socket_timeout=60) for node in self.nodes]
 
     def _leader_port(self) -> int:
         seen = set()
         for node in self.running():
             try:
-                told = fields_told(node.call("INFO", "replication", seconds=1).decode())
+                told = fields_told(
+                    node.call("INFO", "replication", "persistence", seconds=1).decode()
+                )
             except (OSError, AttributeError):
+                return 0
+            if told["loading"] == "1":
                 return 0
             if told["role"] == "master":
                 seen.add(node.port)
@@ -41,9 +45,15 @@ class OneServer(Trio):
 
     def leader(self) -> TrioProcess:
         """Return the node that leads, once all running ones agree."""
-        wait_until(lambda: self._leader_port() != 0, self._logs)
-        port = self._leader_port()
-        return next(node for node in self.nodes if node.port == port)
+        found: list[TrioProcess] = []
+
+        def is_agreed() -> bool:
+            port = self._leader_port()
+            found.extend(node for node in self.nodes if node.port == port)
+            return bool(found)
+
+        wait_until(is_agreed, self._logs)
+        return found[0]
 
     def followers(self) -> list[TrioProcess]:
         """Return the running nodes that do not lead."""

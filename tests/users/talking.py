@@ -67,11 +67,13 @@ class Talk:
 
 
 def insist(server: Listening, line: str, login: str = "default sesame") -> Any:
-    """Return the reply to a command that may run twice; a leader that changes closes its clients."""
+    """Return the reply to a command that may run twice; new leaders and users close clients."""
     replies: list[Any] = []
 
     def is_answered() -> bool:
-        with Talk(server, login) as talk:
+        with Talk(server) as talk:
+            logged_in = talk(f"AUTH {login}") if login else b"OK"
+            assert logged_in in (b"OK", "closed"), logged_in
             replies.append(talk.until_run(line))
         return bool(replies[-1] != "closed")
 
