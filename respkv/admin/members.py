@@ -56,29 +56,41 @@ def watch(target: Target, deadline: float, show: Callable[[str], None]) -> dict[
         NotDone: it is not over in time; it goes on by itself.
         Unreachable: nobody answers.
     """
-    shown, began = "", time.monotonic()
+    shown, progress = "", Progress()
     while True:
         seen = members_seen(target)
         leaving = [each for each in seen["members"] if each["duty"] == "leaving"]
         if not (seen["moving"] or leaving):
             return seen
-        line = progress_line(seen, time.monotonic() - began)
+        line = progress.line(seen)
         if line != shown:
             shown = line
             show(line)
         wait(deadline, f"{line}; it goes on by itself")
 
 
-def progress_line(seen: dict[str, Any], seconds: float) -> str:
-    """Return how many partitions still move, how much has been copied, and how long it may take."""
-    line = f"{seen['moving']} partitions to move"
-    size = sum(move["bytes"] for move in seen["moves"].values())
-    sent = sum(move["sent_bytes"] for move in seen["moves"].values())
-    if size:
-        line += f", {megabytes(sent)} of {megabytes(size)} under way have arrived"
-    if sent and seconds > 1:
-        line += f", about {(size - sent) * seconds / sent:.0f} s left"
-    return line
+class Progress:
+    """How far moves are; those that have ended go on counting for the rate."""
+
+    def __init__(self) -> None:
+        self._began = time.monotonic()
+        self._sent: dict[str, int] = {}  # bytes of each partition, the most that were seen
+
+    def line(self, seen: dict[str, Any]) -> str:
+        """Return how many partitions still move, what has arrived, how fast, and the time left."""
+        moves = seen["moves"]
+        for partition, move in moves.items():
+            self._sent[partition] = max(move["sent_bytes"], self._sent.get(partition, 0))
+        line = f"{seen['moving']} partitions to move"
+        size = sum(move["bytes"] for move in moves.values())
+        sent = sum(move["sent_bytes"] for move in moves.values())
+        if size:
+            line += f", {megabytes(sent)} of {megabytes(size)} under way have arrived"
+        seconds = time.monotonic() - self._began
+        if sent and seconds > 1:
+            rate = sum(self._sent.values()) / seconds
+            line += f", {megabytes(int(rate))}/s, about {(size - sent) / rate:.0f} s left"
+        return line
 
 
 def megabytes(size: int) -> str:
