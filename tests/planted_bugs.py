@@ -678,7 +678,7 @@ from respkv.wire.run import encode_command
     PlantedBug(
         "a copy deleted that is needed again",
         "node/moving.py",
-        [("not 0 < released >= replica.raft.configuration_index", "not 0 < released")],
+        [(" >= stamp_of(raft.log.last_term, raft.configuration_index)", "")],
         elsewhere=(
             "cluster/register.py",
             "(number in self.wanted and self.others.get(number) == 0)",

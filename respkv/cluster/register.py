@@ -5,6 +5,7 @@ heard of: a partition's leader moves its copies to where they are wanted, and te
 """
 
 import json
+from collections.abc import Collection
 from typing import Any, Final
 
 from respkv.cluster.genesis import Genesis, Member
@@ -15,6 +16,7 @@ from respkv.errors import CommandError
 
 METADATA: Final = 1 << 16  # the metadata group's number among the partitions
 METADATA_VOTERS_MAX: Final = 5
+INDEX_BITS: Final = 64
 
 # What members do, besides serving clients.
 HOLDING: Final = "holding"  # copies, and leading some of them
@@ -31,25 +33,33 @@ class Registered:
         self.duty = duty
 
 
+def stamp_of(term: int, index: int) -> int:
+    """Return a number that is greater for later news of a configuration.
+
+    An index alone would not do: the log of a deposed leader may be longer than its successor's.
+    """
+    return term << INDEX_BITS | index
+
+
 class Place:
     """Where the copies of one partition are.
 
-    `voters` are those of the configuration at `index`, as the leader has told. `wanted` are the
-    voters to come; empty: it stays as it is. `others` may have data as well: 0 for one that may
-    still be a member of the partition, else the index from which on it is none and deletes its data.
+    `voters` are those that a leader has told, with its `stamp`. `wanted` are the voters to come;
+    empty: it stays as it is. `others` may have data as well: 0 for one that may still be a member
+    of the partition, else the latest stamp by which it is none and deletes its data.
     `leader` is who should lead: one of those who are to vote.
     """
 
     def __init__(
         self,
         voters: list[int],
-        index: int = 0,
+        stamp: int = 0,
         wanted: list[int] | None = None,
         others: dict[int, int] | None = None,
         leader: int = 0,
     ) -> None:
         self.voters = voters
-        self.index = index
+        self.stamp = stamp
         self.wanted = wanted or []
         self.others = others or {}
         self.leader = leader
@@ -78,34 +88,41 @@ class Place:
         """Return whether a node votes, or is to learn: it then has a copy."""
         return number in self.voters or (number in self.wanted and self.others.get(number) == 0)
 
-    def is_news(self, index: int, voters: list[int]) -> bool:
+    def is_news(self, stamp: int, voters: list[int], learners: Collection[int]) -> bool:
         """Return whether `take_told` would change anything."""
-        if (voters == self.voters and not (self.others or self.wanted)) or index < self.index:
+        if (voters == self.voters and not (self.others or self.wanted)) or stamp < self.stamp:
             return False
-        unsettled = [number for number, released in self.others.items() if not released]
         return (
             set(voters) != set(self.voters)
             or set(voters) == set(self.wanted)
-            or any([number not in self.target() for number in unsettled])
+            or any([self._released(at, stamp, learners) != self.others[at] for at in self.others])
         )
 
-    def take_told(self, index: int, voters: list[int], members: list[int]) -> None:
-        """Take the leader's word: these vote from `index` on, and only who is wanted learns."""
-        if not self.is_news(index, voters):
+    def take_told(
+        self, stamp: int, voters: list[int], members: list[int], learners: Collection[int] = ()
+    ) -> None:
+        """Take a leader's word on who votes and who learns."""
+        if not self.is_news(stamp, voters, learners):
             return
         before = [*self.voters, *self.others]
-        self.voters, self.index = voters, index
+        self.voters, self.stamp = voters, stamp
         if set(self.wanted) == set(voters):
             self.wanted = []
-        others = {
-            number: self.others.get(number, 0)
+        self.others = {
+            number: self._released(number, stamp, learners)
             for number in before
             if number in members and number not in voters
         }
-        self.others = {
-            number: released or (0 if number in self.wanted else max(index, 1))
-            for number, released in others.items()
-        }
+
+    def _released(self, number: int, stamp: int, learners: Collection[int]) -> int:
+        """Return what `others` is to say of a node that does not vote.
+
+        A release is renewed: a leader with an older register may have had the node learn meanwhile.
+        """
+        released = self.others.get(number, 0)
+        if number in learners or (number in self.wanted and not released):
+            return released
+        return stamp
 
     def take_deleted(self, number: int, released: int) -> None:
         """A node has deleted its data as it was told; from now on it may learn anew."""
@@ -155,7 +172,7 @@ class Register:
             },
             "gone": self.gone,
             "places": {
-                partition: [each.voters, each.index, each.wanted, each.others, each.leader]
+                partition: [each.voters, each.stamp, each.wanted, each.others, each.leader]
                 for partition, each in self.places.items()
             },
         }
@@ -177,12 +194,12 @@ class Register:
             places = {
                 int(partition): Place(
                     voters,
-                    index,
+                    stamp,
                     wanted,
                     {int(number): at for number, at in others.items()},
                     leader,
                 )
-                for partition, (voters, index, wanted, others, leader) in fields["places"].items()
+                for partition, (voters, stamp, wanted, others, leader) in fields["places"].items()
             }
             return Register(
                 fields["version"],

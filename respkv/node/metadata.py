@@ -321,8 +321,8 @@ def newcomer_for(old: Member, new_id: str, waiting: list[Member]) -> Member:
 def _take_told(register: Register, number: int, told: dict[str, Any]) -> None:
     if number not in register.members:
         return
-    for partition, (index, voters) in told["places"].items():
-        register.places[int(partition)].take_told(index, voters, list(register.members))
+    for partition, (stamp, voters, learners) in told["places"].items():
+        register.places[int(partition)].take_told(stamp, voters, list(register.members), learners)
     for partition, released in told["deleted"].items():
         register.places[int(partition)].take_deleted(number, released)
 

@@ -7,7 +7,7 @@ its copy, and keeps only what it has promised as a voter.
 import logging
 from typing import Any, Final
 
-from respkv.cluster.register import METADATA, Register
+from respkv.cluster.register import METADATA, Register, stamp_of
 from respkv.cluster.view import ClusterView
 from respkv.consensus.configuration import Configuration
 from respkv.errors import NotLeader, NotReady
@@ -130,13 +130,14 @@ class Moving:
         for replica in self._partitions.unsettled(register):
             partition, raft = replica.partition, replica.raft
             now, place = raft.configuration, register.places[partition]
+            stamp = stamp_of(raft.term, raft.configuration_index)
             if (
                 not now.outgoing
                 # A newcomer may wait for another one, which learns once the register knows of this.
                 and set(now.learners) <= set(place.target())
-                and place.is_news(raft.configuration_index, now.voters)
+                and place.is_news(stamp, now.voters, now.learners)
             ):
-                places[partition] = [raft.configuration_index, now.voters]
+                places[partition] = [stamp, now.voters, now.learners]
         if register is self._followed:
             return {"places": places, "deleted": {}}
         own = self._view.own_number
@@ -154,8 +155,9 @@ class Moving:
 
         Clients get a while for what they have asked of it.
         """
+        raft = replica.raft
         if (
-            not 0 < released >= replica.raft.configuration_index
+            not 0 < released >= stamp_of(raft.log.last_term, raft.configuration_index)
             or replica.leads
             or self._is_of_one_server(replica.partition)
         ):

@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from respkv.cluster.genesis import Genesis, Member
-from respkv.cluster.register import METADATA, Place, Register, first_register
+from respkv.cluster.register import METADATA, Place, Register, first_register, stamp_of
 from respkv.cluster.ring import RingNode, place
 from respkv.cluster.roster import Replacement, Roster, newcomer_number
 from respkv.errors import CommandError
@@ -30,7 +30,7 @@ def register_of(
 def move_all(register: Register) -> None:
     """Everybody does at once what the register wants."""
     for each in register.places.values():
-        each.take_told(each.index + 10, each.target(), list(register.members))
+        each.take_told(each.stamp + 10, each.target(), list(register.members))
         for number, released in list(each.others.items()):
             each.take_deleted(number, released)
     register.settle()
@@ -131,7 +131,7 @@ def test_a_cancelled_move_is_not_over_until_its_leader_has_told_how_far_it_got()
     register.move(0, next(number for number in register.members if number not in place.voters))
     register.cancel()
     assert place.may_move
-    place.take_told(place.index, place.voters, list(register.members))
+    place.take_told(place.stamp + 1, place.voters, list(register.members))
     assert not place.may_move
 
 
@@ -160,7 +160,7 @@ def test_who_is_removed_at_once_leaves_although_some_partitions_have_taken_it_in
     taken_in = [each.target() for each in register.places.values()]
     register.remove(newcomer, is_lost=False)
     for each, voters in zip(register.places.values(), taken_in, strict=True):
-        each.take_told(each.index + 10, voters, list(register.members))  # of before the order
+        each.take_told(each.stamp + 10, voters, list(register.members))  # of before the order
     for _ in range(2):
         move_all(register)
     assert sorted(register.members) == [1, 2, 3]
@@ -180,6 +180,18 @@ def test_a_copy_is_deleted_only_after_the_leader_has_let_it_go() -> None:
     assert not there.holds(4)
     there.take_deleted(4, 30)
     assert there.holds(4)
+
+
+def test_who_learns_is_not_released_and_who_has_learnt_again_is_released_anew() -> None:
+    members = [1, 2, 3, 4]
+    there = Place([1, 2, 3], stamp_of(1, 10), others={4: 0})
+    there.take_told(stamp_of(1, 20), [1, 2, 3], members, learners=[4])
+    assert there.others == {4: 0}
+    there.take_told(stamp_of(1, 21), [1, 2, 3], members)
+    there.take_told(stamp_of(2, 30), [1, 2, 3], members, learners=[4])  # by an older register
+    assert there.others == {4: stamp_of(1, 21)}
+    there.take_told(stamp_of(2, 31), [1, 2, 3], members)
+    assert there.others == {4: stamp_of(2, 31)}
 
 
 @settings(max_examples=40, deadline=None)

@@ -90,7 +90,7 @@ class GrowingCluster(Cluster):
         for partition, place in register.places.items():
             if place.wanted or place.others:
                 raise Violation(f"after healing partition {partition} moves on: {vars(place)}")
-            self.world.count("copies moved", place.index > 0)
+            self.world.count("copies moved", place.stamp > 0)
         for node in self.nodes.values():
             number = node.number
             if not node.booted or number not in register.members:

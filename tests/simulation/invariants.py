@@ -232,8 +232,9 @@ class Invariants:
         )
 
     def _kept(self, node: "SimulatedNode") -> list[dict[int, RecoveredPartition]]:
-        """Return what is on a node's disk, and what was on the one that it has lost."""
+        """Return what is on a node's disk, and what was on those that it has lost."""
         disks = [] if node.lost_disk is None else [node.lost_disk]
+        disks += node.given_up
         if not node.is_lost:
             disks.append(node.disk.durable_image())
         return [recover(disk, "data").partitions for disk in disks]

@@ -64,6 +64,7 @@ class SimulatedNode(Machine):
         # What was durable when its disk was lost: from then on it must never take part again.
         self.lost_disk: FaultyDisk | None = None
         self.let_in = False  # unless an operator has given it its place back
+        self.given_up: list[FaultyDisk] = []  # of voters here that were removed as lost
         self.has_joined = False  # ever
         self.power_losses = 700  # per mille: of crashes at a disk operation
         self.told = b""  # the genesis that others have heard this node keeps
@@ -118,13 +119,22 @@ class SimulatedNode(Machine):
     def retire(self) -> None:
         """The node was removed from its cluster, and ends once it has answered."""
         incarnation = self.incarnation
+        is_given_up = self._was_taken_for_lost()
 
         def end() -> None:
             if self.incarnation == incarnation:
                 self.crash(power_loss=False)
+                if is_given_up:
+                    self.given_up.append(self.disk.durable_image())
                 self.simulation.retired(self)
 
         self.world.after(MILLISECOND, end)
+
+    def _was_taken_for_lost(self) -> bool:
+        """Return whether it was removed while it still voted, and so has handed nothing over."""
+        register = Register.decode(self.member.membership.register)
+        voters = {voter for place in register.places.values() for voter in place.voters}
+        return any([self.simulation.places[at] == self.id for at in voters - {*register.members}])
 
     def destroy_log(self) -> None:
         """Somebody deletes the segments and leaves the rest: this voter must never come back."""
