@@ -282,7 +282,7 @@ class Register:
             self.members[number] = Registered(member, member.node_id)
         else:
             known.duty = HOLDING
-        self.rebalance()
+        self.rebalance(number)
 
     def replace(self, old: int, member: Member) -> None:
         """Give a lost node's place to a new one."""
@@ -344,15 +344,22 @@ class Register:
         self.copies = copies
         self.rebalance()
 
-    def rebalance(self) -> None:
-        """Want the copies where the ring places them."""
+    def rebalance(self, newcomer: int = 0) -> None:
+        """Want the copies where the ring places them.
+
+        With a `newcomer`, partitions stay as they are that have all their copies and none for it.
+        """
         numbers = self._holding()
         nodes = self._ring_nodes(numbers)
         number_of = {self.members[number].ring_id: number for number in numbers}
         copies = len(numbers) if self.on_every_node else self.copies
         placed = place(nodes, len(self.places) - 1, copies).voters
         for partition, ring_ids in enumerate(placed):
-            self.places[partition].want([number_of[ring_id] for ring_id in ring_ids])
+            wanted = [number_of[ring_id] for ring_id in ring_ids]
+            target = self.places[partition].target()
+            is_whole = len(target) == len(wanted) and set(target) <= set(numbers)
+            if not (newcomer and is_whole and newcomer not in wanted):
+                self.places[partition].want(wanted)
         self.places[METADATA].want(_metadata_voters(nodes, number_of))
 
     def move(self, partition: int, to: int) -> int:

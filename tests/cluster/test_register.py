@@ -1,5 +1,6 @@
 """The register: what operators want, what leaders tell, and which copies may be deleted."""
 
+import random
 from collections import Counter
 
 import pytest
@@ -8,7 +9,7 @@ from hypothesis import strategies as st
 
 from respkv.cluster.genesis import Genesis, Member
 from respkv.cluster.register import METADATA, Place, Register, first_register, stamp_of
-from respkv.cluster.ring import RingNode, place
+from respkv.cluster.ring import RingNode, partitions_for, place
 from respkv.cluster.roster import Replacement, Roster, newcomer_number
 from respkv.errors import CommandError
 
@@ -79,6 +80,21 @@ def test_a_newcomer_gets_its_share_and_the_leaver_keeps_nothing() -> None:
     assert not any(1 in each.voters for each in register.places.values())
     with pytest.raises(CommandError, match="was removed"):
         register.add(member(0))
+
+
+def test_a_join_moves_little_more_than_the_newcomers_share() -> None:
+    chance = random.Random(1)
+    ratios = []
+    for _ in range(100):
+        count = chance.randint(3, 60)
+        members = [member(chance.getrandbits(160)) for _ in range(count + 1)]
+        genesis = Genesis("c", partitions_for(count), 3, members[:-1])
+        register = first_register(genesis, Roster(genesis, []), [1, 2, 3])
+        register.add(members[-1])
+        moved = sum(map(len, register.plan()["moves"].values()))
+        ratios.append(moved / (genesis.partitions * 3 / len(members)))
+    assert 0.9 <= sum(ratios) / len(ratios) <= 1.1
+    assert max(ratios) <= 2.1
 
 
 def test_a_newcomer_leads_its_share_and_other_leaders_stay() -> None:

@@ -1,4 +1,4 @@
-"""The ring: nobody holds or leads much more than a fair share, and joining moves little."""
+"""The ring: nobody holds or leads much more than a fair share."""
 
 import random
 from math import ceil
@@ -41,24 +41,6 @@ def check_shares(placement: Placement, nodes: int) -> None:
 @given(st.integers(1, 100), st.integers(0, 1 << 30))
 def test_no_node_holds_or_leads_more_than_its_share(nodes: int, seed: int) -> None:
     check_shares(place(some_nodes(nodes, seed), partitions_for(nodes), COPIES), nodes)
-
-
-def test_a_join_or_leave_moves_little() -> None:
-    """At most 1.5 times the newcomer's fair share on average, at most twice in each cluster."""
-    chance = random.Random(1)
-    ratios = []
-    for seed in range(40):
-        nodes = some_nodes(chance.randint(4, 60), seed)
-        partitions = partitions_for(len(nodes) - 1)
-        smaller = place(nodes[:-1], partitions, COPIES).voters
-        larger = place(nodes, partitions, COPIES).voters
-        fair = partitions * COPIES / len(nodes)
-        joined = sum(len(set(b) - set(a)) for a, b in zip(smaller, larger, strict=True))
-        left = sum(len(set(a) - set(b)) for a, b in zip(smaller, larger, strict=True))
-        assert joined == left  # the same pairs, seen from a leave
-        ratios.append(joined / fair)
-    assert max(ratios) <= 2
-    assert sum(ratios) / len(ratios) <= 1.5
 
 
 def test_every_node_comes_to_the_same_placement() -> None:
