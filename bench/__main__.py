@@ -25,7 +25,7 @@ from bench.data_types import TYPES, containers, types
 from bench.elements import ELEMENT, elements
 from bench.faults import FAULTS, RESUME
 from bench.fixtures import fixtures
-from bench.growing import growing
+from bench.growing import growing, twenty_nodes
 from bench.large import huge_commands, many_keys
 from bench.long_runs import LONG_RUNS
 from bench.one_server import one_server
@@ -47,6 +47,7 @@ SCENARIOS = {
     "cluster": cluster,
     "one-server": one_server,
     "growing": growing,
+    "twenty-nodes": twenty_nodes,
     "fixtures": fixtures,
     **FAULTS,
     **LONG_RUNS,

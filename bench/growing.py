@@ -17,10 +17,12 @@ from bench.trios import Node, RespkvNodes, even_tags, home_of, running_nodes
 from respkv.admin.client import Refused, Unreachable
 from respkv.admin.members import give, members_seen, watch
 from respkv.admin.target import Target
+from respkv.cluster.told import partitions_told
 from respkv.wire.run import encode_command
 
 CLIENTS = 32
 KEYS = 1_000_000
+MANY_NODES = 20
 MOVED_MB = 900
 MOVED_VALUE = b"x" * 100_000
 ORDER_SECONDS = 300.0
@@ -176,6 +178,48 @@ def growing(bench: Bench) -> list[Figure]:
     bench.each("growing", measure)
     bench.each("moving", move)
     return [still, moving, ratio, failed, share, rate]
+
+
+def twenty_nodes(bench: Bench) -> list[Figure]:
+    """Twenty nodes form a cluster, and one more joins it under 32 clients."""
+    formed = Figure("20 nodes have formed after", "s")
+    joined = Figure("one more has its share after", "s")
+    elected = Figure("other partitions that elect meanwhile", "", of_both(Asked("≤", 0)))
+    failed = Figure("calls of 32 clients refused meanwhile", "", of_both(Asked("≤", 0)))
+
+    def measure(build: Build) -> None:
+        if build.is_redis:
+            return
+        began = time.monotonic()
+        with _cluster(bench, build, MANY_NODES) as (nodes, home):
+            formed.add(build.name, time.monotonic() - began)
+            load = Load([node.port for node in nodes.nodes])
+            time.sleep(STEADY_SECONDS)
+            load.window()
+            before = _terms(nodes.nodes)
+            began = time.monotonic()
+            newcomer = nodes.start_one_more(home)
+            nodes.take_in(newcomer)
+            joined.add(build.name, time.monotonic() - began)
+            nodes.wait_ready()
+            failed.add(build.name, len(load.window()[2]))
+            load.stop()
+            after, moved = _terms(nodes.nodes), _terms([newcomer])
+            elected.add(build.name, sum(after[at] != before[at] for at in before.keys() - moved))
+
+    bench.each("twenty nodes", measure)
+    return [formed, joined, elected, failed]
+
+
+def _terms(nodes: list[Node]) -> dict[int, int]:
+    """Return the highest term of each partition that these nodes have a copy of."""
+    terms: dict[int, int] = {}
+    for node in nodes:
+        with Client(node.port) as client:
+            told = client.call(b"INFO", b"partitions").decode()
+        for row in partitions_told(told):
+            terms[row["partition"]] = max(row["term"], terms.get(row["partition"], 0))
+    return terms
 
 
 def _fill(nodes: GrowingNodes, keys: int, value: bytes) -> None:

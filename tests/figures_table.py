@@ -27,6 +27,7 @@ REPORTS: Final = {  # folder -> what it is about
     "restarts": "Restarts under load, three nodes",
     "one-server": "Three nodes that look like one server",
     "growing": "Nodes that join and leave",
+    "twenty-nodes": "Twenty nodes on one machine",
     "production": "TLS, records of slow commands, and functions",
     "fixtures": "Fixtures and simulate",
 }
