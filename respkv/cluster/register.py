@@ -17,6 +17,7 @@ from respkv.errors import CommandError
 METADATA: Final = 1 << 16  # the metadata group's number among the partitions
 METADATA_VOTERS_MAX: Final = 5
 INDEX_BITS: Final = 64
+LEADS_PER_SLACK: Final = 6  # for so many that nodes lead on average, they may differ by one more
 
 # What members do, besides serving clients.
 HOLDING: Final = "holding"  # copies, and leading some of them
@@ -401,13 +402,22 @@ class Register:
             self.rebalance()
 
     def choose_leaders(self) -> None:
-        """Spread leading evenly over those who are to vote; few partitions change their leader."""
+        """Spread leading evenly over those who are to vote; few partitions change their leader.
+
+        Those that move anyway are first. Others change it only where leading stays too uneven.
+        """
         places = [self.places[partition] for partition in range(len(self.places) - 1)]
         voters = [
             [number for number in each.target() if number in self.members] or each.target()
             for each in places
         ]
-        leaders = balance_leaders(voters, [each.leader for each in places])
+        candidates = [
+            by if each.wanted or each.leader not in by else [each.leader]
+            for each, by in zip(places, voters, strict=True)
+        ]
+        leaders = balance_leaders(candidates, [each.leader for each in places])
+        slack = len(places) // len(self.members) // LEADS_PER_SLACK
+        leaders = balance_leaders(voters, leaders, slack)
         for each, leader in zip(places, leaders, strict=True):
             each.leader = leader
 

@@ -69,11 +69,11 @@ def place(nodes: Sequence[RingNode], partitions: int, replication_factor: int) -
     return Placement(voters, _leaders(voters, _shares(ordered, partitions / total_weight, 1.0)))
 
 
-def balance_leaders(voters: list[list[int]], leaders: list[int]) -> list[int]:
+def balance_leaders(voters: list[list[int]], leaders: list[int], slack: int = 0) -> list[int]:
     """Return who should lead each partition: as many for each node as can be, and few changed.
 
-    A node with at least two fewer than another takes one from it, if need be along a chain of nodes
-    that each take one from the next.
+    A node with at least two and `slack` fewer than another takes one from it, if need be along a
+    chain of nodes that each take one from the next.
     """
     leads = dict.fromkeys([number for by in voters for number in by], 0)
     chosen = [leader if leader in by else 0 for leader, by in zip(leaders, voters, strict=True)]
@@ -88,7 +88,7 @@ def balance_leaders(voters: list[list[int]], leaders: list[int]) -> list[int]:
         for number in by:
             votes_in[number].append(partition)
     for number in sorted(leads, key=leads.__getitem__):
-        while chain := _chain(number, votes_in, chosen, leads):
+        while chain := _chain(number, votes_in, chosen, leads, slack):
             leads[chosen[chain[-1][0]]] -= 1
             leads[number] += 1
             for partition, taker in chain:
@@ -97,7 +97,11 @@ def balance_leaders(voters: list[list[int]], leaders: list[int]) -> list[int]:
 
 
 def _chain(
-    number: int, votes_in: dict[int, list[int]], chosen: list[int], leads: dict[int, int]
+    number: int,
+    votes_in: dict[int, list[int]],
+    chosen: list[int],
+    leads: dict[int, int],
+    slack: int,
 ) -> list[tuple[int, int]]:
     """Return partitions and who takes them, the first one `number`; the last giver has too many."""
     chains: dict[int, list[tuple[int, int]]] = {number: []}
@@ -111,7 +115,7 @@ def _chain(
                     chains[giver] = [*chains[taker], (partition, taker)]
                     reached.append(giver)
         most = max(reached, key=leads.__getitem__, default=number)
-        if leads[most] >= leads[number] + 2:
+        if leads[most] >= leads[number] + 2 + slack:
             return chains[most]
         last = reached
     return []

@@ -99,6 +99,7 @@ def test_a_join_moves_little_more_than_the_newcomers_share() -> None:
 
 def test_a_newcomer_leads_its_share_and_other_leaders_stay() -> None:
     register = register_of(20, partitions=256)
+    register.choose_leaders()
     before = register.placement()[1]
     register.add(member(99))
     register.choose_leaders()
@@ -106,11 +107,11 @@ def test_a_newcomer_leads_its_share_and_other_leaders_stay() -> None:
     number = register.number_of(member(99).node_id)
     led = Counter(after)
     assert led[number] >= 256 // 21
-    assert max(led.values()) - min(led.values()) <= 1
+    assert max(led.values()) - min(led.values()) <= 3
     assert all(leader in register.places[at].target() for at, leader in enumerate(after))
     changed = [at for at in range(256) if before[at] != after[at]]
     others = [at for at in changed if number not in register.places[at].target()]
-    assert len(others) <= 4
+    assert others == []
 
 
 def test_zones_are_kept_apart_after_growing() -> None:
