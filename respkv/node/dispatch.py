@@ -80,7 +80,7 @@ class Dispatcher(Session):
         self._special = False
         self._raws: list[bytes] = []
         self._transaction_broken = False
-        self._transaction_publishes = False  # or subscribes
+        self._transaction_runs_alone = False  # one of its commands does
         self._watches: list[Watched] = []
         self._blocked_timer: Timer | None = None
         self._comes_again = False  # the command that runs has been put off
@@ -154,7 +154,7 @@ class Dispatcher(Session):
             self._special
             or not self.authenticated
             or node.guarded
-            or command.flags & READONLY
+            or command.flags & (READONLY | INTERNAL)
             or not command.accepts(len(argvs[0]))
         ):
             return False
@@ -262,7 +262,7 @@ class Dispatcher(Session):
         router = self.node.router
         name = command.name
         if name == b"EXEC":
-            if self._transaction_publishes and not router.is_idle(self):
+            if self._transaction_runs_alone and not router.is_idle(self):
                 self._wait_until_answered(command, argv)
             else:
                 self._exec(argv)
@@ -271,7 +271,7 @@ class Dispatcher(Session):
         elif name == b"QUIT":
             router.answer(self, OK)
             self.quit()
-        elif (name in CHANGES_REPLIES or command.flags & PUBSUB) and not router.is_idle(self):
+        elif _runs_alone(command) and not router.is_idle(self):
             self._wait_until_answered(command, argv)
         elif name == b"WATCH":
             router.submit_watch(self, self._watches, argv)
@@ -375,7 +375,7 @@ class Dispatcher(Session):
             local = command.flags & CONNECTION != 0
             command = self.node.tracking.remembering(self, command)
             handler = command.in_transaction or command.handler
-            self._transaction_publishes |= command.flags & PUBSUB != 0
+            self._transaction_runs_alone |= _runs_alone(command)
             transaction.has_scripts |= command.flags & SCRIPT != 0 or command.name[:7] == b"SCRIPT|"
             transaction.runs_first |= command.flags & RUNS_FIRST != 0
             transaction.commands.append((handler, argv, local))
@@ -390,7 +390,7 @@ class Dispatcher(Session):
         self._special = True
         self.transaction = Transaction(self)
         self._raws = []
-        self._transaction_broken = self._transaction_publishes = False
+        self._transaction_broken = self._transaction_runs_alone = False
 
     def end_transaction(self) -> None:
         """DISCARD, or after EXEC: nothing is queued or watched any more."""
@@ -398,7 +398,7 @@ class Dispatcher(Session):
             self.transaction.uncount(self.node.usage)
         self.transaction = None
         self._raws = []
-        self._transaction_broken = self._transaction_publishes = False
+        self._transaction_broken = self._transaction_runs_alone = False
         self._update_special()
         self.unwatch()
 
@@ -422,7 +422,7 @@ class Dispatcher(Session):
             self._refuse_queued(transaction)
         if isinstance(router, ClusterRouter) and router.holds_exec(self, transaction, argv):
             return
-        is_awaited = self._transaction_publishes
+        is_awaited = self._transaction_runs_alone
         if transaction.has_scripts:
             is_awaited |= self._find_scripts(transaction)
         raws = self._raws if transaction.writes else []
@@ -531,6 +531,11 @@ class Dispatcher(Session):
     def _update_special(self) -> None:
         states = (self.transaction, self.tracking, self.subscriptions, self.rights)
         self._special = any([state is not None for state in states])
+
+
+def _runs_alone(command: Command) -> bool:
+    """Return whether a command may run only while no other of its client is under way."""
+    return command.name in CHANGES_REPLIES or command.flags & PUBSUB != 0
 
 
 def _answering(error: CommandError) -> Handler:

@@ -73,7 +73,7 @@ class Reading(Waits):
         if client.reads_pending:
             client.hold(lambda: self.submit_stale_read(client, handler, argvs))
             return
-        db = client.db
+        db, author = client.db, client.author
 
         def read(_: object, argv: Argv) -> Reply:
             if self._run is not None or self.lost_state:
@@ -82,7 +82,7 @@ class Reading(Waits):
             self.keyspace.leader_ms = self.keyspace.now_ms
             self.keyspace.select(db)
             try:
-                return execute(handler, self.keyspace, argv)
+                return execute(checked(handler, author, self.keyspace), self.keyspace, argv)
             except TakesLong:
                 return CommandError(LONG_ON_FOLLOWER)
 

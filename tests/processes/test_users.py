@@ -88,6 +88,23 @@ def test_a_script_has_the_rights_of_its_sender_whoever_runs_it(tmp_path: Path, p
         assert client.execute_command("ACL", "DELUSER", "bob") == 1  # it is told, then closed
 
 
+@pytest.mark.parametrize(("reads", "at_leader"), [("READONLY", False), ("READWRITE", True)])
+def test_a_read_that_has_waited_sees_nothing_written_after_its_right_was_taken(
+    tmp_path: Path, reads: str, at_leader: bool
+) -> None:
+    """Neither from a follower's copy nor in a lease."""
+    with OneServer(tmp_path, "--read-consistency", "lease") as nodes, Talk(nodes.leader()) as admin:
+        assert admin("ACL SETUSER bob on >pw ~* +@all") == b"OK"
+        with Talk(nodes.leader() if at_leader else nodes.followers()[0], "bob pw") as bob:
+            assert bob(reads) == b"OK"
+            lines = [*["WATCH b", "SET b 1"] * 200, "WATCH b", "GET x"]  # each WATCH waits
+            bob.send(*lines)
+            bob.reply()
+            assert admin("ACL SETUSER bob resetkeys ~b") == b"OK"
+            assert admin("SET x hidden") == b"OK"
+            assert [bob.reply() for _ in lines[1:]][-1] != b"hidden"
+
+
 def test_users_outlive_a_restart_and_a_snapshot(tmp_path: Path) -> None:
     with ServerProcess(tmp_path) as server, redis.Redis(port=server.port) as client:
         client.acl_setuser(

@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
+import respkv.node.commands  # noqa: F401 - declares all commands
 from respkv.cli.probe import probe
+from respkv.commands.table import CONNECTION, INTERNAL, TABLE
 from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.ports import listening_port
@@ -55,6 +57,30 @@ def test_it_is_refused_alone_and_in_a_transaction(guarded: ServerProcess, line: 
     with Talk(guarded, "bob pw") as bob:
         for replies in (bob.all(line), bob.all("MULTI", line, "EXEC")):
             assert any(word in str(replies) for word in ("NOPERM", "ACL perm", "can't access"))
+
+
+def test_no_client_calls_what_only_the_log_holds(guarded: ServerProcess) -> None:
+    internal = {
+        name.decode(): abs(command.arity)
+        for name, command in TABLE.items()
+        if command.flags & (INTERNAL | CONNECTION) == INTERNAL
+    }
+    assert "RESPKV.EVAL" in internal
+    for login in ("", "bob pw"):
+        with Talk(guarded, login) as talk:
+            for name, arity in internal.items():
+                line = name + " 0" * (arity - 1)
+                for reply in (*talk.all(line, line), talk.all("MULTI", line, "DISCARD")[1]):
+                    assert reply.startswith("ERR unknown command"), line
+
+
+@pytest.mark.parametrize("login", ["AUTH bob pw", "HELLO 2 AUTH bob pw"])
+def test_what_follows_a_login_in_a_transaction_is_that_users(
+    guarded: ServerProcess, login: str
+) -> None:
+    with Talk(guarded) as talk:
+        replies = talk.all("MULTI", "SET b 1", login, "EXEC", "GET x", "SET x taken")
+        assert [str(reply)[:6] for reply in replies[-2:]] == ["NOPERM"] * 2
 
 
 def test_observers_see_no_values_of_others(guarded: ServerProcess) -> None:
