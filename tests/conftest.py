@@ -77,13 +77,13 @@ class ServerProcess:
             raise RuntimeError(f"the server did not start:\n{self.log.read_text()}")
 
     def _answers(self) -> bool:
-        reply = self.ask(b"PING")
+        reply = self.ask(b"PING", seconds=2)
         if reply.startswith(b"-NOAUTH"):  # said while it loads too; then only its log tells
             said = self.log.read_bytes()[self._log_from :]
             return b"ready on" in said or not {"--logfile", "--loglevel"}.isdisjoint(self.options)
         return reply == b"+PONG\r\n"
 
-    def ask(self, line: bytes, seconds: float = 2) -> bytes:
+    def ask(self, line: bytes, seconds: float = PATIENCE_SECONDS) -> bytes:
         """Send one inline command; empty when nobody answers."""
         try:
             with socket.create_connection(("127.0.0.1", self.port), seconds) as connection:

@@ -2,7 +2,8 @@
 
 import random
 from itertools import chain
-from time import process_time
+from time import thread_time
+from timeit import timeit
 
 import pytest
 
@@ -92,6 +93,11 @@ def test_a_stream_that_is_named_again_is_shown_again(in_steps: bool) -> None:
     assert several == b"*6\r\n" + b"".join([each.removeprefix(b"*1\r\n") for each in expected])
 
 
+def seconds_of(keyspace: Keyspace, argv: list[bytes]) -> float:
+    """Return a command's CPU time; `timeit` keeps out the collection of other tests' garbage."""
+    return timeit(lambda: run(keyspace, argv), timer=thread_time, number=1)
+
+
 @pytest.mark.parametrize(
     "words",
     [
@@ -111,9 +117,7 @@ def test_a_key_named_again_takes_less_than_a_copy_of_it(words: bytes) -> None:
     run(keyspace, *[[b"COPY", b"k", copy] for copy in copies])
 
     def seconds(keys: list[bytes]) -> float:
-        began = process_time()
-        run(keyspace, [*words.split(), *keys])
-        return process_time() - began
+        return seconds_of(keyspace, [*words.split(), *keys])
 
     assert seconds([b"k"] * 40) < seconds(copies) / 2
 
@@ -125,9 +129,7 @@ def test_ids_with_the_same_hash_are_delivered_as_fast_as_others() -> None:
         keyspace = run(Keyspace(), [b"XGROUP", b"CREATE", b"x", b"g", b"0", b"MKSTREAM"])
         shown = [b"%d-%d" % (each >> 64, each & (1 << 64) - 1) for each in ids]
         run(keyspace, *[[b"XADD", b"x", each, b"f", b"v"] for each in shown])
-        began = process_time()
-        run(keyspace, [b"XREADGROUP", b"GROUP", b"g", b"c", b"STREAMS", b"x", b">"])
-        return process_time() - began
+        return seconds_of(keyspace, [b"XREADGROUP", b"GROUP", b"g", b"c", b"STREAMS", b"x", b">"])
 
     numbers = range(1, 10_001)
     alike = seconds([(1 << 64) + number * ((1 << 61) - 1) for number in numbers])

@@ -3,24 +3,35 @@
 import contextlib
 import random
 import socket
+from collections import deque
 
 LISTENING_PORTS = (12_000, 32_000)  # below those that the system gives to connections
-_given: set[int] = set()  # their processes may not listen yet
+CLAIMS_MAX = 300  # then the process of the oldest one listens, or has long ended
+_claims: deque[socket.socket] = deque()
+_chance = random.SystemRandom()  # tests seed the usual one, alike in all workers
 
 
-def listening_port(room: int = 0) -> int:
-    """Return a free port that no outgoing connection takes while its process is down.
+def listening_port(room: int = 0, count: int = 1) -> int:
+    """Return a free port that neither a connection nor another test takes while its process is down.
 
-    The port that is higher by `room` is free as well, and not taken either.
+    It is the first of `count` in a row, and those that are higher by `room` are free as well.
     """
     first, end = LISTENING_PORTS
     while True:
-        port = random.randrange(first, end - room)
-        if not _given.isdisjoint((port, port + room)):
-            continue
-        with socket.socket() as one, socket.socket() as other, contextlib.suppress(OSError):
-            one.bind(("127.0.0.1", port))
-            if room:
-                other.bind(("127.0.0.1", port + room))
-            _given.update((port, port + room))
+        port = _chance.randrange(first, end - room - count)
+        if all(_claim(port + step + offset) for step in range(count) for offset in {0, room}):
             return port
+
+
+def _claim(port: int) -> bool:
+    """Hold the UDP port of a free TCP port's number, as `respkv.Server` does."""
+    while len(_claims) >= CLAIMS_MAX:
+        _claims.popleft().close()
+    claim = socket.socket(type=socket.SOCK_DGRAM)
+    with socket.socket() as probe, contextlib.suppress(OSError):
+        probe.bind(("127.0.0.1", port))
+        claim.bind(("127.0.0.1", port))
+        _claims.append(claim)
+        return True
+    claim.close()
+    return False
