@@ -271,10 +271,16 @@ async def test_composes_nodes_serve_clients_in_other_containers_and_on_this_mach
                         values = [int(await client.get(f"k{number}")) for number in range(30)]
                         assert values == [*range(30)]
                         assert {(node.host, node.port) for node in client.get_nodes()} == addresses
-            async with httpx.AsyncClient() as browser:
-                page = "http://{}:{}/status".format(*composed.outside("127.0.0.1", 8080))
-                status = (await browser.get(page)).json()
-            assert (status["nodes_up"], status["keys"]) == (3, 30)
+            page = "http://{}:{}/status".format(*composed.outside("127.0.0.1", 8080))
+
+            def counted() -> tuple[int, int]:
+                status = httpx.get(page, timeout=PATIENCE_SECONDS).json()
+                return status.get("nodes_up"), status.get("keys")
+
+            # Leaders may still move. In a thread, as this loop forwards the port.
+            await asyncio.to_thread(
+                wait_until, lambda: counted() == (3, 30), lambda: f"{counted()}"
+            )
     finally:
         assert composed.stop()[:3] == [0, 0, 0]  # and HTTP ends by the signal
 

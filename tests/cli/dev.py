@@ -1,6 +1,7 @@
 """`respkv dev-cluster` as a user runs it: a process, its lines, and orders from another terminal."""
 
 import contextlib
+import json
 import os
 import random
 import signal
@@ -9,7 +10,12 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.patience import PATIENCE_SECONDS
+from respkv.admin import dev_state
+from respkv.admin.client import Refused, Unreachable
+from respkv.cli.cluster import nodes_seen
+from respkv.cluster.genesis import Genesis
+from respkv.cluster.view import first_slot
+from tests.patience import PATIENCE_SECONDS, wait_until
 
 BUS_PORT_OFFSET = 10_000
 
@@ -83,6 +89,33 @@ class DevCluster:
         done = respkv("dev-cluster", *arguments, "--port", str(self.port))
         assert done.returncode == 0, done.stderr
         return done.stdout
+
+    def wait_balanced(self) -> None:
+        """Wait until all nodes see the ring's choice lead each partition.
+
+        It is ready once every slot has some leader; a node that came late gets its share after that.
+        """
+        state = dev_state.order(dev_state.control_path(self.port), "status")
+        kept = json.loads(Path(state["directory"], "node-1", "cluster").read_text())
+        genesis = Genesis.decode(kept["genesis"].encode())
+        wanted = [
+            (first_slot(partition, genesis.partitions), genesis.members[leader - 1].node_id)
+            for partition, leader in enumerate(genesis.placement()[1])
+        ]
+
+        def is_balanced_for(node: dict[str, object]) -> bool:
+            try:
+                with dev_state.connect(node) as client:
+                    client.ask("PING")  # refused while it loads
+                    led = {each["id"]: each["ranges"] for each in nodes_seen(client) if each["up"]}
+            except (Refused, Unreachable):
+                return False
+            return all(
+                any(first <= slot <= last for first, last in led.get(leader, []))
+                for slot, leader in wanted
+            )
+
+        wait_until(lambda: all(map(is_balanced_for, state["nodes"])))
 
     def pids(self) -> list[int]:
         """Return those of the nodes, as their lines name them."""

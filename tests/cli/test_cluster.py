@@ -15,6 +15,7 @@ from tests.patience import wait_until
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[DevCluster]:
     with DevCluster("--ephemeral") as running:
+        running.wait_balanced()
         yield running
 
 

@@ -12,6 +12,7 @@ import uvloop
 
 from respkv.consensus.messages import APPEND, HEARTBEAT, Message
 from respkv.entry import SEMANTICS, Entry
+from respkv.network import peer_link
 from respkv.network.peer_auth import NONCE_BYTES, Acceptor, Dialer, Identity
 from respkv.network.peer_network import STRANGERS_MAX, PeerNetwork
 from respkv.network.peer_protocol import CHALLENGE, HELLO, PROOF, REFUSAL, SLICE_BYTES, WELCOME
@@ -138,7 +139,9 @@ class Cluster:
 
 
 @pytest.fixture
-async def cluster() -> AsyncIterator[Cluster]:
+async def cluster(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Cluster]:
+    # A link is down only when dialing fails, not when this process stands still during a handshake.
+    monkeypatch.setattr(peer_link, "DOWN_AFTER_SECONDS", PATIENCE_SECONDS)
     cluster = Cluster()
     logger = logging.getLogger("respkv")
     logger.addHandler(cluster.happenings)

@@ -20,11 +20,11 @@ def client(server: ServerProcess, request: pytest.FixtureRequest) -> redis.Redis
 
 
 def test_set_options_as_redis_py_sends_them(client: redis.Redis) -> None:
-    assert client.set("k", "1", ex=100) is True
-    assert client.ttl("k") == 100
-    assert client.set("k", "2", nx=True) is None
-    assert client.set("k", "3", get=True, keepttl=True) == b"1"
-    assert client.ttl("k") == 100
+    with client.pipeline() as pipeline:  # time stands still in a transaction
+        pipeline.set("k", "1", ex=100).ttl("k")
+        pipeline.set("k", "2", nx=True)
+        pipeline.set("k", "3", get=True, keepttl=True).ttl("k")
+        assert pipeline.execute() == [True, 100, None, b"1", 100]
     assert client.set("k", "4") is True
     assert client.ttl("k") == -1
 

@@ -200,7 +200,7 @@ def test_config_rewrite_keeps_comments_and_what_it_wrote_is_read_again(tmp_path:
 
 def test_save_waits_for_the_snapshot_while_others_are_served(sockets: Sockets) -> None:
     for path in sockets:
-        with redis.Redis(unix_socket_path=str(path)) as client:
+        with redis.Redis(unix_socket_path=str(path), socket_timeout=PATIENCE_SECONDS) as client:
             client.set("saved", "1")
             before = client.lastsave()
             assert client.save() is True

@@ -110,9 +110,15 @@ def test_daemonize_gives_the_terminal_back(tmp_path: Path, log: Path) -> None:
 
 def test_ctrl_c_ends_a_server_that_makes_a_snapshot_without_a_word(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
-        assert server.ask(b"SET a 1") == b"+OK\r\n"
-        assert server.ask(b"BGSAVE") == b"+Background saving started\r\n"
-        wait_until(lambda: _snapshot_ignores_ctrl_c(server))
+
+        def makes_a_snapshot() -> bool:
+            """One may come and go between two looks; then another is begun."""
+            if b"rdb_bgsave_in_progress:0" in server.ask(b"INFO persistence"):
+                assert server.ask(b"SET a 1", PATIENCE_SECONDS) == b"+OK\r\n"
+                assert server.ask(b"BGSAVE", PATIENCE_SECONDS) == b"+Background saving started\r\n"
+            return _snapshot_ignores_ctrl_c(server)
+
+        wait_until(makes_a_snapshot)
         os.killpg(server.process.pid, signal.SIGINT)  # as a terminal does
         assert server.process.wait(PATIENCE_SECONDS) == 0
     assert "Traceback" not in server.log.read_text()

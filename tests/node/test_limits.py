@@ -27,6 +27,11 @@ def connected(server: ServerProcess, source: str = "127.0.0.1") -> Iterator[sock
         yield connection
 
 
+def patient_client(server: ServerProcess) -> redis.Redis:
+    """A client that sends nothing twice, and outwaits a slow disk or snapshot."""
+    return redis.Redis(port=server.port, retry=None, socket_timeout=PATIENCE_SECONDS)
+
+
 def ask(connection: socket.socket, line: bytes) -> bytes:
     """Send one inline command and return what comes first; empty when the server hangs up."""
     try:
@@ -137,7 +142,7 @@ def test_protected_mode_refuses_other_machines_unless_there_is_a_password(tmp_pa
 
 def test_sigterm_under_load_keeps_what_was_acknowledged_and_exits_0(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
-        with redis.Redis(port=server.port, retry=None) as client:
+        with patient_client(server) as client:
             acknowledged = 0
             server.process.terminate()
             with contextlib.suppress(redis.ConnectionError):
@@ -194,7 +199,7 @@ def test_a_log_without_snapshots_is_bounded(tmp_path: Path) -> None:
     limits = ("--log-bytes-max", "24mb", "--snapshot-log-bytes", "1gb")
     with (
         ServerProcess(tmp_path / "data", *limits) as server,
-        redis.Redis(port=server.port, retry=None) as client,
+        patient_client(server) as client,
     ):
         acknowledged = fill(client, "MISCONF The log has grown")
         assert acknowledged >= 20
@@ -213,7 +218,7 @@ def test_what_frees_room_is_refused_once_the_room_kept_for_it_is_used(tmp_path: 
     limits = ("--log-bytes-max", "24mb", "--snapshot-log-bytes", "1gb")
     with (
         ServerProcess(tmp_path / "data", *limits) as server,
-        redis.Redis(port=server.port, retry=None) as client,
+        patient_client(server) as client,
     ):
         fill(client, "MISCONF The log has grown")
 
@@ -242,7 +247,7 @@ def test_a_log_that_fills_a_small_disk_makes_room_by_itself(small_disk: Path) ->
     subprocess.run(["mount", "-o", "remount,size=144m", str(small_disk)], check=True)
     with (
         ServerProcess(small_disk / "data") as server,
-        redis.Redis(port=server.port, retry=None) as client,
+        patient_client(server) as client,
     ):
         for _ in range(160):  # megabytes
             wait_until(lambda: is_taken(client))  # a client may be quicker than a snapshot
@@ -250,7 +255,7 @@ def test_a_log_that_fills_a_small_disk_makes_room_by_itself(small_disk: Path) ->
 
 def test_a_full_disk_refuses_writes_loses_none_and_takes_them_again(small_disk: Path) -> None:
     with ServerProcess(small_disk / "data") as server:
-        client = redis.Redis(port=server.port, retry=None)
+        client = patient_client(server)
         acknowledged = fill(client, "MISCONF No room is left for the log")
         assert acknowledged > 10
         with pytest.raises(redis.ResponseError, match="MISCONF"):

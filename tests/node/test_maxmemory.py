@@ -188,14 +188,13 @@ def test_keys_used_lately_or_often_survive(client: Client) -> None:
 
 
 def test_idle_times_and_frequencies_are_told_as_redis_does(client: Client) -> None:
-    client.set("k", "v")
-    assert client.object("idletime", "k") == 0
+    # Time stands still in a transaction: no key grows idle, and no new minute lowers a frequency.
+    assert client.pipeline().set("k", "v").object("idletime", "k").execute() == [True, 0]
     assert client.object("idletime", "nosuch") is None
     with pytest.raises(redis.ResponseError, match="An LFU maxmemory policy is not selected"):
         client.object("freq", "k")
     client.config_set("maxmemory-policy", "allkeys-lfu")
-    client.set("new", "v")
-    assert client.object("freq", "new") == 5
+    assert client.pipeline().set("new", "v").object("freq", "new").execute() == [True, 5]
     for _ in range(200):
         client.get("new")
     assert 8 < client.object("freq", "new") < 40

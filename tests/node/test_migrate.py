@@ -1,5 +1,6 @@
 """MIGRATE between two servers of ours, and to and from redis-server, over TCP."""
 
+import contextlib
 import socket
 import threading
 from collections.abc import Iterator
@@ -299,7 +300,8 @@ def test_a_target_that_speaks_something_else(noise: bytes, source: redis.Redis, 
     source.set("a", 1)
     call = Call(source, deaf.port, "a 0 2000")
     deaf.accept()
-    deaf.connection.sendall(noise)
+    with contextlib.suppress(ConnectionError):  # the server may hang up before the end
+        deaf.connection.sendall(noise)
     deaf.connection.close()
     assert isinstance(call.result(), str)
     assert source.get("a") == b"1"
@@ -312,7 +314,8 @@ def test_a_reply_without_an_end_is_not_waited_for(
     source.set("a", 1)
     call = Call(source, deaf.port, "a 0 60000")
     deaf.accept()
-    deaf.connection.sendall(b"+OK\r\n" + endless)
+    with contextlib.suppress(ConnectionError):  # the server may hang up before the end
+        deaf.connection.sendall(b"+OK\r\n" + endless)
     assert call.result() == "IOERR error or timeout reading from target instance"
     assert source.get("a") == b"1"
 

@@ -38,7 +38,12 @@ def test_connections_use_no_file_that_the_log_needs(tmp_path: Path, by_path: boo
     path = str(tmp_path / "s")
     with (
         server_with(tmp_path, 64, 64, "--unixsocket", path) as server,
-        redis.Redis(port=server.port, single_connection_client=True, retry=None) as client,
+        redis.Redis(
+            port=server.port,
+            single_connection_client=True,
+            retry=None,
+            socket_timeout=PATIENCE_SECONDS,
+        ) as client,
     ):
         clients_max = int(client.config_get("maxclients")["maxclients"])
         assert 8 <= clients_max < 64

@@ -214,11 +214,12 @@ def test_a_full_table_takes_keys_as_quickly_whatever_its_size(tmp_path: Path) ->
         reader.call([b"CLIENT", b"TRACKING", b"ON"])
         for size in (1_000, 200_000):
             reader.call([b"CONFIG", b"SET", b"tracking-table-max-keys", b"%d" % size])
-            for _ in range(size // 1_000 + 3):
+            took = []
+            for _ in range(size // 1_000 + 5):
                 began = time.perf_counter()
                 reader.send([b"MGET", *[b"%d" % next(fresh) for _ in range(1_000)]])
                 while not reader.reply().startswith(b"*"):
                     pass
-                took = time.perf_counter() - began
-            times.append(took)
+                took.append(time.perf_counter() - began)
+            times.append(min(took[-3:]))  # either process may stand still during one
     assert times[1] < 10 * times[0]

@@ -13,6 +13,7 @@ from redis.retry import Retry
 
 from tests.certificates import Authority, Issued
 from tests.conftest import ServerProcess
+from tests.patience import PATIENCE_SECONDS
 from tests.processes.ports import listening_port
 
 AT_ONCE = Retry(NoBackoff(), 0)  # redis-py's own retries would take seconds
@@ -64,6 +65,7 @@ class TlsServer(ServerProcess):
                 "ssl_keyfile": self.client.key,
                 "decode_responses": True,
                 "retry": AT_ONCE,
+                "socket_timeout": PATIENCE_SECONDS,
                 **options,
             }
         )
