@@ -10,6 +10,7 @@ from redis.asyncio.cluster import RedisCluster as AsyncRedisCluster
 
 from tests.cluster.conftest import shared_trio, trio
 from tests.conftest import ServerProcess
+from tests.patience import PATIENCE_SECONDS
 from tests.processes.one_server import OneServer
 
 __all__ = ["shared_trio", "trio"]
@@ -18,7 +19,8 @@ __all__ = ["shared_trio", "trio"]
 @pytest.fixture(scope="session")
 def one_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
     """Three nodes that look like one server."""
-    with OneServer(tmp_path_factory.mktemp("one-server")) as three:
+    options = ("--cluster-hold-ms", "60000")  # a busy machine may elect at any time
+    with OneServer(tmp_path_factory.mktemp("one-server"), *options) as three:
         yield three
         assert three.faults_logged() == []
 
@@ -35,7 +37,7 @@ def empty_server(request: pytest.FixtureRequest, kind: str) -> ServerProcess:
         found: ServerProcess = request.getfixturevalue("one_server").followers()[0]
     else:
         found = request.getfixturevalue("shared_server")
-    assert found.ask(b"FLUSHALL") == b"+OK\r\n"
+    assert found.ask(b"FLUSHALL", PATIENCE_SECONDS) == b"+OK\r\n"
     return found
 
 

@@ -61,6 +61,10 @@ class HttpServer:
         assert status == 200, answer
         return answer
 
+    def wait_healthy(self) -> None:
+        """Wait for an overview with all nodes: one that takes 0.7 s to answer is shown as gone."""
+        wait_until(lambda: self.get("/status")["state"] == "ok", lambda: str(self.get("/status")))
+
     def text(self, path: str) -> str:
         """Return what is answered, as text."""
         with urllib.request.urlopen(self.address + path, timeout=PATIENCE_SECONDS) as answer:

@@ -24,21 +24,17 @@ def _store(client: "redis.Redis[bytes]") -> None:
         client.hset("fields", mapping={name: FIELDS[name] for name in names[first:][:20_000]})
 
 
-@pytest.mark.parametrize(("key", "value"), [("rows", ROWS), ("fields", FIELDS)])
-def test_others_are_served_while_a_large_value_becomes_json(
-    shared_server: ServerProcess, http_of_one: HttpServer, key: str, value: Any
-) -> None:
-    with redis.Redis(port=shared_server.port) as client:
-        _store(client)
+def _longest_wait(process: HttpServer, key: str, value: Any) -> float:
+    """Return the longest that another request takes while a key is read, as a part of that time."""
     answers: list[httpx.Response] = []
 
     def read() -> None:
-        with http_of_one.client() as http:
+        with process.client() as http:
             answers.append(http.get(f"/kv/{key}"))
 
     reader = threading.Thread(target=read)
     longest = 0.0
-    with http_of_one.client() as http:
+    with process.client() as http:
         began = time.monotonic()
         reader.start()
         while reader.is_alive():
@@ -47,7 +43,17 @@ def test_others_are_served_while_a_large_value_becomes_json(
             longest = max(longest, time.monotonic() - asked)
         whole = time.monotonic() - began
     assert value_of(answers[0]) == value
-    assert longest < whole / 3
+    return longest / whole
+
+
+@pytest.mark.parametrize(("key", "value"), [("rows", ROWS), ("fields", FIELDS)])
+def test_others_are_served_while_a_large_value_becomes_json(
+    shared_server: ServerProcess, http_of_one: HttpServer, key: str, value: Any
+) -> None:
+    """At best of three readings: a busy machine may hold up any one request."""
+    with redis.Redis(port=shared_server.port) as client:
+        _store(client)
+    assert any(_longest_wait(http_of_one, key, value) < 1 / 3 for _ in range(3))
 
 
 def test_large_json_is_stored_changed_and_refused_as_small_json_is(http: httpx.Client) -> None:

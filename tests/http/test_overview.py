@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import json
+import time
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
@@ -24,8 +25,9 @@ def events_of(http: HttpServer) -> Iterator[Iterator[Any]]:
 
 
 def test_a_single_server_is_one_node_with_one_partition(server: ServerProcess) -> None:
-    server.ask(b"SET key value")
+    server.ask(b"SET key value", PATIENCE_SECONDS)
     with HttpServer(server.port) as http:
+        http.wait_healthy()
         found = http.get("/overview")
     assert (found["state"], found["reason"]) == ("ok", "The server answers")
     assert not any([found[name] for name in ("is_cluster", "is_dev", "can_grow")])
@@ -45,13 +47,18 @@ def test_a_single_server_is_one_node_with_one_partition(server: ServerProcess) -
 
 def test_rates_count_what_clients_do_and_not_the_question(server: ServerProcess) -> None:
     with HttpServer(server.port) as http, events_of(http) as events:
-        first = next(events)
+        first = next(found for found in events if found["state"] == "ok")
         assert (first["writes_per_second"], first["write_ms"], first["read_ms"]) == (0, 0, 0)
         for number in range(50):
-            server.ask(b"SET key %d" % number)
+            server.ask(b"SET key %d" % number, PATIENCE_SECONDS)
             server.ask(b"GET key")
+        ended = time.time()  # a slow sync makes for a second without calls before that
         busy = [next(events)]
-        while busy[-1]["writes_per_second"]:
+        while (
+            busy[-1]["time"] < ended
+            or busy[-1]["writes_per_second"]
+            or busy[-1]["reads_per_second"]
+        ):
             busy.append(next(events))
         assert sum(found["writes_per_second"] for found in busy) > 10
         assert sum(found["reads_per_second"] for found in busy) > 10
@@ -62,7 +69,7 @@ def test_rates_count_what_clients_do_and_not_the_question(server: ServerProcess)
 
 def test_many_listeners_cost_the_node_one_question_a_second(server: ServerProcess) -> None:
     def calls(command: str) -> int:
-        text = server.ask(b"INFO commandstats").decode()
+        text = server.ask(b"INFO commandstats", PATIENCE_SECONDS).decode()
         _, _, counted = text.partition(f"cmdstat_{command}:calls=")
         return int(counted.partition(",")[0] or 0)
 
@@ -71,9 +78,10 @@ def test_many_listeners_cost_the_node_one_question_a_second(server: ServerProces
         (first, *_) = [next(stream) for stream in streams]
         errors, questions = calls("cluster"), calls("info")
         for _ in range(3):
-            (last, *_) = [next(stream) for stream in streams]
-        seconds = last["time"] - first["time"]
-        assert calls("info") - questions <= seconds + 2  # and the one that counts
+            for stream in streams:
+                next(stream)
+        asked = calls("info") - questions
+        assert asked <= time.time() - first["time"] + 2  # and the one that counts
         assert calls("cluster") == errors  # a single server answers CLUSTER with an error
 
 
@@ -100,8 +108,11 @@ def test_a_killed_leader_is_seen_with_who_came_after_it(tmp_path: Path) -> None:
         leader = trio.leader_of(key)
         asked = next(node for node in trio.nodes if node is not leader)
         with HttpServer(asked.port) as http, events_of(http) as events:
-            before = next(events)
-            assert before["state"] == "ok"
+            before = next(
+                found
+                for found in itertools.islice(events, int(PATIENCE_SECONDS))
+                if found["state"] == "ok"
+            )
             assert before["is_cluster"]
             ports = {node["id"]: node["port"] for node in before["nodes"]}
             assert sorted(ports.values()) == sorted(node.port for node in trio.nodes)

@@ -9,7 +9,7 @@ from tests.cluster.test_forming import wait_for_log
 from tests.cluster.test_replace import node_id, wipe
 from tests.conftest import ServerProcess
 from tests.http.serving import HttpServer
-from tests.patience import wait_until
+from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import Trio
 
 
@@ -35,9 +35,9 @@ def test_ready_says_that_the_password_is_wrong(tmp_path: Path) -> None:
 
 
 def test_a_single_server_tells_of_itself(server: ServerProcess) -> None:
-    server.ask(b"SET key value")
+    server.ask(b"SET key value", PATIENCE_SECONDS)
     with HttpServer(server.port) as http:
-        assert http.get("/status")["state"] == "ok"
+        http.wait_healthy()
         assert http.get("/keys")["keys"] == 1
         found = http.get("/node-info")
         assert (found["port"], found["is_cluster"], found["loading"]) == (server.port, False, False)
@@ -78,6 +78,7 @@ def test_a_lost_node_is_replaced_over_http(tmp_path: Path) -> None:
         lost, second, third = trio.nodes
         old_id = node_id(lost)
         with HttpServer(second.port) as http:
+            http.wait_healthy()
             ring = http.get("/cluster/ring")
             assert {node["id"] for node in ring["nodes"]} == set(map(node_id, trio.nodes))
             assert {len(node["virtual_nodes"]) for node in ring["nodes"]} == {256}

@@ -54,7 +54,8 @@ def test_libraries_outlive_crashes_and_snapshots(tmp_path: Path) -> None:
 
 
 def test_any_node_of_one_server_takes_functions(tmp_path: Path) -> None:
-    with OneServer(tmp_path, "--busy-reply-threshold", "50") as server:
+    options = ("--cluster-hold-ms", "60000")  # an election may take long here
+    with OneServer(tmp_path, "--busy-reply-threshold", "50", *options) as server:
         for number, client in enumerate(server.clients, 1):
             assert client.function_load(COUNTER, replace=True) == b"counters"
             assert [each.fcall("count", 1, "n", 1) for each in server.clients] == [

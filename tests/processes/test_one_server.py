@@ -25,7 +25,8 @@ return {redis.call('GET', KEYS[1]), redis.call('INCRBY', KEYS[2], ARGV[1]), redi
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
-    with OneServer(tmp_path_factory.mktemp("one-server"), "--databases", "4") as server:
+    options = ("--cluster-hold-ms", "60000")  # a busy machine may elect at any time
+    with OneServer(tmp_path_factory.mktemp("one-server"), "--databases", "4", *options) as server:
         yield server
 
 
@@ -127,6 +128,7 @@ def test_http_shows_all_nodes_and_each_key_once(server: OneServer) -> None:
     follower = server.followers()[0]
     with HttpServer(follower.port) as http, http.client() as browser:
         wait_until(lambda: browser.get("/status").json()["keys"] == 2)
+        http.wait_healthy()
         assert browser.get("/status").json()["nodes_up"] == 3
         assert browser.get("/health/ready").status_code == 200
         (partition,) = browser.get("/cluster").json()["partitions"]
@@ -140,7 +142,7 @@ def test_wait_counts_the_other_nodes_that_have_the_write(server: OneServer) -> N
 
 
 def test_a_follower_reads_its_own_copy_on_request(tmp_path: Path) -> None:
-    with OneServer(tmp_path, "--cluster-hold-ms", "100") as server:
+    with OneServer(tmp_path, "--cluster-hold-ms", "60000") as server:
         survivor = server.followers()[0]
         with client_of(survivor, single_connection_client=True) as client:
             client.set("key", "value")
@@ -222,7 +224,7 @@ def test_sentinel_clients_find_the_master_and_its_successor(tmp_path: Path) -> N
 
         wait_until(lambda: error_of(lambda: master.set("key", "value")) == "")
         first = address()
-        assert len(sentinel.discover_slaves("mymaster")) == 2
+        wait_until(lambda: len(sentinel.discover_slaves("mymaster")) == 2)
         leader = next(node for node in server.nodes if node.port == first[1])
         leader.kill()
 

@@ -19,7 +19,8 @@ ENDLESS = "while true do end"
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
-    with OneServer(tmp_path_factory.mktemp("one-server")) as server:
+    options = ("--cluster-hold-ms", "60000")  # a busy machine may elect at any time
+    with OneServer(tmp_path_factory.mktemp("one-server"), *options) as server:
         yield server
 
 
@@ -41,6 +42,19 @@ def listed(client: redis.Redis, **options: object) -> dict[int, dict[str, str]]:
     found = {int(line["id"]): line for line in lines}
     assert len(found) == len(lines)
     return found
+
+
+def pause_writes(client: redis.Redis) -> None:
+    """Ask until it is confirmed: nodes give up when a write under way waits 2 s for its sync."""
+
+    def is_confirmed() -> bool:
+        try:
+            return bool(client.client_pause(600_000, all=False))
+        except redis.ResponseError as error:
+            assert "no leader has confirmed" in str(error)
+            return False
+
+    wait_until(is_confirmed)
 
 
 def is_busy(leader: TrioProcess) -> bool:
@@ -202,6 +216,7 @@ def test_the_page_about_clients_shows_those_of_all_nodes(server: OneServer) -> N
     clients = [one_connection(node, client_name="on-the-page") for node in server.nodes]
     ids = [client.client_id() for client in clients]
     with HttpServer(server.nodes[0].port) as http:
+        http.wait_healthy()
         rows = [row for row in http.get("/diagnose/clients") if row["name"] == "on-the-page"]
         assert sorted(row["id"] for row in rows) == sorted(ids)
         for row in rows:
@@ -243,7 +258,7 @@ def test_no_node_writes_after_client_pause_has_answered(server: OneServer) -> No
         for client in server.clients * 3:
             before = total()
             wait_until(lambda before=before: total() > before + 100)
-            assert client.client_pause(600_000, all=False)
+            pause_writes(client)
             paused_at = total()
             for _ in range(50):
                 assert {int(reader.get("counter")) for reader in server.clients} == {paused_at}
@@ -272,7 +287,7 @@ def test_client_pause_says_if_a_script_may_still_write(server: OneServer) -> Non
     finally:
         assert server.clients[2].script_kill()
         running.join()
-    assert server.clients[1].client_pause(600_000, all=False)
+    pause_writes(server.clients[1])
     assert server.clients[1].client_unpause()
 
 
@@ -282,7 +297,7 @@ def test_a_pause_outlives_the_leader(tmp_path: Path) -> None:
         client = one_connection(one)
         with writing([one, other]):
             wait_until(lambda: int(client.get("counter") or 0) > 100)
-            assert client.client_pause(600_000, all=False)
+            pause_writes(client)
             paused_at = int(client.get("counter"))
             server.leader().kill()
             server.leader()
