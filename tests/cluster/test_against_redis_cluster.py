@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.cluster.views import same_view, serve_view, three_redis_servers
+from tests.cluster.views import same_view, serve_view, set_node_timeout, three_redis_servers
 from tests.commands.reference import ClusterReference, Server, split
 from tests.patience import wait_until
 
@@ -225,7 +225,9 @@ def test_a_node_that_is_down(
     view = same_view(trio)
     view["nodes"][3]["up"] = False
     trio[2].kill()
+    set_node_timeout(trio[:2], 1000)
     wait_until(lambda: b"master,fail " in trio[0].call([b"CLUSTER", b"NODES"]))
+    set_node_timeout(trio[:2], 60_000)
     ours = serve_view(tmp_path_factory.mktemp("down"), view)
     try:
         for resp in (2, 3):

@@ -12,11 +12,17 @@ from tests.processes.trio import Trio, TrioProcess
 
 
 @pytest.fixture(scope="module")
-def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trio]:
+def shared_trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trio]:
     with Trio(tmp_path_factory.mktemp("trio"), "--read-consistency", "lease") as three:
-        three.wait_balanced()
         yield three
         assert three.faults_logged() == []
+
+
+@pytest.fixture
+def trio(shared_trio: Trio) -> Trio:
+    """Three nodes whose leaders stay: after a pause they are handed back one by one."""
+    shared_trio.wait_balanced()
+    return shared_trio
 
 
 def info(node: TrioProcess, section: str) -> dict[str, str]:

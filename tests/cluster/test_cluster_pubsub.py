@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import select
 import socket
 import struct
 from collections.abc import Iterator
@@ -40,6 +41,9 @@ class Listener:
                 return "closed"
             self._reader.feed(data)
         return heard
+
+    def has_news(self) -> bool:
+        return bool(select.select([self.connection], [], [], 0)[0])
 
     def say(self, *words: bytes | str) -> Any:
         self.send(*words)
@@ -197,14 +201,13 @@ def test_messages_that_a_node_cannot_take_are_dropped_and_counted(tmp_path: Path
             assert listener.hear() == [b"message", b"news", b"still here"]
         paused.resume()
         trio.wait_ready()
-        with listening(paused, "SUBSCRIBE", "news") as listener:
+        # Until its queue is empty, new messages may be dropped and old ones may still come.
+        with listening(paused, "SUBSCRIBE", "later") as listener:
             wait_until(
-                lambda: (
-                    sender.call("PUBLISH", "news", "again") == 0
-                    and info(paused, "publications_received") > 0
-                )
+                lambda: sender.call("PUBLISH", "later", "again") == 0 and listener.has_news()
             )
-            assert listener.hear() == [b"message", b"news", b"again"]
+            assert listener.hear() == [b"message", b"later", b"again"]
+        assert info(paused, "publications_received") > 0
         assert trio.faults_logged() == []
 
 
@@ -284,10 +287,18 @@ def test_who_listens_to_a_slot_is_told_when_its_leader_changes(tmp_path: Path) -
         for listener in listeners:
             assert listener.hear() == [b"sunsubscribe", channel, 0]
         assert leader.call("PUBSUB", "SHARDCHANNELS") == []
-        moved = stack.enter_context(listening(follower))
-        wait_until(lambda: moved.say("SSUBSCRIBE", channel) == [b"ssubscribe", channel, 1])
-        assert follower.call("SPUBLISH", channel, "here now") == 1
-        assert moved.hear() == [b"smessage", channel, b"here now"]
+
+        def is_served_there() -> bool:
+            follower.call("CLUSTER", "FAILOVER")  # who should lead may have got it back already
+            with listening(follower) as moved:
+                if moved.say("SSUBSCRIBE", channel) != [b"ssubscribe", channel, 1]:
+                    return False
+                if follower.call("SPUBLISH", channel, "here now") != 1:
+                    return False
+                assert moved.hear() == [b"smessage", channel, b"here now"]
+                return True
+
+        wait_until(is_served_there)
         assert sender.call("PUBLISH", "all", "still") == 0
         for listener in listeners:  # other channels stay
             assert listener.hear() == [b"message", b"all", b"still"]

@@ -7,6 +7,7 @@ import hiredis
 import pytest
 
 from respkv.wire.run import encode_command
+from tests.patience import PATIENCE_SECONDS
 from tests.processes.trio import Trio, TrioProcess, replies_of
 
 
@@ -19,7 +20,7 @@ def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trio]:
 
 
 def pipeline(node: TrioProcess, *commands: list[bytes]) -> list[object]:
-    with socket.create_connection(("127.0.0.1", node.port), 5) as connection:
+    with socket.create_connection(("127.0.0.1", node.port), PATIENCE_SECONDS) as connection:
         connection.sendall(b"".join(map(encode_command, commands)))
         return replies_of(connection, len(commands))
 
@@ -32,7 +33,7 @@ def flush(trio: Trio) -> None:
 def test_tracking_hears_of_changes_in_every_partition(trio: Trio) -> None:
     node = trio.nodes[0]
     reader = hiredis.Reader()
-    with socket.create_connection(("127.0.0.1", node.port), 5) as connection:
+    with socket.create_connection(("127.0.0.1", node.port), PATIENCE_SECONDS) as connection:
 
         def wait_for(wanted: object) -> None:
             reply: object = False
@@ -73,7 +74,7 @@ def test_a_command_without_keys_that_reads_none_is_answered_anywhere(trio: Trio)
 def test_a_client_that_leaves_while_its_commands_are_gathered_leaves_nothing(trio: Trio) -> None:
     node = trio.nodes[0]
     for _ in range(20):
-        with socket.create_connection(("127.0.0.1", node.port), 5) as connection:
+        with socket.create_connection(("127.0.0.1", node.port), PATIENCE_SECONDS) as connection:
             connection.sendall(encode_command([b"DBSIZE"]) * 10 + encode_command([b"KEYS", b"*"]))
     assert node.call("PING") == b"PONG"
 

@@ -89,7 +89,12 @@ def test_nodes_tell_of_the_same_keys_while_leaders_move(filled: Trio) -> None:
     key = filled.key_led_by(others[0])
     found = scan(first)
     assert first.call("CLUSTER", "FAILOVER") == b"OK"
-    wait_until(lambda: leads(first, key))
+
+    def has_taken_over() -> bool:
+        first.call("CLUSTER", "FAILOVER")  # who should lead may have got it back already
+        return leads(first, key)
+
+    wait_until(has_taken_over)
     for node in others:
         found += scan(node)
     assert sorted(found) == sorted(KEYS)

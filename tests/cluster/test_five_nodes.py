@@ -9,6 +9,7 @@ def test_nodes_without_a_copy_learn_who_leads_after_an_election(tmp_path: Path) 
     with Trio(tmp_path, count=5) as five:
         key = b"key"
         for _ in range(2):
+            five.wait_balanced()  # who was killed gets back what it led
             leader = five.leader_of(key)
             assert leader.call("SET", key, "v") == b"OK"
             leader.kill()

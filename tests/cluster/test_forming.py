@@ -1,6 +1,7 @@
 """Forming with real processes: what does not fit is refused, by name, and changes nothing."""
 
 import contextlib
+import json
 import shutil
 import socket
 from pathlib import Path
@@ -14,6 +15,11 @@ from tests.processes.trio import Trio, TrioProcess
 def wait_for_log(node: TrioProcess, text: str) -> None:
     """Wait until a node has logged this."""
     wait_until(lambda: text in node.log_text(), lambda: f"{text!r} is not in:\n{node.log_text()}")
+
+
+def wait_for_register(trio: Trio) -> None:
+    """Wait until all keep the first register: the metadata group begins after the partitions."""
+    wait_until(lambda: all(json.loads(n.call("RESPKV.MEMBERS"))["version"] for n in trio.nodes))
 
 
 def launch(trio: Trio) -> None:
@@ -83,7 +89,8 @@ def test_a_node_that_its_own_list_does_not_name_says_so(tmp_path: Path) -> None:
         wait_for_log(three, "the cluster does not form: ")
         assert is_loading(three)
         for node in (one, two):
-            wait_until(lambda node=node: not is_loading(node))
+            node.wait_ready()
+            assert not is_loading(node)
     finally:
         trio.__exit__()
     assert trio.faults_logged() == []

@@ -12,7 +12,7 @@ import redis
 
 from tests.cluster.test_forming import wait_for_log
 from tests.conftest import ServerProcess
-from tests.patience import wait_until
+from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import Trio, TrioProcess
 
 
@@ -65,7 +65,7 @@ def test_a_node_joins_and_another_one_leaves_under_load(tmp_path: Path) -> None:
             wait_until(lambda: len(counted) > before + 2)
         trio.nodes.remove(first)
         trio.wait_ready()
-        assert trio.at_leader(b"GET", b"counter 0") >= b"%d" % len(counted)
+        assert int(trio.at_leader(b"GET", b"counter 0")) >= len(counted)
         first.launch()
         assert first.process.wait(30) != 0
         assert "was replaced or removed" in first.log_text()
@@ -73,9 +73,10 @@ def test_a_node_joins_and_another_one_leaves_under_load(tmp_path: Path) -> None:
 
 
 def test_a_server_with_clients_becomes_the_first_of_three(tmp_path: Path) -> None:
-    options = ("--cluster-port", str(TrioProcess(tmp_path / "unused").bus_port))
+    holding = ("--cluster-hold-ms", "60000")  # commands outlast a slow election
+    options = (*holding, "--cluster-port", str(TrioProcess(tmp_path / "unused").bus_port))
     with ServerProcess(tmp_path / "one", *options) as one:
-        client = redis.Redis(port=one.port, db=3)
+        client = redis.Redis(port=one.port, db=3, socket_timeout=PATIENCE_SECONDS)
         client.set("before", "kept")
         number = client.client_id()
         assert order(one, "grow").returncode == 0
@@ -83,9 +84,8 @@ def test_a_server_with_clients_becomes_the_first_of_three(tmp_path: Path) -> Non
         try:
             for name in ("two", "three"):
                 port = str(TrioProcess(tmp_path / "unused").bus_port)
-                other = ServerProcess(
-                    tmp_path / name, "--cluster-join", address(one), "--cluster-port", port
-                )
+                joining = ("--cluster-join", address(one), "--cluster-port", port)
+                other = ServerProcess(tmp_path / name, *holding, *joining)
                 others.append(other)
                 other.launch()
                 wait_until(lambda other=other: "cluster add" in other.log.read_text())
@@ -95,7 +95,9 @@ def test_a_server_with_clients_becomes_the_first_of_three(tmp_path: Path) -> Non
             assert client.client_id() == number
             client.set("after", "kept")
             one.kill()
-            with redis.Redis(port=others[0].port, db=3) as other_client:
+            with redis.Redis(
+                port=others[0].port, db=3, socket_timeout=PATIENCE_SECONDS
+            ) as other_client:
                 assert other_client.mget("before", "after") == [b"kept"] * 2
             one.launch()
             one.wait_ready()

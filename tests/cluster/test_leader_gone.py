@@ -11,7 +11,7 @@ SENT_TO_THE_DEAD_MAX = 5  # until the survivor has dialed it again
 
 
 def test_a_survivor_holds_commands_instead_of_sending_them_to_a_dead_node(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
+    with Trio(tmp_path, "--cluster-hold-ms", "60000") as trio:
         dead, survivor = trio.nodes[:2]
         key = trio.key_led_by(dead)
         with socket.create_connection(("127.0.0.1", survivor.port), PATIENCE_SECONDS) as connection:
@@ -58,6 +58,7 @@ def test_a_stopping_node_redirects_until_its_clients_know_and_nobody_shows_it(
                     moved.append(reply)
         assert not any(reply.endswith(f":{stopping.port}") for reply in moved)
         assert stopping.process.wait(PATIENCE_SECONDS) == 0
+        wait_until(lambda: f":{stopping.port}@" not in connected_nodes(other))
         ports = {leader[1] for _, _, leader, *_ in other.call("CLUSTER", "SLOTS")}
         assert stopping.port not in ports
         assert trio.faults_logged() == []

@@ -189,13 +189,10 @@ def test_a_node_that_restarts_elsewhere_is_found_again(tmp_path: Path, moved: st
         node.launch()
         node.wait_ready()
         trio.wait_ready()
+        shown = f"{node_id(node)} 127.0.0.1:{node.port}@{node.bus_port},moved.example"
         for other in others:
             wait_for_log(other, f"node {node_id(node)} is connected")
-            line = next(
-                line for line in other.call("CLUSTER", "NODES").decode().splitlines()
-                if line.startswith(node_id(node))
-            )  # fmt: skip
-            assert f"127.0.0.1:{node.port}@{node.bus_port},moved.example" in line
+            wait_until(lambda other=other: shown in other.call("CLUSTER", "NODES").decode())
         assert_kept(trio, keys)
         assert trio.faults_logged() == []
 
@@ -264,7 +261,7 @@ def test_a_node_that_moves_to_another_port_is_found_there(tmp_path: Path) -> Non
         assert node.call("CONFIG", "SET", "port", str(free)) == b"OK"
         node.port, old = free, node.port
         for other in (second, third):
-            wait_until(lambda other=other: b"%d" % old not in other.call("CLUSTER", "NODES"))
+            wait_until(lambda other=other: b":%d@" % old not in other.call("CLUSTER", "NODES"))
         third.kill()
         trio.wait_ready()  # the two are a majority, if they reach each other
         third.launch()

@@ -5,6 +5,7 @@ from pathlib import Path
 
 from respkv.cluster.register import METADATA
 from tests.cluster.test_catching_up import wait_for_save
+from tests.cluster.test_forming import wait_for_register
 from tests.processes.trio import Trio
 
 PARTITIONS = 8
@@ -12,6 +13,7 @@ PARTITIONS = 8
 
 def test_one_save_covers_every_partition_and_the_node_starts_from_it(tmp_path: Path) -> None:
     with Trio(tmp_path, "--cluster-partitions", str(PARTITIONS)) as trio:
+        wait_for_register(trio)
         for number in range(200):
             key = f"key:{number}"
             assert trio.leader_of(key.encode()).call("SET", key, "v") == b"OK"

@@ -13,6 +13,7 @@ from respkv.entry import SEMANTICS
 from respkv.network.peer_auth import NONCE_BYTES, Dialer, Identity
 from respkv.network.peer_protocol import CHALLENGE, HELLO, PROOF, REFUSAL, WELCOME
 from respkv.wire.frames import FrameSplitter, pack_frame
+from tests.cluster.test_forming import wait_for_register
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.fault_proxy import RECORDED_BYTES, FaultProxy
 from tests.processes.trio import Trio, TrioProcess
@@ -58,6 +59,7 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Guarded]:
             for node in trio.nodes:
                 for key in trio.keys_led_by(node, 20):
                     assert node.call("SET", key, b"value of " + key) == b"OK"
+            wait_for_register(trio)
             yield Guarded(trio, proxy)
             assert trio.faults_logged() == []
     finally:

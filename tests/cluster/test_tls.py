@@ -1,5 +1,6 @@
 """A cluster with TLS between its nodes, and clients that come by TLS."""
 
+import re
 import socket
 import subprocess
 import sys
@@ -47,7 +48,6 @@ def test_a_cluster_client_goes_from_node_to_node_by_tls(trio: TlsTrio) -> None:
 
 def test_each_client_is_told_the_ports_of_its_kind(trio: TlsTrio) -> None:
     node = trio.nodes[0]
-    elsewhere = trio.key_led_by(trio.nodes[1])
     for port, options, ports in (
         (node.port, (), list(trio.tls_ports)),
         (trio.tls_ports[node.port], trio.files, list(trio.tls_ports.values())),
@@ -57,11 +57,13 @@ def test_each_client_is_told_the_ports_of_its_kind(trio: TlsTrio) -> None:
             command = ["redis-cli", "-p", str(place), *tls, *words]
             return subprocess.run(command, capture_output=True, text=True, timeout=60).stdout
 
-        others = set(trio.tls_ports) | set(trio.tls_ports.values()) - set(ports)
-        slots = ask("CLUSTER", "SLOTS")
-        assert all(str(port) in slots for port in ports)
-        assert not any(str(port) in slots for port in others - set(ports))
-        assert ask("GET", elsewhere.decode()).strip().endswith(f"127.0.0.1:{ports[1]}")
+        def is_redirected(to: int = ports[1]) -> bool:  # leaders may still move after the start
+            elsewhere = trio.key_led_by(trio.nodes[1])
+            return ask("GET", elsewhere.decode()).strip().endswith(f"127.0.0.1:{to}")
+
+        wait_until(is_redirected)
+        told = re.findall(r"127\.0\.0\.1\n(\d+)", ask("CLUSTER", "SLOTS"))
+        assert set(map(int, told)) == set(ports)
         nodes = ask("CLUSTER", "NODES")
         assert all(f"127.0.0.1:{port}@" in nodes for port in ports)
         shards = ask("CLUSTER", "SHARDS").split()
@@ -143,6 +145,7 @@ def test_nodes_without_certificates_are_named_when_one_wants_tls(
         assert strict.call("CONFIG", "SET", "tls-cluster", "yes") == b"OK"
         wait_until(lambda: "it has no certificates: give it some" in strict.log_text())
         wait_until(lambda: "it wants TLS: give this node certificates" in other.log_text())
+        wait_until(lambda: trio.leader_of(b"written", other) is not strict)
         assert trio.at_leader(b"SET", b"written", b"by two", asked=other) == b"OK"
         assert strict.call("CONFIG", "SET", "tls-cluster", "no") == b"OK"
         trio.wait_ready()

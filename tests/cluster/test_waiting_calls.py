@@ -29,13 +29,13 @@ class Waiting:
         self._reply = reply
 
     @staticmethod
-    async def begin(node: TrioProcess, *argv: bytes) -> "Waiting":
-        """Send a command and return once it waits."""
+    async def begin(node: TrioProcess, *argv: bytes, may_end: bool = False) -> "Waiting":
+        """Send a command and return once it waits; `may_end`: or once its short time is over."""
         before = blocked(node)
         connection = await Connection.open(node.port)
         reply = asyncio.create_task(connection.call(list(argv)))
         await until(lambda: reply.done() or blocked(node) > before)
-        assert not reply.done(), reply.result()
+        assert may_end or not reply.done(), reply.result()
         return Waiting(connection, reply)
 
     async def reply(self) -> object:
@@ -153,7 +153,8 @@ async def test_who_waits_at_a_leader_without_followers_is_let_go(trio: Trio) -> 
     key = trio.key_led_by(leader)
     waits = [
         await Waiting.begin(leader, b"BLPOP", key, b"0"),
-        await Waiting.begin(leader, b"BRPOP", key, b"0.2"),  # nor can this end be agreed on
+        # Nor can the end of this one be agreed on.
+        await Waiting.begin(leader, b"BRPOP", key, b"0.2", may_end=True),
     ]
     for node in others:
         node.pause()

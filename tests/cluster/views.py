@@ -49,7 +49,15 @@ def three_redis_servers(directory: Path) -> Iterator[list[ClusterReference]]:
             servers[0].call([b"CLUSTER", b"MEET", *address])
         wait_until(lambda: _formed(servers[0].call([b"CLUSTER", b"NODES"])))
         wait_until(lambda: b"cluster_state:ok" in servers[0].call([b"CLUSTER", b"INFO"]))
+        set_node_timeout(servers, 60_000)  # one that stalls is not taken for failed
+        wait_until(lambda: b"fail" not in servers[0].call([b"CLUSTER", b"NODES"]))
         yield servers
+
+
+def set_node_timeout(servers: list[ClusterReference], ms: int) -> None:
+    """Have these take a node for failed that is silent for so long."""
+    for server in servers:
+        assert server.call([b"CONFIG", b"SET", b"cluster-node-timeout", b"%d" % ms]) == b"+OK\r\n"
 
 
 def _formed(nodes: bytes) -> bool:
