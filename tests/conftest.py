@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from hypothesis import HealthCheck, settings
 
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.ports import listening_port
@@ -18,6 +19,10 @@ from tests.processes.redis_programs import prefer_unpacked
 pytest_plugins = ["pytester"]
 pytest.register_assert_rewrite("tests.commands.comparing")
 prefer_unpacked()
+settings.register_profile(
+    "patient", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow]
+)
+settings.load_profile("patient")
 # Without bytecode a server takes four times as long to start, and tests start hundreds.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 

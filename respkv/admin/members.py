@@ -5,10 +5,9 @@ from collections.abc import Callable
 from typing import Any
 
 from respkv.admin.client import Refused, Unreachable
-from respkv.admin.replace import wait
+from respkv.admin.replace import ORDER_SECONDS, wait
 from respkv.admin.target import Target
 
-ORDER_SECONDS = 10.0  # a node answers sooner, with what is decided or TRYAGAIN
 RETRIED = "TRYAGAIN "  # the metadata group is electing a leader
 
 

@@ -8,6 +8,7 @@ from respkv.admin.client import Refused, Unreachable
 from respkv.admin.target import Target
 
 POLL_SECONDS = 0.1
+ORDER_SECONDS = 10.0  # a node answers sooner, with what is decided or TRYAGAIN
 RETRIED = ("MOVED ", "TRYAGAIN ", "CLUSTERDOWN ")
 
 
@@ -53,7 +54,7 @@ def decide(target: Target, old_id: str, new_id: str, deadline: float) -> str:
     asked = target
     while True:
         try:
-            found = asked.ask("RESPKV.REPLACE", old_id, new_id)
+            found = asked.patient(ORDER_SECONDS).ask("RESPKV.REPLACE", old_id, new_id)
             if found["state"] == "decided":
                 return str(found["new"])
             new_id = str(found["new"])

@@ -57,8 +57,11 @@ def _ask(options: _Options, timeout: float, *argv: str) -> str:
 
 def _health(options: _Options) -> str:
     """Return the state of a server that answers; one that only serves reads is healthy enough."""
-    if "aof_last_write_status:err" not in _ask(options, 2.0, "INFO", "persistence"):
+    told = _ask(options, 2.0, "INFO", "persistence")
+    if "aof_last_write_status:ok" in told:
         return "ready"
+    if "aof_last_write_status:err" not in told:
+        return f"it answers, and does not say whether it takes writes: {told}"
     return (
         "it answers, and refuses writes, as its log has no room: free space on the disk, or see what "
         "the server says"

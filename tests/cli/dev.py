@@ -1,11 +1,8 @@
 """`respkv dev-cluster` as a user runs it: a process, its lines, and orders from another terminal."""
 
-import contextlib
 import json
 import os
-import random
 import signal
-import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -16,6 +13,7 @@ from respkv.cli.cluster import nodes_seen
 from respkv.cluster.genesis import Genesis
 from respkv.cluster.view import first_slot
 from tests.patience import PATIENCE_SECONDS, wait_until
+from tests.processes.ports import listening_port
 
 BUS_PORT_OFFSET = 10_000
 
@@ -34,14 +32,7 @@ def environment() -> dict[str, str]:
 
 def free_ports(count: int) -> int:
     """Return the first of `count` free ports in a row, for clients and for nodes."""
-    while True:
-        first = random.randrange(12_000, 22_000)
-        with contextlib.ExitStack() as probes, contextlib.suppress(OSError):
-            for port in range(first, first + count):
-                for wanted in (port, port + BUS_PORT_OFFSET):
-                    probe = probes.enter_context(socket.socket())
-                    probe.bind(("127.0.0.1", wanted))
-            return first
+    return listening_port(BUS_PORT_OFFSET, count=count)
 
 
 def is_alive(pid: int) -> bool:

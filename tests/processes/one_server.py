@@ -49,7 +49,7 @@ class OneServer(Trio):
 
         def is_agreed() -> bool:
             port = self._leader_port()
-            found.extend(node for node in self.nodes if node.port == port)
+            found.extend(node for node in self.running() if node.port == port)
             return bool(found)
 
         wait_until(is_agreed, self._logs)

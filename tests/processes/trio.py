@@ -21,7 +21,7 @@ from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.fault_proxy import FaultProxy
 from tests.processes.ports import listening_port
 
-NOT_RUN = ("MOVED ", "CLUSTERDOWN ", "TRYAGAIN ", "LOADING ")
+NOT_RUN = ("MOVED ", "CLUSTERDOWN ", "MASTERDOWN ", "TRYAGAIN ", "LOADING ")
 
 
 class TrioProcess(ServerProcess):
