@@ -10,7 +10,6 @@ from redis.asyncio.cluster import RedisCluster as AsyncRedisCluster
 
 from tests.cluster.conftest import shared_trio, trio
 from tests.conftest import ServerProcess
-from tests.patience import PATIENCE_SECONDS
 from tests.processes.one_server import OneServer
 
 __all__ = ["shared_trio", "trio"]
@@ -37,7 +36,7 @@ def empty_server(request: pytest.FixtureRequest, kind: str) -> ServerProcess:
         found: ServerProcess = request.getfixturevalue("one_server").followers()[0]
     else:
         found = request.getfixturevalue("shared_server")
-    assert found.ask(b"FLUSHALL", PATIENCE_SECONDS) == b"+OK\r\n"
+    assert found.ask(b"FLUSHALL") == b"+OK\r\n"
     return found
 
 

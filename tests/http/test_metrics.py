@@ -15,7 +15,6 @@ from tests.certificates import Authority
 from tests.cluster.tls import TlsTrio
 from tests.conftest import ServerProcess
 from tests.http.serving import HttpServer
-from tests.patience import PATIENCE_SECONDS
 
 MONITORING = Path(__file__).parents[2] / "docs" / "monitoring"
 SERIES = re.compile(r"\b(?:redis|respkv)_\w+")
@@ -66,8 +65,8 @@ def test_every_query_of_the_dashboards_and_alerts_finds_its_series(tmp_path: Pat
 
 
 def test_the_figures_are_those_of_the_node(server: ServerProcess) -> None:
-    server.ask(b"SET key value", PATIENCE_SECONDS)
-    server.ask(b"SET other value EX 100", PATIENCE_SECONDS)
+    server.ask(b"SET key value")
+    server.ask(b"SET other value EX 100")
     with HttpServer(server.port) as http:
         found = samples_of(http)
     assert found["redis_up"][0].value == 1

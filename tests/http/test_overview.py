@@ -25,7 +25,7 @@ def events_of(http: HttpServer) -> Iterator[Iterator[Any]]:
 
 
 def test_a_single_server_is_one_node_with_one_partition(server: ServerProcess) -> None:
-    server.ask(b"SET key value", PATIENCE_SECONDS)
+    server.ask(b"SET key value")
     with HttpServer(server.port) as http:
         http.wait_healthy()
         found = http.get("/overview")
@@ -50,7 +50,7 @@ def test_rates_count_what_clients_do_and_not_the_question(server: ServerProcess)
         first = next(found for found in events if found["state"] == "ok")
         assert (first["writes_per_second"], first["write_ms"], first["read_ms"]) == (0, 0, 0)
         for number in range(50):
-            server.ask(b"SET key %d" % number, PATIENCE_SECONDS)
+            server.ask(b"SET key %d" % number)
             server.ask(b"GET key")
         ended = time.time()  # a slow sync makes for a second without calls before that
         busy = [next(events)]
@@ -69,7 +69,7 @@ def test_rates_count_what_clients_do_and_not_the_question(server: ServerProcess)
 
 def test_many_listeners_cost_the_node_one_question_a_second(server: ServerProcess) -> None:
     def calls(command: str) -> int:
-        text = server.ask(b"INFO commandstats", PATIENCE_SECONDS).decode()
+        text = server.ask(b"INFO commandstats").decode()
         _, _, counted = text.partition(f"cmdstat_{command}:calls=")
         return int(counted.partition(",")[0] or 0)
 

@@ -9,7 +9,7 @@ from tests.cluster.test_forming import wait_for_log
 from tests.cluster.test_replace import node_id, wipe
 from tests.conftest import ServerProcess
 from tests.http.serving import HttpServer
-from tests.patience import PATIENCE_SECONDS, wait_until
+from tests.patience import wait_until
 from tests.processes.trio import Trio
 
 
@@ -35,7 +35,7 @@ def test_ready_says_that_the_password_is_wrong(tmp_path: Path) -> None:
 
 
 def test_a_single_server_tells_of_itself(server: ServerProcess) -> None:
-    server.ask(b"SET key value", PATIENCE_SECONDS)
+    server.ask(b"SET key value")
     with HttpServer(server.port) as http:
         http.wait_healthy()
         assert http.get("/keys")["keys"] == 1

@@ -1,7 +1,7 @@
 """The handshake between nodes: who is let in, who is not, and what nobody learns from it."""
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from respkv.entry import SEMANTICS, UNTOLD_SEMANTICS
@@ -181,7 +181,6 @@ def test_a_proof_before_a_challenge_is_refused() -> None:
             early(bytes(32))
 
 
-@settings(deadline=None)
 @given(st.binary(max_size=120), st.booleans())
 def test_random_bytes_are_refused_by_name(noise: bytes, of_this_release: bool) -> None:
     data = SEMANTICS.to_bytes(2, "little") + noise if of_this_release else noise
@@ -192,7 +191,6 @@ def test_random_bytes_are_refused_by_name(noise: bytes, of_this_release: bool) -
         assert refusal.value.code in REASONS
 
 
-@settings(deadline=None)
 @given(st.integers(0, 64))
 def test_a_hello_cut_short_is_malformed(cut: int) -> None:
     dialer, acceptor = pair()

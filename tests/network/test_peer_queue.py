@@ -1,7 +1,7 @@
 """What waits for a peer: bounded, in order for each partition, heartbeats between chunks."""
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from respkv.consensus.messages import APPEND, HEARTBEAT, Message
@@ -65,7 +65,6 @@ steps = st.lists(
 )
 
 
-@settings(deadline=None)
 @given(steps)
 def test_appends_of_a_partition_stay_in_order_and_all_arrive(
     steps: list[tuple[int, int | None, bool]],

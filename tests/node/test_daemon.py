@@ -114,8 +114,8 @@ def test_ctrl_c_ends_a_server_that_makes_a_snapshot_without_a_word(tmp_path: Pat
         def makes_a_snapshot() -> bool:
             """One may come and go between two looks; then another is begun."""
             if b"rdb_bgsave_in_progress:0" in server.ask(b"INFO persistence"):
-                assert server.ask(b"SET a 1", PATIENCE_SECONDS) == b"+OK\r\n"
-                assert server.ask(b"BGSAVE", PATIENCE_SECONDS) == b"+Background saving started\r\n"
+                assert server.ask(b"SET a 1") == b"+OK\r\n"
+                assert server.ask(b"BGSAVE") == b"+Background saving started\r\n"
             return _snapshot_ignores_ctrl_c(server)
 
         wait_until(makes_a_snapshot)

@@ -142,7 +142,6 @@ Registry.TestCase.settings = settings(max_examples=60, stateful_step_count=40, d
 TestRegistry = Registry.TestCase
 
 
-@settings(deadline=None)
 @given(st.sets(patterns, max_size=8), names, st.sampled_from([1, 12]))
 @example({b"a", b"abba"}, b"a", 1)
 def test_a_pattern_index_finds_what_each_pattern_would(
@@ -158,7 +157,6 @@ def test_a_pattern_index_finds_what_each_pattern_would(
     assert index.matching(channel * times) == []
 
 
-@settings(deadline=None)
 @given(
     st.lists(
         st.tuples(

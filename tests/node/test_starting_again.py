@@ -9,7 +9,6 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.replay import apply_entry
 from respkv.wire.run import encode_command
 from tests.conftest import ServerProcess
-from tests.patience import PATIENCE_SECONDS
 
 LONGER_THAN_BY_DEFAULT = (512 << 20) + 1  # proto-max-bulk-len
 
@@ -34,7 +33,7 @@ def test_databases_that_the_options_no_longer_have_keep_their_keys(tmp_path: Pat
     with server:
         client = redis.Redis(port=server.port)
         assert client.get("here") == b"1"
-        assert server.ask(b"SAVE", PATIENCE_SECONDS) == b"+OK\r\n"
+        assert server.ask(b"SAVE") == b"+OK\r\n"
     server.options = ("--databases", "64")
     with server:
         assert redis.Redis(port=server.port, db=20).get("copied") == b"1"

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import ServerProcess
-from tests.patience import PATIENCE_SECONDS, wait_until
+from tests.patience import wait_until
 from tests.processes.trio import Trio
 
 PROGRAM = ("tests.processes.fatal_server",)
@@ -24,14 +24,14 @@ def test_a_server_leaves_out_what_it_has_died_in_twice(tmp_path: Path, end: str)
         return server.ask(b"GET key") == b"$6\r\nbefore\r\n"
 
     with server:
-        assert server.ask(b"SET key before", PATIENCE_SECONDS) == b"+OK\r\n"
-        assert server.ask(f"APPEND key {end}".encode(), PATIENCE_SECONDS) == b""
+        assert server.ask(b"SET key before") == b"+OK\r\n"
+        assert server.ask(f"APPEND key {end}".encode()) == b""
         wait_until(is_up_again, server.log.read_text)
         assert starts == 2
-        assert server.ask(b"APPEND key ,after", PATIENCE_SECONDS) == b":12\r\n"
+        assert server.ask(b"APPEND key ,after") == b":12\r\n"
         server.kill()
         server.start()
-        assert server.ask(b"GET key", PATIENCE_SECONDS) == b"$12\r\nbefore,after\r\n"
+        assert server.ask(b"GET key") == b"$12\r\nbefore,after\r\n"
         assert "is left out" in server.log.read_text()
 
 

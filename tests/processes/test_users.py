@@ -19,7 +19,7 @@ from tests.cluster.test_growing import address
 from tests.conftest import ServerProcess
 from tests.node.test_loading import connect, fill
 from tests.node.tls import AT_ONCE, TlsServer
-from tests.patience import PATIENCE_SECONDS, wait_until
+from tests.patience import wait_until
 from tests.processes.fault_proxy import FaultProxy
 from tests.processes.one_server import OneServer
 from tests.processes.trio import Trio, TrioProcess, replies_of
@@ -126,10 +126,10 @@ def test_users_outlive_a_restart_and_a_snapshot(tmp_path: Path) -> None:
 
 def test_a_server_goes_by_the_last_users_while_it_loads(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
-        server.ask(b"ACL SETUSER admin on >pw ~* &* +@all", PATIENCE_SECONDS)
+        server.ask(b"ACL SETUSER admin on >pw ~* &* +@all")
         server.ask(b"SAVE", 30)
         fill(server)
-        assert server.ask(b"ACL SETUSER default off", PATIENCE_SECONDS) == b"+OK\r\n"
+        assert server.ask(b"ACL SETUSER default off") == b"+OK\r\n"
         server.kill()
         server.launch()
         with connect(server) as connection:
@@ -168,12 +168,12 @@ def test_rights_change_during_a_handshake(tmp_path: Path) -> None:
         context.load_cert_chain(server.client.cert, server.client.key)
 
         def next_id() -> int:
-            return int(server.ask(b"CLIENT ID", PATIENCE_SECONDS)[1:])
+            return int(server.ask(b"CLIENT ID")[1:])
 
         expected = count(next_id() + 1)
         with socket.create_connection(("127.0.0.1", server.tls_port), 30) as plain:
             wait_until(lambda: next_id() > next(expected))  # it has got the number between
-            assert server.ask(b"ACL SETUSER default -get", PATIENCE_SECONDS) == b"+OK\r\n"
+            assert server.ask(b"ACL SETUSER default -get") == b"+OK\r\n"
             with context.wrap_socket(plain, server_hostname="localhost") as connection:
                 connection.sendall(b"GET a\r\n")
                 assert connection.recv(100).startswith(b"-NOPERM ")

@@ -9,7 +9,6 @@ import pytest
 from respkv.cli.server import server as run_server
 from tests.commands.reference import Reference
 from tests.conftest import ServerProcess
-from tests.patience import PATIENCE_SECONDS
 from tests.processes.one_server import OneServer
 from tests.processes.ports import listening_port
 from tests.processes.trio import Trio
@@ -66,7 +65,7 @@ def test_a_start_obeys_an_edited_file_and_no_other(tmp_path: Path, save: str) ->
     file.write_text(first)
     option = "--aclfile=../users.conf" if save == "ACL SAVE" else str(file)
     with ServerProcess(tmp_path / "data", option) as server:
-        assert server.ask(b"GET a", PATIENCE_SECONDS).startswith(b"-NOAUTH")
+        assert server.ask(b"GET a").startswith(b"-NOAUTH")
         as_admin(server, "ACL DELUSER bob", "ACL SETUSER carol >sesame '~\"' (+get)", "SAVE")
         file.write_text(f"# saved again\n{first}", encoding="utf-16", newline="\r\n")
         assert others_after_restart(server) == [b"carol"]
@@ -120,11 +119,11 @@ def test_the_file_of_one_node_holds_for_all(tmp_path: Path, kind: type[Trio]) ->
             node.kill()
         files[0].write_text(CLOSED)
         first.start()
-        assert first.ask(b"PUBLISH a b", PATIENCE_SECONDS).startswith(b"-NOAUTH")  # no leader
+        assert first.ask(b"PUBLISH a b").startswith(b"-NOAUTH")  # no leader
         info = as_admin(first, "INFO replication")  # Datadog's check fails without the second
         assert (b"master_link_status:down" in info) == (b"master_link_down_since" in info)
         second.start()  # with a file that is out of date, but as it was
         assert as_admin(first, "ACL USERS") == [b"admin", b"default"]
         assert as_admin(second, "ACL USERS") == [b"admin", b"default"]
-        assert second.ask(b"PING", PATIENCE_SECONDS).startswith(b"-NOAUTH")
+        assert second.ask(b"PING").startswith(b"-NOAUTH")
         assert nodes.faults_logged() == []
