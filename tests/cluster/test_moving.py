@@ -73,7 +73,7 @@ def test_a_copy_moves_no_faster_than_allowed_and_comes_back(four: Trio) -> None:
 
 
 def test_redis_cli_adds_and_removes_a_node_and_moves_no_slot(tmp_path: Path) -> None:
-    with Trio(tmp_path, "--cluster-partitions", "4") as trio:
+    with Trio(tmp_path) as trio:
         first, second, _ = trio.nodes
         assert trio.at_leader(b"SET", b"key", b"kept") == b"OK"
         ids = [node.call("CLUSTER", "MYID").decode() for node in trio.nodes]
