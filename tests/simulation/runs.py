@@ -31,9 +31,10 @@ class Result:
 
 def run_seed(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> Result:
     """Run one seed in this process."""
-    gc.collect()
-    gc.freeze()  # what is left stays: nothing needs to look at it again
     gc.disable()  # a tenth of the time; what refers to itself goes between seeds
+    gc.collect()
+    if not gc.get_freeze_count():
+        gc.freeze()  # the modules; later it would keep what is still held of the seed before
     logging.disable(logging.CRITICAL)
     cluster = simulation(seed)
     internal_errors = transaction.internal_errors
