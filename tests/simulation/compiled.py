@@ -18,11 +18,13 @@ ROOT = Path(__file__).resolve().parent.parent.parent
 # The simulator has others in place of classes that these hold, or that they name.
 INTERPRETED = ("respkv/network/", "respkv/node/runtime.py", "respkv/replica/recover.py")
 BUSY_AS_WELL = (  # here, where a second brings few commands and many turns
-    *(
-        "respkv/node/cluster.py",
-        "respkv/node/leader_calls.py",
-    ),
-    *("respkv/node/waiting.py", "respkv/log/recovery.py"),
+    "respkv/keyspace/dump.py",
+    *[f"respkv/log/{name}.py" for name in ("recovery", "segment", "snapshot")],
+    *[
+        f"respkv/node/{name}.py"
+        for name in ("cluster", "leader_calls", "moving", "node_users", "waiting")
+    ],
+    *[f"respkv/replica/{name}.py" for name in ("snapshot_builder", "snapshot_keeper")],
     *[
         f"respkv/simulation/{name}.py"
         for name in ("chance", "host", "machine", "machines", "peers", "world")
