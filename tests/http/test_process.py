@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import json
+import os
 import resource
 import urllib.error
 import urllib.request
@@ -56,13 +57,14 @@ def test_http_is_served_beside_the_server_and_ends_with_it(tmp_path):
 
 def test_more_connections_than_the_limit_of_open_files_allows_at_first(server):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    low = len(os.listdir("/proc/self/fd")) + 100  # this process has to start the other with it
     with contextlib.ExitStack() as ends:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (256, hard))
+        resource.setrlimit(resource.RLIMIT_NOFILE, (low, hard))
         try:
             process = ends.enter_context(HttpServer(server.port))
         finally:
             resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
-        for _ in range(300):
+        for _ in range(low + 50):
             connection = http.client.HTTPConnection("127.0.0.1", process.port, timeout=60)
             ends.callback(connection.close)
             connection.request("GET", "/health/live")

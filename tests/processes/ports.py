@@ -6,7 +6,7 @@ import socket
 from collections import deque
 
 LISTENING_PORTS = (12_000, 32_000)  # below those that the system gives to connections
-CLAIMS_MAX = 300  # then the process of the oldest one listens, or has long ended
+CLAIMS_MAX = 150  # then the process of the oldest one listens, or has long ended
 _claims: deque[socket.socket] = deque()
 _chance = random.SystemRandom()  # tests seed the usual one, alike in all workers
 
