@@ -8,6 +8,7 @@ If the others have formed their cluster already, the node is a newcomer (`joinin
 import hmac
 import json
 from collections.abc import Generator
+from hashlib import blake2b
 from typing import Final
 
 from respkv.cluster.genesis import Genesis, Member, peers_digest
@@ -39,16 +40,15 @@ Question = tuple[bytes, bytes]  # what is asked, and the genesis or description 
 
 
 class FormingNode:
-    """Decides what to ask and answer; its owner sends both. A new genesis gets `cluster_id`."""
+    """Decides what to ask and answer; its owner sends both."""
 
-    def __init__(self, kept: Kept, config: Config, cluster_id: str) -> None:
+    def __init__(self, kept: Kept, config: Config) -> None:
         self.kept = kept
         self.is_newcomer = False  # to a cluster that has formed
         self.missing: list[str] = []  # addresses that did not answer in the last round
         self.peers: list[tuple[str, int]] = sorted(set(config["cluster-peers"]))
         self._joins: list[tuple[str, int]] = list(config["cluster-join"])
         self._config = config
-        self._cluster_id = cluster_id
         self._secret: bytes = config["cluster-secret"].encode()
         self._digest = peers_digest(self.peers).encode()
         self.newcomers = Newcomers(kept, self._sign)
@@ -229,14 +229,16 @@ class FormingNode:
         return self._genesis(members, min(known))
 
     def _genesis(self, members: list[Member], semantics: int) -> Genesis:
+        # The same in each life of this node: a genesis of the last one may still be on its way.
+        cluster_id = blake2b(self.kept.node_id.encode(), digest_size=16).hexdigest()
         databases = databases_of(self._config)
         copies = self._config["cluster-replication-factor"]  # as soon as there are so many nodes
         if semantics == UNTOLD_SEMANTICS:  # that release has as many from the start
             copies = min(copies, len(members))
         if databases:  # every node holds everything
-            return Genesis(self._cluster_id, 1, copies, members, semantics, databases)
+            return Genesis(cluster_id, 1, copies, members, semantics, databases)
         partitions = self._config["cluster-partitions"] or partitions_for(len(members))
-        return Genesis(self._cluster_id, partitions, copies, members, semantics)
+        return Genesis(cluster_id, partitions, copies, members, semantics)
 
     def _sign(self, what: bytes, digest: bytes, data: bytes) -> bytes:
         text = b"\n".join((b"respkv forming", what, digest, data))

@@ -68,8 +68,7 @@ class Cluster:
         """`adopt` is called with each replica before it takes part."""
         self.node = node
         self.membership = Membership(fs, directory)
-        cluster_id = f"{fs.random_salt():016x}{fs.random_salt():016x}"  # if this node proposes one
-        self.forming = FormingNode(self.membership, node.config, cluster_id)
+        self.forming = FormingNode(self.membership, node.config)
         self.replacing: Replacing | None = None  # until this node takes part
         self.handing_over: HandingOver
         self._fs = fs

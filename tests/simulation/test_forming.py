@@ -5,6 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from respkv.clock import SeededChance
+from respkv.cluster.forming import GENESIS, FormingNode
 from respkv.cluster.genesis import Genesis, Member
 from respkv.cluster.joining import Answer
 from respkv.node.membership import Membership
@@ -164,6 +165,23 @@ def genesis_of(cluster: Cluster, cluster_id: str) -> Genesis:
         for node in cluster.nodes.values()
     ]
     return Genesis(cluster_id, cluster.partitions, 3, members)
+
+
+def test_a_node_that_starts_again_proposes_the_same_genesis() -> None:
+    """The first may reach one peer late, and the second the others."""
+    nodes = list(calm_cluster().nodes.values())
+
+    def proposal() -> bytes:
+        lives = [FormingNode(membership(node), node.config) for node in nodes]
+        questions = lives[0].round()
+        question = next(questions)
+        while question[0] != GENESIS:
+            question = questions.send(
+                [life.answer(lives[0].command(question), 0) for life in lives]
+            )
+        return question[1]
+
+    assert proposal() == proposal()
 
 
 def test_nodes_that_keep_different_geneses_never_form() -> None:
