@@ -1,6 +1,5 @@
 """`respkv dev-cluster` as a user runs it: a process, its lines, and orders from another terminal."""
 
-import json
 import os
 import signal
 import subprocess
@@ -10,10 +9,9 @@ from pathlib import Path
 from respkv.admin import dev_state
 from respkv.admin.client import Refused, Unreachable
 from respkv.cli.cluster import nodes_seen
-from respkv.cluster.genesis import Genesis
-from respkv.cluster.view import first_slot
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.ports import listening_port
+from tests.processes.trio import first_leaders
 
 BUS_PORT_OFFSET = 10_000
 
@@ -87,12 +85,7 @@ class DevCluster:
         It is ready once every slot has some leader; a node that came late gets its share after that.
         """
         state = dev_state.order(dev_state.control_path(self.port), "status")
-        kept = json.loads(Path(state["directory"], "node-1", "cluster").read_text())
-        genesis = Genesis.decode(kept["genesis"].encode())
-        wanted = [
-            (first_slot(partition, genesis.partitions), genesis.members[leader - 1].node_id)
-            for partition, leader in enumerate(genesis.placement()[1])
-        ]
+        wanted = first_leaders(Path(state["directory"], "node-1"))
 
         def is_balanced_for(node: dict[str, object]) -> bool:
             try:
@@ -102,7 +95,7 @@ class DevCluster:
             except (Refused, Unreachable):
                 return False
             return all(
-                any(first <= slot <= last for first, last in led.get(leader, []))
+                any(first <= slot <= last for first, last in led.get(leader.node_id, []))
                 for slot, leader in wanted
             )
 

@@ -12,7 +12,7 @@ from typing import Any
 
 import hiredis
 
-from respkv.cluster.genesis import Genesis
+from respkv.cluster.genesis import Genesis, Member
 from respkv.cluster.view import first_slot
 from respkv.keyspace.slots import slot_of
 from respkv.wire.run import encode_command
@@ -111,6 +111,15 @@ def replies_of(connection: socket.socket, count: int) -> list[Any]:
     return replies
 
 
+def first_leaders(directory: Path) -> list[tuple[int, Member]]:
+    """Return each partition's first slot, and who should lead it by the genesis that a node keeps."""
+    genesis = Genesis.decode(json.loads((directory / "cluster").read_text())["genesis"].encode())
+    return [
+        (first_slot(partition, genesis.partitions), genesis.members[leader - 1])
+        for partition, leader in enumerate(genesis.placement()[1])
+    ]
+
+
 class Trio:
     """The three, or `count` of them; use it as a context manager."""
 
@@ -179,12 +188,7 @@ class Trio:
     def wait_balanced(self) -> None:
         """Wait until the ring's choice leads each partition, so that no leader changes unasked."""
         self.wait_ready()
-        kept = json.loads((self.nodes[0].directory / "cluster").read_text())
-        genesis = Genesis.decode(kept["genesis"].encode())
-        wanted = [
-            (first_slot(partition, genesis.partitions), genesis.members[leader - 1].port)
-            for partition, leader in enumerate(genesis.placement()[1])
-        ]
+        wanted = [(slot, leader.port) for slot, leader in first_leaders(self.nodes[0].directory)]
 
         def is_balanced() -> bool:
             led = self.nodes[0].led_slots()
