@@ -5,26 +5,30 @@ from pathlib import Path
 
 from respkv.cluster.register import METADATA
 from tests.cluster.test_catching_up import wait_for_save
-from tests.cluster.test_forming import wait_for_register
-from tests.processes.trio import Trio
+from tests.patience import wait_until
+from tests.processes.trio import Trio, TrioProcess
 
 PARTITIONS = 8
 
 
+def saved(node: TrioProcess) -> list[int]:
+    """Save, and return the partition of each snapshot that the node has taken since its start."""
+    assert node.call("BGSAVE") == b"Background saving started"
+    wait_for_save(node)
+    assert b"rdb_last_bgsave_status:ok" in node.call("INFO", "persistence")
+    durable = re.findall(r"snapshot of partition (\d+) at index \d+ is durable", node.log_text())
+    return sorted(map(int, durable))
+
+
 def test_one_save_covers_every_partition_and_the_node_starts_from_it(tmp_path: Path) -> None:
     with Trio(tmp_path, "--cluster-partitions", str(PARTITIONS)) as trio:
-        wait_for_register(trio)
         for number in range(200):
             key = f"key:{number}"
             assert trio.leader_of(key.encode()).call("SET", key, "v") == b"OK"
         node = trio.nodes[0]
-        assert node.call("BGSAVE") == b"Background saving started"
-        wait_for_save(node)
-        assert b"rdb_last_bgsave_status:ok" in node.call("INFO", "persistence")
-        durable = re.findall(
-            r"snapshot of partition (\d+) at index \d+ is durable", node.log_text()
-        )
-        assert sorted(map(int, durable)) == [*range(PARTITIONS), METADATA]
+        assert [each for each in saved(node) if each != METADATA] == [*range(PARTITIONS)]
+        # A node may hear of the register before its own copy of the metadata group has an entry.
+        wait_until(lambda: METADATA in saved(node))
         node.kill()
         node.start()
         trio.wait_balanced()
