@@ -756,7 +756,7 @@ def hunt(bug: PlantedBug, seeds: int, catches: int) -> list[tuple[int, str]]:
             raise SystemExit(f"what ran was {where.stdout.strip()} instead of the copy")
     if bug.test:
         return [(1, seen) for seen in re.findall(r"^E +(.*)", run.stdout, re.M)[:1]]
-    found = re.findall(r"^seed=(\d+)(?: .*\n  |: )(.*)", run.stdout, re.MULTILINE)
+    found = re.findall(r"^seed=(\d+) .*\n  (.*)", run.stdout, re.MULTILINE)
     return [(int(seed), seen) for seed, seen in found]
 
 

@@ -1,22 +1,29 @@
-"""Runs one seed of a simulation, and the seeds of those beside `python -m tests.simulation`."""
+"""Runs the seeds of a simulation, and adds up what they count."""
 
 import argparse
 import gc
 import logging
 import os
+import signal
+import sys
 import time
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import ProcessPoolExecutor
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
 from respkv.replica import transaction
 from respkv.simulation.faulty_disk import SimulatedCrash
-from tests.reports import write_report
+from tests.reports import commit, write_report
 from tests.simulation.cluster import Cluster
 from tests.simulation.report import Totals
+from tests.simulation.troubles import profile_of
+
+IGNORE_INTERRUPT = (signal.SIGINT, signal.SIG_IGN)  # of the processes that run seeds
+SEEDS_OF_A_PROCESS = 200
 
 
 @dataclass
@@ -52,39 +59,80 @@ def run_seed(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> R
     return Result(seed, cluster.world.counts, cluster.world.trace, failure)
 
 
+def parser_of(name: str, seconds: int) -> argparse.ArgumentParser:
+    """Return the options that every simulation has."""
+    parser = argparse.ArgumentParser(prog=f"python -m {name}")
+    parser.add_argument("--seed", type=int)
+    parser.add_argument("--seeds", default="1..20", help="A..B, both included")
+    parser.add_argument("--seconds", type=int, default=seconds, help="virtual ones, for each seed")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
+    parser.add_argument("--minutes", type=float, default=0, help="begin no seed later; 0: run all")
+    parser.add_argument("--failures", type=int, default=0, help="stop at so many; 0: run all seeds")
+    parser.add_argument("--report", type=Path, help="file for the table, as Markdown")
+    parser.set_defaults(command=parser.prog)
+    return parser
+
+
+def seeds_of(arguments: argparse.Namespace) -> list[int]:
+    """Return the seeds that the options name."""
+    if arguments.seed is not None:
+        return [arguments.seed]
+    first, _, last = arguments.seeds.partition("..")
+    return list(range(int(first), int(last or first) + 1))
+
+
+def _results(
+    run: Callable[[int], Result], seeds: list[int], jobs: int
+) -> Generator[Result, None, None]:
+    """Yield in the order of the seeds, from new processes now and then: each seed leaves them slower."""
+    step = jobs * SEEDS_OF_A_PROCESS
+    for some in [seeds[first : first + step] for first in range(0, len(seeds), step)]:
+        pool = ProcessPoolExecutor(min(jobs, len(some)), None, signal.signal, IGNORE_INTERRUPT)
+        try:
+            yield from pool.map(run, some)
+        finally:
+            pool.shutdown(cancel_futures=True)
+
+
+def add_up(
+    simulation: Callable[[int], Cluster], seeds: list[int], arguments: argparse.Namespace
+) -> Totals:
+    """Run seeds until all are done, a limit of the options is reached, or Ctrl-C is pressed."""
+    totals = Totals()
+    run = partial(run_seed, simulation, seconds=arguments.seconds)
+    started = time.monotonic()
+    with suppress(KeyboardInterrupt), closing(_results(run, seeds, arguments.jobs)) as results:
+        for result in results:
+            totals.add(result.counts, result.failure != "")
+            if result.failure:
+                print(
+                    f"seed={result.seed} commit={commit()} command={arguments.command} "
+                    f"--seed {result.seed} --seconds {arguments.seconds}\n"
+                    f"  ({profile_of(result.seed)}) {result.failure}",
+                    flush=True,
+                )
+            if sys.stderr.isatty():
+                print(f"\r{totals.seeds}/{len(seeds)} seeds", end="\r", file=sys.stderr)
+            is_late = 0 < arguments.minutes * 60 < time.monotonic() - started
+            if is_late or 0 < arguments.failures <= totals.violations:
+                break
+    if totals.seeds < len(seeds):
+        print(f"stopped after seed {seeds[totals.seeds - 1] if totals.seeds else 'none'}")
+    return totals
+
+
+def show(lines: list[str], arguments: argparse.Namespace) -> None:
+    """Print the lines, and write the report if one is asked for."""
+    print("\n".join(lines))
+    if arguments.report is not None:
+        write_report(arguments.report, arguments.command, "Simulation", ["```", *lines, "```"])
+
+
 def run_seeds(
     name: str, simulation: Callable[[int], Cluster], seconds: int, shown: Sequence[str] = ()
 ) -> int:
     """Run the seeds asked for; 0 when nothing was violated. `shown`: these counts, or all."""
-    parser = argparse.ArgumentParser(prog=f"python -m {name}")
-    parser.add_argument("--seed", type=int)
-    parser.add_argument("--seeds", default="1..20", help="A..B, both included")
-    parser.add_argument(
-        "--seconds", type=int, default=seconds, help="virtual seconds for each seed"
-    )
-    parser.add_argument("--failures", type=int, default=0, help="end after so many; 0: try all")
-    parser.add_argument("--minutes", type=float, default=0, help="begin no seed later; 0: try all")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
-    parser.add_argument("--report", type=Path, help="file for the table, as Markdown")
-    arguments = parser.parse_args()
-    first, _, last = arguments.seeds.partition("..")
-    seeds = range(int(first), int(last or first) + 1)
-    if arguments.seed is not None:
-        seeds = range(arguments.seed, arguments.seed + 1)
-    totals = Totals()
-    run = partial(run_seed, simulation, seconds=arguments.seconds)
-    started = time.monotonic()
-    with ProcessPoolExecutor(min(arguments.jobs, len(seeds))) as pool:
-        for result in pool.map(run, seeds):
-            totals.add(result.counts, result.failure != "")
-            if result.failure:
-                print(f"seed={result.seed}: {result.failure}", flush=True)
-            is_late = 0 < arguments.minutes * 60 < time.monotonic() - started
-            if is_late or 0 < arguments.failures <= totals.violations:
-                pool.shutdown(cancel_futures=True)
-                break
-    lines = [*totals.table(shown), totals.summary(arguments.seconds)]
-    print("\n".join(lines))
-    if arguments.report is not None:
-        write_report(arguments.report, parser.prog, "Simulation", ["```", *lines, "```"])
+    arguments = parser_of(name, seconds).parse_args()
+    totals = add_up(simulation, seeds_of(arguments), arguments)
+    show([*totals.table(shown), totals.summary(arguments.seconds)], arguments)
     return 1 if totals.violations else 0
