@@ -130,19 +130,24 @@ def check_queue(
     **environment: str,
 ) -> None:
     """Have jobs done, one of which kills the leader, and look at what they have left."""
-    leader = server.leader()
-    here, there = server.followers()
+    leader, (here, there) = leader_and_followers(server)
     url = url_of(there)
     command = [url if word == "URL" else word for word in worker]
     before = [*map(str, range(5)), f"kill {leader.process.pid}", *map(str, range(5, 10))]
     after = [str(number) for number in range(10, 15)]
     with redis.Redis(port=here.port, decode_responses=True) as client:
+        put(url_of(here), before)  # first: a script that the kill meets is answered TRYAGAIN
         with running(command, log, RESPKV_TEST_URL=url, **environment):
-            put(url_of(here), before)
             leader.process.wait(PATIENCE_SECONDS)
             put(url_of(here), after)
             wait_until(lambda: client.llen("notes") >= len(before + after), log.read_text)
         assert sorted(client.lrange("notes", 0, -1)) == sorted(before + after)
+
+
+def leader_and_followers(server: OneServer) -> tuple[TrioProcess, list[TrioProcess]]:
+    """Return them as of one moment: a node that was started again may take the lead back."""
+    leader = server.leader()
+    return leader, [node for node in server.nodes if node is not leader]
 
 
 def url_of(node: TrioProcess) -> str:
@@ -158,20 +163,20 @@ NODE_COUNTING = ("node", str(HERE / "counting.mjs"))
 @pytest.mark.parametrize(
     ("program", "times"),
     [
-        pytest.param((*COUNTING, "django", "PORT", "TIMES"), 40, id="django-redis"),
-        pytest.param((*COUNTING, "redis-py", "PORT", "TIMES"), 40, id="redis-py's Lock"),
+        pytest.param((*COUNTING, "django", "PORT", "TIMES"), 100, id="django-redis"),
+        pytest.param((*COUNTING, "redis-py", "PORT", "TIMES"), 100, id="redis-py's Lock"),
         pytest.param(
-            (*NODE_COUNTING, "ioredis", "PORT", "TIMES"), 200, id="ioredis", marks=needs_npm
+            (*NODE_COUNTING, "ioredis", "PORT", "TIMES"), 1_000, id="ioredis", marks=needs_npm
         ),
         pytest.param(
-            (*NODE_COUNTING, "node-redis", "PORT", "TIMES"), 200, id="node-redis", marks=needs_npm
+            (*NODE_COUNTING, "node-redis", "PORT", "TIMES"), 1_000, id="node-redis", marks=needs_npm
         ),
         pytest.param(
-            ("redis-cli", "-p", "PORT", "-r", "TIMES", "INCR", "counter"), 200, id="redis-cli"
+            ("redis-cli", "-p", "PORT", "-r", "TIMES", "INCR", "counter"), 1_000, id="redis-cli"
         ),
         pytest.param(
             ("redis-benchmark", "-p", "PORT", "-n", "TIMES", "-c", "9", "INCR", "counter"),
-            4_000,
+            10_000,
             id="redis-benchmark",
         ),
     ],
@@ -180,7 +185,7 @@ def test_everything_is_counted_once(
     server: OneServer, tmp_path: Path, program: tuple[str, ...], times: int
 ) -> None:
     """By one process at each node that does not lead."""
-    leader, followers = server.leader(), server.followers()
+    leader, followers = leader_and_followers(server)
     with contextlib.ExitStack() as stack:
         client = stack.enter_context(redis.Redis(port=followers[0].port))
         processes = []

@@ -10,8 +10,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
-from redis.exceptions import RedisError
-from taskiq import AsyncBroker, TaskiqResultTimeoutError
+from taskiq import AsyncBroker, TaskiqError
 
 from tests.applications.taskiq_tasks import broker_of
 from tests.conftest import ServerProcess
@@ -99,7 +98,7 @@ async def sum_of(broker: AsyncBroker, x: int, y: int) -> None:
             try:
                 task = await add.kiq(x, y)
                 result = await task.wait_result(0.02, 3)
-            except (RedisError, OSError, TaskiqResultTimeoutError):
+            except TaskiqError:  # it wraps what redis-py raises, too
                 continue
             assert result.return_value == x + y
             return

@@ -54,12 +54,13 @@ def test_a_node_is_added_drained_taken_back_and_removed(
     order("PATCH", {"duty": "drained"})
     member = settled(http, node_id)
     assert (member["duty"], member["copies"]) == ("drained", 0)
-    assert http.get("/cluster/rebalance") == {"moves": []}
+    wait_until(lambda: http.get("/cluster/rebalance") == {"moves": []})  # one node is asked
 
     order("PATCH", {"duty": "holding"})
     assert http.ask("/cluster/moves", "DELETE")[0] in (200, 202)
     status, answer = http.ask("/cluster/moves", "POST", {"partition": 0, "to": node_id})
-    assert status == 202 or "has, or will have, a copy" in answer["detail"]  # it had come already
+    # It was on its way, so it may come at once, or have come already.
+    assert status in (200, 202) or "has, or will have, a copy" in answer["detail"]
     assert settled(http, node_id)["copies"] > 0
 
     order("DELETE")

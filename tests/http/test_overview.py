@@ -87,7 +87,8 @@ def test_many_listeners_cost_the_node_one_question_a_second(server: ServerProces
 
 def test_a_server_that_is_gone_is_down_and_comes_back(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server, HttpServer(server.port) as http:
-        assert http.get("/overview")["state"] == "ok"
+        http.wait_healthy()
+        earlier = len(http.get("/overview")["events"])
         server.kill()
         wait_until(lambda: http.get("/overview")["state"] == "down")
         assert "does not answer" in http.get("/status")["reason"]
@@ -98,7 +99,7 @@ def test_a_server_that_is_gone_is_down_and_comes_back(tmp_path: Path) -> None:
         server.start()
         wait_until(lambda: http.get("/overview")["state"] == "ok")
         assert http.ask("/health/ready") == (200, {"status": "ready"})
-        kinds = [event["kind"] for event in http.get("/overview")["events"]]
+        kinds = [event["kind"] for event in http.get("/overview")["events"][earlier:]]
         assert kinds == ["node", "state", "node", "state"]
 
 

@@ -102,7 +102,8 @@ def test_a_lost_node_is_replaced_over_http(tmp_path: Path) -> None:
             assert {status for status, _ in answers} <= {200, 202, 503}
             lost.wait_ready()
             assert answers[-1][1]["new"] == node_id(lost) != old_id
-            assert http.ask(f"/cluster/nodes/{old_id}", "DELETE") == answers[-1]
+            # A partition that is just being handed to the newcomer is not counted as done.
+            wait_until(lambda: http.ask(f"/cluster/nodes/{old_id}", "DELETE") == answers[-1])
             wait_until(lambda: http.get("/status")["state"] == "ok")
             again = http.get("/cluster/ring")  # who comes in its place has its virtual nodes
             places = {node["port"]: node["virtual_nodes"] for node in ring["nodes"]}

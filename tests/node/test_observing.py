@@ -142,11 +142,15 @@ def test_the_one_slow_call_in_a_pipeline_is_named(server: ServerProcess) -> None
 def test_latency_counts_calls_and_keeps_what_was_slow(server: ServerProcess) -> None:
     with redis.Redis(port=server.port, decode_responses=True) as client:
         client.config_resetstat()
-        client.config_set("latency-monitor-threshold", 1)
+        # Even a GET takes a millisecond if the server loses its core meanwhile.
+        client.config_set("latency-monitor-threshold", 60_000)
         client.execute_command("LATENCY", "RESET")
         for _ in range(3):
             client.get("key")
+        assert client.execute_command("LATENCY", "LATEST") == []
+        client.config_set("latency-monitor-threshold", 1)
         client.eval("for i = 1, 2000000 do end", 0)
+        client.config_set("latency-monitor-threshold", 0)
         found = client.execute_command("LATENCY", "HISTOGRAM", "get")["get"]
         assert found["calls"] == max(found["histogram_usec"].values()) == 3
         [[event, _, last, longest]] = client.execute_command("LATENCY", "LATEST")
@@ -158,7 +162,6 @@ def test_latency_counts_calls_and_keeps_what_was_slow(server: ServerProcess) -> 
         )
         assert f"{longest} ms at most" in client.execute_command("LATENCY", "DOCTOR")
         assert client.execute_command("LATENCY", "RESET") == 1
-        client.config_set("latency-monitor-threshold", 0)
         found = client.info("latencystats")
         assert set(found["latency_percentiles_usec_get"]) == {"p50", "p99", "p99.9"}
 
