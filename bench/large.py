@@ -64,9 +64,22 @@ def huge_commands(bench: Bench) -> list[Figure]:
         for name, argv in argvs.items()
     }
 
+    refused = {
+        Figure(f"{figure.name}, refuse-huge-commands", "ms", asked): command
+        for figure, command in plans.items()
+    }
+
     def call(client: Client, command: bytes) -> None:
         client.send(command)
         client.reply()
+
+    def be_refused(client: Client, command: bytes) -> None:
+        try:
+            call(client, command)
+        except RuntimeError as error:
+            if "refuse-huge-commands" in str(error):
+                return
+        raise RuntimeError("a huge command was not refused as one")
 
     def measure(build: Build) -> None:
         with running(build, bench.scratch, POLICY) as server, Client(server.port) as client:
@@ -74,9 +87,14 @@ def huge_commands(bench: Bench) -> list[Figure]:
                 _, meanwhile = _beside(server.port, partial(call, client, command))
                 figure.add(build.name, meanwhile[-1])
                 figure.commands[build.name] = build.shown(POLICY)
+            if not build.is_redis:
+                client.call(b"CONFIG", b"SET", b"refuse-huge-commands", b"yes")
+                for figure, command in refused.items():
+                    _, meanwhile = _beside(server.port, partial(be_refused, client, command))
+                    figure.add(build.name, meanwhile[-1])
 
     bench.each("huge commands", measure)
-    return list(plans)
+    return [*plans, *refused]
 
 
 def _beside(port: int, work: Callable[[], None]) -> tuple[float, list[float]]:

@@ -167,6 +167,15 @@ class NotForSubscribers(CommandError):
         )
 
 
+class Huge(CommandError):
+    """A command would keep other clients waiting, and `refuse-huge-commands` is on."""
+
+    default_text = (
+        b"ERR this would keep other clients waiting, and refuse-huge-commands is on: "
+        b"take at most 20,000 elements at a time"
+    )
+
+
 class InvalidDatabase(CommandError):
     """A database number that is not there."""
 

@@ -12,10 +12,11 @@ from respkv.commands.geo_area import Area
 from respkv.commands.geohash import Place, decode
 from respkv.commands.scores import parse_score
 from respkv.commands.table import Argv
-from respkv.errors import BadSyntax, CommandError, NotAFloat, quoted
+from respkv.errors import BadSyntax, CommandError, Huge, NotAFloat, quoted
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.zset import ZSet, zset_of
 from respkv.steps import Steps, finish
+from respkv.wire.long_reply import LONG_ITEMS
 from respkv.wire.reply import Reply, SteppedReply
 
 UNSORTED: Final = 0
@@ -145,6 +146,9 @@ class Search:
             steps = self._replies(area, ranges, held)
             is_long = sum(map(len, held)) >= LONG_CANDIDATES
             return SteppedReply(steps, held) if is_long else finish(steps)
+        is_huge = sum([len(members) for _, members in ranges]) > LONG_ITEMS
+        if is_huge and keyspace.limits.refuses_huge and keyspace.effects is not None:
+            raise Huge
         found = finish(self._find(area, ranges, []))
         if self.store_distances:
             scores = [one.distance_m / self.unit_m for one in found]

@@ -71,6 +71,13 @@ _OPTIONS: Final = (
         True,
         "answer BUSY once a script has run for so many ms; 0: never",
     ),
+    Option(
+        "refuse-huge-commands",
+        "no",
+        texts.yes_no,
+        True,
+        "refuse what works on more than 20,000 elements in one go",
+    ),
     Option("tcp-keepalive", "300", texts.number(0, texts.INT32_MAX), True, "seconds; 0: off"),
     Option(
         "tcp-backlog",

@@ -17,6 +17,7 @@ class Limits:
         self.zset_max_listpack_entries: int = 128
         self.zset_max_listpack_value: int = 64
         self.in_cluster: bool = False  # True: a script may use the keys of one slot only
+        self.refuses_huge: bool = False  # see `respkv.commands.huge`
 
     def take(self, option: Callable[[str], int]) -> None:
         """Read the current options; `option` returns the value for a name."""
@@ -26,6 +27,7 @@ class Limits:
         self.zset_max_listpack_entries = option("zset-max-listpack-entries")
         self.zset_max_listpack_value = option("zset-max-listpack-value")
         self.in_cluster = bool(option("cluster-enabled"))
+        self.refuses_huge = bool(option("refuse-huge-commands"))
 
 
 # For values that are stored: they must not depend on the options of one node.

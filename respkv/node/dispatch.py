@@ -1,6 +1,5 @@
 """Dispatches one client's commands: most in a quick way, others with every check; and MULTI."""
 
-from itertools import pairwise
 from time import perf_counter
 from typing import Final
 
@@ -28,7 +27,7 @@ from respkv.commands.table import (
     lookup,
     resolve,
 )
-from respkv.errors import CommandError, NotForSubscribers
+from respkv.errors import CommandError, Huge, NotForSubscribers
 from respkv.keyspace.keyspace import Watched
 from respkv.node.loop import Timer
 from respkv.node.node import LOADING_TEXT, Node
@@ -43,8 +42,9 @@ from respkv.replica.transaction import Transaction, execute
 from respkv.scripts.as_user import AsUser
 from respkv.scripts.cache import is_by_name, is_function
 from respkv.scripts.queued import QueuedScripts
-from respkv.users.harmless import is_harmless
+from respkv.users.harmless import asks_for_users, is_harmless
 from respkv.users.user import DEFAULT, User
+from respkv.wire.long_reply import LONG_ITEMS
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command
 
@@ -96,7 +96,7 @@ class Dispatcher(Session):
     def dispatch(self, argvs: list[Argv], raw: bytes) -> None:
         """Run commands of one name and argument count; `raw` is their RESP form."""
         node = self.node
-        command = TABLE.get(argvs[0][0])
+        command = TABLE.get(argvs[0][0]) if len(argvs[0]) <= LONG_ITEMS else None
         if (
             command is None
             or command.subcommands
@@ -194,6 +194,8 @@ class Dispatcher(Session):
                     self.wait_with([argv])
                     return
                 node.users.check(self, command, argv)
+            if len(argv) > LONG_ITEMS and node.limits.refuses_huge:
+                raise Huge
             if self.hears_messages_only and command.name not in ALLOWED_TO_SUBSCRIBERS:
                 raise NotForSubscribers(command.display_name.encode())
             if flags & ADMIN and command.name == b"DEBUG":
@@ -543,13 +545,3 @@ def _answering(error: CommandError) -> Handler:
         raise error
 
     return refuse
-
-
-def asks_for_users(command: Command, argv: Argv) -> bool:
-    """Return whether a command is about users, so that it has to know all changes of them."""
-    names: list[bytes] = []
-    if command.name == b"AUTH" and len(argv) > 2:
-        names = argv[1:2]
-    elif command.name == b"HELLO":
-        names = [name for word, name in pairwise(argv) if word.upper() == b"AUTH"]
-    return command.name[:4] == b"ACL|" or any([name != DEFAULT for name in names])

@@ -1,11 +1,13 @@
 """Writes: taken into the batch, made to wait for room, or refused."""
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
-from respkv.commands.table import RUNS_FIRST, WEIGHED, WRITE, Command
-from respkv.errors import CommandError
-from respkv.replica.batch import COMPOSED, LOGGED, Argv
+from respkv.commands.huge import elements_of
+from respkv.commands.table import RUNS_FIRST, WEIGHED, WRITE, Command, resolve_logged
+from respkv.errors import CommandError, Huge
+from respkv.replica.batch import COMPOSED, LOGGED, Argv, database_number, select_in_transaction
 from respkv.replica.client import Client
 from respkv.replica.effects import encode_watched
 from respkv.replica.reading import Reading
@@ -18,6 +20,7 @@ from respkv.replica.refusals import (
 )
 from respkv.replica.transaction import Transaction
 from respkv.replica.weighing import NOTED_BYTES, UNPACKED_TIMES, WEIGHT_MAX
+from respkv.wire.long_reply import LONG_ITEMS
 from respkv.wire.run import encode_command
 
 ENTRY_BYTES_MAX: Final = 1 << 20  # a batch is cut here; one larger command travels alone
@@ -38,6 +41,8 @@ class Writing(Reading):
             command.flags & self.refusals.flags and not self.refusals.excepts(command.flags)
         ) or self._is_full(len(raw)):
             self._refuse_write(client, command, argvs, raw)
+            return
+        if self.keyspace.limits.refuses_huge and self._refuses_huge(client, command, argvs):
             return
         if command.flags & WEIGHED:
             if not self._takes_weight(client, command, argvs, raw):
@@ -89,6 +94,10 @@ class Writing(Reading):
             text = b"EXECABORT Transaction discarded because of: " + OUT_OF_MEMORY
             self.answer(client, CommandError(text))
             return
+        if self.keyspace.limits.refuses_huge and self._is_huge(transaction, client.db):
+            text = b"EXECABORT Transaction discarded because of: " + Huge.default_text[4:]
+            self.answer(client, CommandError(text))
+            return
         size = sum(map(len, raws))
         if self.refusals.flags & WRITE or self._is_full(size):
             self._refuse(
@@ -115,6 +124,26 @@ class Writing(Reading):
         if changes_db:
             batch.payload_db = -1
         self._join_batch(client, transaction, [argv], COMPOSED)
+
+    def _refuses_huge(self, client: Client, command: Command, argvs: list[Argv]) -> bool:
+        """Return whether a run has a huge command; then all of the run has been seen to."""
+        keyspace, db = self.keyspace, client.db
+        if max([elements_of(keyspace, db, command, argv) for argv in argvs]) <= LONG_ITEMS:
+            return False
+        if len(argvs) > 1:
+            self._submit_each(client, command, argvs)
+        else:
+            self.answer(client, Huge())
+        return True
+
+    def _is_huge(self, transaction: Transaction, db: int) -> bool:
+        count = 0
+        for handler, argv, _ in transaction.commands:
+            if handler is select_in_transaction:
+                with suppress(CommandError):
+                    db = database_number(argv, len(self.keyspace.databases))
+            count += elements_of(self.keyspace, db, resolve_logged(argv), argv)
+        return count > LONG_ITEMS
 
     def _is_full(self, size: int) -> bool:
         waiting = self.pending_bytes + self._batch.payload_bytes

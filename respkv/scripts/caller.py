@@ -5,6 +5,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
+from respkv.commands.huge import elements_of
 from respkv.commands.routing import slot_of_command
 from respkv.commands.sort import is_logged
 from respkv.commands.table import (
@@ -23,12 +24,13 @@ from respkv.commands.table import (
     Argv,
     Command,
 )
-from respkv.errors import CommandError, CrossSlot, InvalidDatabase
+from respkv.errors import CommandError, CrossSlot, Huge, InvalidDatabase
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts.as_user import rights_in
 from respkv.users.refusal import CHANNEL, COMMAND, KEY
 from respkv.users.sorting import sort_refusal
 from respkv.users.user import User
+from respkv.wire.long_reply import LONG_ITEMS, is_long
 from respkv.wire.reply import OK, Reply
 
 NOT_ALLOWED: Final = b"ERR This Redis command is not allowed from script"
@@ -113,7 +115,7 @@ class Caller:
         self._tell = keyspace.usage.tell_script_call
         self._user = keyspace.user
         self._rights = rights_in(keyspace, self._user)
-        if self._rights is not None:
+        if self._rights is not None or keyspace.limits.refuses_huge:
             self._checked = -1  # no command is called without a look at it
 
     def call(self, argv: Argv) -> Reply:
@@ -166,6 +168,9 @@ class Caller:
             raise CommandError(READ_ONLY)
         if self._refuses_growth and flags & DENYOOM and not self._wrote:
             raise CommandError(OUT_OF_MEMORY)
+        refuses_huge = keyspace.limits.refuses_huge
+        if refuses_huge and elements_of(keyspace, keyspace.db_index, command, argv) > LONG_ITEMS:
+            raise Huge
         if flags and not flags & _SPECIAL and argv[0] in (command.name, command.name.lower()):
             _plain[argv[0]] = command
         if self._on_read is not None and flags & READONLY:
@@ -175,7 +180,10 @@ class Caller:
             if not flags & COMPUTED:
                 return self._write(command, argv)
             self._wrote = True  # the command itself logs what it stores
-        return command.handler(keyspace, argv)
+        reply = command.handler(keyspace, argv)
+        if refuses_huge and is_long(reply):  # all of it would become a table of Lua
+            raise Huge
+        return reply
 
     def _check_rights(self, user: User, command: Command, argv: Argv) -> None:
         refusal = user.refusal(command, argv)

@@ -3,9 +3,11 @@
 Operators need these most when a node has no majority.
 """
 
+from itertools import pairwise
 from typing import Final
 
 from respkv.commands.table import Argv, Command
+from respkv.users.user import DEFAULT
 
 _NAMES: Final = frozenset(
     b"""
@@ -24,3 +26,13 @@ _NAMES: Final = frozenset(
 def is_harmless(command: Command, argv: Argv) -> bool:
     """Return whether the rights that a node knew last are enough for a call."""
     return command.name in _NAMES or (command.name == b"RESPKV.MEMBERS" and len(argv) == 1)
+
+
+def asks_for_users(command: Command, argv: Argv) -> bool:
+    """Return whether a command is about users, so that it has to know all changes of them."""
+    names: list[bytes] = []
+    if command.name == b"AUTH" and len(argv) > 2:
+        names = argv[1:2]
+    elif command.name == b"HELLO":
+        names = [name for word, name in pairwise(argv) if word.upper() == b"AUTH"]
+    return command.name[:4] == b"ACL|" or any([name != DEFAULT for name in names])

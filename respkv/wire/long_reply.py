@@ -228,15 +228,16 @@ _SINGLE: Final = frozenset((bytes, bytearray, str, int, float, type(None)))
 
 def joined(replies: list[Reply]) -> Reply:
     """Return the reply to a transaction, made of the replies to its commands."""
-    return Replies(replies) if any(map(_is_long, replies)) else replies
+    return Replies(replies) if any(map(is_long, replies)) else replies
 
 
 def encode_or_begin(reply: Reply, resp: int) -> Encoded:
     """Return a reply's bytes, or a `LongReply` if it has very many items."""
-    return LongReply(reply, resp) if _is_long(reply) else encode(reply, resp)
+    return LongReply(reply, resp) if is_long(reply) else encode(reply, resp)
 
 
-def _is_long(reply: Reply) -> bool:
+def is_long(reply: Reply) -> bool:
+    """Return whether a reply is made or encoded in steps."""
     return type(reply) not in _SINGLE and _items_in(reply) >= LONG_ITEMS
 
 

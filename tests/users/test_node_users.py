@@ -7,8 +7,8 @@ import pytest
 import respkv.node.commands  # noqa: F401  (importing it declares them)
 from respkv.commands.table import resolve
 from respkv.log.filesystem import RealFileSystem
-from respkv.node.dispatch import asks_for_users
 from respkv.node.users_file import NAME, UsersFile
+from respkv.users.harmless import asks_for_users
 
 
 @pytest.mark.parametrize(
