@@ -231,7 +231,11 @@ def test_a_node_that_is_down(
     ours = serve_view(tmp_path_factory.mktemp("down"), view)
     try:
         for resp in (2, 3):
-            assert nodes_shown(ours, resp) == nodes_shown(trio[0], resp)
+            # Redis dials the dead node ten times a second, and shows it as connected meanwhile.
+            wait_until(
+                lambda resp=resp: nodes_shown(ours, resp) == nodes_shown(trio[0], resp),
+                lambda resp=resp: f"{nodes_shown(ours, resp)}\n{nodes_shown(trio[0], resp)}",
+            )
             shards = (server.call([b"CLUSTER", b"SHARDS"], resp) for server in (trio[0], ours))
             theirs, shown = (in_order(parsed(reply)) for reply in shards)
             assert shown == theirs

@@ -177,13 +177,14 @@ def test_redis_benchmark_follows_leaders_that_move(tmp_path: Path) -> None:
         try:
             wait_until_all_are_written(trio, benchmark)
             move_leaders(trio)
+            said = (tmp_path / "output").read_text
+            wait_until(lambda: "slots configuration changed" in said(), said)
             for node in trio.nodes:
                 wait_until(lambda at=node: at.call("FLUSHALL") == b"OK")  # leaders still move
             wait_until_all_are_written(trio, benchmark)
         finally:
             benchmark.kill()
             benchmark.wait()
-        assert b"slots configuration changed" in (tmp_path / "output").read_bytes()
 
 
 def wait_until_all_are_written(trio: Trio, benchmark: "subprocess.Popen[bytes]") -> None:

@@ -65,6 +65,13 @@ def info(node: TrioProcess, field: str) -> int:
     return next(int(line.split(":")[1]) for line in lines if line.startswith(f"{field}:"))
 
 
+def queued_bytes(sender: TrioProcess, receiver: TrioProcess) -> int:
+    node_id = receiver.call("CLUSTER", "MYID")
+    found = sender.call("CLUSTER", "LINKS")
+    links = [dict(zip(words[::2], words[1::2], strict=True)) for words in found]
+    return sum(int(link[b"send-buffer-used"]) for link in links if link[b"node"] == node_id)
+
+
 # --- PUBLISH -------------------------------------------------------------------------------------
 
 
@@ -196,6 +203,7 @@ def test_messages_that_a_node_cannot_take_are_dropped_and_counted(tmp_path: Path
             )
         # What matters goes on, and the other node hears all.
         assert sender.call("SET", trio.key_led_by(sender), "v") == b"OK"
+        wait_until(lambda: queued_bytes(sender, trio.nodes[1]) == 0)  # the flood went there too
         with listening(trio.nodes[1], "SUBSCRIBE", "news") as listener:
             sender.call("PUBLISH", "news", "still here")
             assert listener.hear() == [b"message", b"news", b"still here"]

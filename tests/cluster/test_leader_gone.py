@@ -7,7 +7,9 @@ from respkv.wire.run import encode_command
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import Trio, TrioProcess, replies_of
 
-SENT_TO_THE_DEAD_MAX = 5  # until the survivor has dialed it again
+# The survivor takes some turns to dial it again, and may answer a command in each. Until a timer
+# ends, it would answer hundreds.
+SENT_TO_THE_DEAD_MAX = 20
 
 
 def test_a_survivor_holds_commands_instead_of_sending_them_to_a_dead_node(tmp_path: Path) -> None:
