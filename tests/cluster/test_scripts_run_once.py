@@ -89,11 +89,11 @@ def test_a_state_that_was_never_committed_is_made_anew(tmp_path: Path) -> None:
     try:
         with Trio(tmp_path, proxy=proxy) as trio:
             proxy.node_ids = [node.call("CLUSTER", "MYID") for node in trio.nodes]
-            proxy.drop_connections()
-            trio.wait_balanced()
             leader, other, _ = trio.nodes
             key = trio.key_led_by(leader)
+            proxy.drop_connections()
             assert trio.at_leader(b"SET", key, b"before") == b"OK"
+            trio.wait_balanced()  # they elect if the connections take long to open again
             assert trio.leader_of(key) is leader
             proxy.cut((0, 1), (0, 2), (1, 0), (2, 0))
             with begin(leader, "EVAL", "return redis.call('SET', KEYS[1], 'lost')", "1", key):

@@ -12,7 +12,7 @@ import pytest
 from respkv.entry import SEMANTICS
 from respkv.network.peer_auth import NONCE_BYTES, Dialer, Identity
 from respkv.network.peer_protocol import CHALLENGE, HELLO, PROOF, REFUSAL, WELCOME
-from respkv.wire.frames import FrameSplitter, pack_frame
+from respkv.wire.frames import BODY_BYTES_MAX, FrameSplitter, pack_frame
 from tests.cluster.test_forming import wait_for_register
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.fault_proxy import RECORDED_BYTES, FaultProxy
@@ -188,6 +188,9 @@ def test_bits_that_flip_between_nodes_end_connections_and_change_nothing(guarded
                 written += node.call("SET", key, b"value of " + key) == b"OK"
     finally:
         guarded.proxy.flip_bits(0)
+    # A flipped length is noticed once so many bytes have come: by heartbeats alone, in minutes.
+    for node in guarded.trio.nodes:
+        assert node.call("PUBLISH", "filler", bytes(BODY_BYTES_MAX)) == 0
     guarded.trio.wait_balanced()
     assert written
     for key, value in guarded.values().items():

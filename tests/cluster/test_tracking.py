@@ -7,7 +7,7 @@ import hiredis
 import pytest
 
 from respkv.wire.run import encode_command
-from tests.patience import PATIENCE_SECONDS
+from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import Trio
 
 
@@ -37,6 +37,8 @@ class Connection:
 def pair(trio: Trio) -> Iterator[tuple[Connection, Connection, bytes]]:
     """Two connections to a node, and a key that it leads."""
     node = trio.nodes[0]
+    # It reads every copy here, also those that follow: a FLUSHALL applied later would be pushed.
+    wait_until(lambda: node.call("RANDOMKEY") is None)
     first, second = Connection(node.port), Connection(node.port)
     yield first, second, trio.key_led_by(node)
     first.socket.close()

@@ -200,6 +200,7 @@ def test_a_client_of_a_dead_node_takes_nothing_any_more(tmp_path: Path) -> None:
         waiting = threading.Thread(target=lambda: error_of(lambda: client_of(victim).blpop("q", 0)))
         waiting.start()
         wait_until(lambda: "blpop" in [each["cmd"] for each in leader.client_list()])
+        wait_until(lambda: b"blocked_clients:1\r\n" in victim.call("INFO", "clients"))
         victim.kill()
         waiting.join()
         wait_until(lambda: leader.info("replication")["connected_slaves"] == 1)

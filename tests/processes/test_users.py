@@ -1,5 +1,6 @@
 """Users where several nodes know them, after restarts, and while the data is loaded."""
 
+import json
 import socket
 import ssl
 import time
@@ -239,5 +240,7 @@ def test_a_new_node_without_a_copy_goes_by_the_users_of_its_cluster(tmp_path: Pa
             assert bob("PING").startswith("NOAUTH")
             assert bob("AUTH bob pw") == b"OK"
             assert bob.until_run("PUBLISH a b") == 0
+            # The ring may give it the copy, and a DELUSER that a handover interrupts counts 0 next.
+            wait_until(lambda: not json.loads(admin("RESPKV.MEMBERS"))["moving"])
             assert admin.until_run("ACL DELUSER bob") == 1
             wait_until(lambda: bob("PING") == "closed")
