@@ -234,7 +234,8 @@ class SnapshotKeeper:
             if peer not in self._senders:
                 self._start_sending(peer)
         for peer, sender in list(self._senders.items()):
-            if raft.role != LEADER:  # one that is not serving yet may need this very follower
+            # Not `serving`: a leader that does not serve yet may need this very follower.
+            if raft.role != LEADER or not (peer in raft.voters or peer in raft.learners):
                 self._stop_sending(peer, False)
             elif sender.is_held:
                 self._send_next(sender)

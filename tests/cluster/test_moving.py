@@ -1,5 +1,6 @@
 """Copies move by order: one at a time, slowly, back again, and by the words of redis-cli."""
 
+import contextlib
 import json
 import subprocess
 from collections.abc import Iterator
@@ -37,10 +38,32 @@ def done(asked: TrioProcess, *words: str) -> str:
     return given.stdout
 
 
+def holds_a_snapshot_open(node: TrioProcess) -> bool:
+    for descriptor in Path(f"/proc/{node.process.pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):  # closed meanwhile
+            if descriptor.readlink().name.startswith("snapshot-"):
+                return True
+    return False
+
+
 def limit(nodes: Trio, bytes_per_second: int) -> None:
     for node in nodes.nodes:
         limited = node.call("CONFIG", "SET", "cluster-move-bytes-per-second", str(bytes_per_second))
         assert limited == b"OK"
+
+
+def test_a_cancelled_move_sends_no_more_to_a_node_that_does_not_answer(four: Trio) -> None:
+    copies = members(four.nodes[0])
+    (empty,) = [node for node in four.nodes if not copies[address(node)]]
+    leader = four.leader_of(b"key")
+    assert four.at_leader(b"SET", b"key", VALUE) == b"OK"
+    assert leader.call("SAVE") == b"OK"
+    limit(four, 1_000)
+    done(leader, "move", "0", "--to", address(empty), "--no-wait")
+    wait_until(lambda: any(map(holds_a_snapshot_open, four.nodes)))
+    empty.kill()
+    done(leader, "cancel")
+    wait_until(lambda: not any(map(holds_a_snapshot_open, four.running())))
 
 
 def test_a_copy_moves_no_faster_than_allowed_and_comes_back(four: Trio) -> None:
