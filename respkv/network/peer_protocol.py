@@ -30,6 +30,8 @@ SLICE_BYTES: Final = 128 << 10  # loops read up to 256 KiB at a time
 UNSENT_BYTES_MAX: Final = 256 << 10  # in the kernel and above it, before the queue waits
 HANDSHAKE_BYTES_MAX: Final = 4096  # of a frame, until the other side is authenticated
 HANDSHAKE_SECONDS: Final = 2.0
+# A length that a flipped bit has raised shows only at the frame's end, by heartbeats minutes later.
+FRAME_SECONDS: Final = 10.0
 # A connection whose data nobody acknowledges is given up after this long, so that a healed network
 # finds a new connection, not one whose retransmissions have backed off to minutes.
 UNACKNOWLEDGED_MS_MAX: Final = 3_000
@@ -85,6 +87,7 @@ class PeerProtocol:
         self.transport: Any = None
         self._loop = asyncio.get_running_loop()
         self._splitter = FrameSplitter(HANDSHAKE_BYTES_MAX)
+        self._frameless_since = 0.0  # bytes come, and no frame has ended; 0: one has
         self._deadline: asyncio.TimerHandle | None = None
         self.closed: asyncio.Future[None] = self._loop.create_future()
 
@@ -124,6 +127,12 @@ class PeerProtocol:
             wants_tls = data[0] == TLS_RECORD and not self.authenticated
             self.broken(FrameError(WANTS_TLS) if wants_tls else error)
             return
+        if frames:
+            self._frameless_since = 0.0
+        elif not self._frameless_since:
+            self._frameless_since = time.monotonic()
+        elif time.monotonic() - self._frameless_since > FRAME_SECONDS:
+            self.broken(FrameError("a frame does not end"))
         for kind, flags, body in frames:
             try:
                 if kind == REFUSAL and not self.authenticated:

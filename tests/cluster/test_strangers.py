@@ -188,7 +188,7 @@ def test_bits_that_flip_between_nodes_end_connections_and_change_nothing(guarded
                 written += node.call("SET", key, b"value of " + key) == b"OK"
     finally:
         guarded.proxy.flip_bits(0)
-    # A flipped length is noticed once so many bytes have come: by heartbeats alone, in minutes.
+    # A flipped length is noticed once so many bytes have come, or else after FRAME_SECONDS.
     for node in guarded.trio.nodes:
         assert node.call("PUBLISH", "filler", bytes(BODY_BYTES_MAX)) == 0
     guarded.trio.wait_balanced()

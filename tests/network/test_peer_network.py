@@ -12,7 +12,7 @@ import uvloop
 
 from respkv.consensus.messages import APPEND, HEARTBEAT, Message
 from respkv.entry import SEMANTICS, Entry
-from respkv.network import peer_link
+from respkv.network import peer_link, peer_protocol
 from respkv.network.peer_auth import NONCE_BYTES, Acceptor, Dialer, Identity
 from respkv.network.peer_network import STRANGERS_MAX, PeerNetwork
 from respkv.network.peer_protocol import CHALLENGE, HELLO, PROOF, REFUSAL, SLICE_BYTES, WELCOME
@@ -634,6 +634,21 @@ async def test_a_peer_that_sends_no_messages_loses_its_connection(
         assert await raw.frame() is None
     assert node.inbox == []
     assert node.network.counters.refused == 1
+
+
+async def test_a_frame_whose_length_has_grown_on_the_way_is_not_waited_for_to_its_end(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(peer_protocol, "FRAME_SECONDS", 0.0)
+    node = await knows_node_1(cluster)
+    async with let_in(node) as raw:
+        for begun in (pack_frame(MESSAGES, 0, bytes(100_000))[:50], bytes(50)):
+            received = node.network.counters.bytes_received
+            raw.writer.write(begun)
+            while node.network.counters.bytes_received == received:
+                await node.network.drain()
+        assert await raw.frame() is None
+    assert "a frame does not end" in cluster.happenings.lines[0]
 
 
 @pytest.mark.parametrize(("sender", "recipient"), [(3, 2), (1, 3)])
