@@ -81,8 +81,10 @@ class DialingProtocol(PeerProtocol):
         self.counters.bytes_sent += len(data)
         sent = 0
         if self._fd >= 0 and not transport.get_write_buffer_size():
-            with contextlib.suppress(OSError):  # a broken connection is the transport's business
+            try:
                 sent = os.write(self._fd, data)
+            except OSError:  # a broken connection is the transport's business
+                sent = 0
         if sent < len(data):
             transport.write(data[sent:])
 
@@ -205,7 +207,8 @@ class PeerLink:
         sent_before = self.queue.messages_taken
         parts = self.queue.take(WRITE_BYTES_MAX)
         self.counters.messages_sent += self.queue.messages_taken - sent_before
-        parts += self.publications.take()
+        if self.publications.bytes:
+            parts += self.publications.take()
         connection.send(parts)
         if self.waiting_bytes and not connection.paused and not self._flush_soon:
             self._flush_soon = True

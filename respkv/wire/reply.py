@@ -324,12 +324,14 @@ def encode_items(items: list[Any] | tuple[Any, ...], resp: int, parts: list[byte
             _encode_into(item, resp, parts)
 
 
-def _join_alike(items: list[Any], parts: list[bytes]) -> bool:
+def _join_alike(items: list[bytes], parts: list[bytes]) -> bool:
     """Append byte strings of equal length in one go; return False if they are few or differ."""
     try:
-        if len(set(map(len, items))) > 1:
-            return False
-        head = b"\r\n$%d\r\n" % len(items[0])
+        size = len(items[0])
+        for item in items:
+            if len(item) != size:
+                return False
+        head = b"\r\n$%d\r\n" % size
         parts += (head[2:], head.join(items), CRLF)
     except TypeError:  # some items are not byte strings
         return False
