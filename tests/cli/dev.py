@@ -14,6 +14,7 @@ from tests.processes.ports import listening_port
 from tests.processes.trio import first_leaders
 
 BUS_PORT_OFFSET = 10_000
+HTTP_PORT_OFFSET = 1_000
 
 
 def respkv(*arguments: str) -> subprocess.CompletedProcess[str]:
@@ -29,8 +30,8 @@ def environment() -> dict[str, str]:
 
 
 def free_ports(count: int) -> int:
-    """Return the first of `count` free ports in a row, for clients and for nodes."""
-    return listening_port(BUS_PORT_OFFSET, count=count)
+    """Return the first of `count` free ports in a row, for clients, nodes and HTTP."""
+    return listening_port(BUS_PORT_OFFSET, HTTP_PORT_OFFSET, count=count)
 
 
 def is_alive(pid: int) -> bool:

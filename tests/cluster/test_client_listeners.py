@@ -34,7 +34,6 @@ class Listening(Trio):
 @pytest.fixture(scope="module")
 def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Listening]:
     with Listening(tmp_path_factory.mktemp("trio")) as three:
-        three.wait_balanced()
         yield three
         assert three.faults_logged() == []
 

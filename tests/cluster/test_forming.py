@@ -167,7 +167,7 @@ def test_a_secret_that_is_changed_later_is_refused_by_the_peers(tmp_path: Path) 
         three.options = ("--cluster-secret", "wrong")
         three.launch()
         trio.nodes[0].call("PING")
-        wait_for_log(trio.nodes[0], "secret")
+        wait_for_log(trio.nodes[0], "wrong cluster secret")
         key = trio.key_led_by(trio.nodes[0])
         assert trio.at_leader(b"SET", key, b"v") == b"OK"
         assert trio.faults_logged() == []

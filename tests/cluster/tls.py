@@ -20,6 +20,8 @@ def tls_options(authority: Authority, own: Issued) -> tuple[str, ...]:
 class TlsTrio(Trio):
     """They form their cluster by TLS, unless `wanted` is no."""
 
+    begins_balanced = False
+
     def __init__(self, directory: Path, authority: Authority, wanted: str = "yes") -> None:
         directory.mkdir()
         super().__init__(directory)

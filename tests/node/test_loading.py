@@ -9,8 +9,9 @@ import redis
 
 from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS
+from tests.processes.slow_disk import slow_flag
 
-KEYS = 200_000  # loading them takes a large part of a second, connecting to a port a fraction of it
+KEYS = 200_000  # loading them takes many turns
 
 
 def fill(server: ServerProcess) -> None:
@@ -32,11 +33,12 @@ def connect(server: ServerProcess) -> socket.socket:
 
 @pytest.mark.parametrize("snapshot", [False, True], ids=["log", "snapshot"])
 def test_a_loading_server_says_so_and_tells_how_far_it_is(tmp_path: Path, snapshot: bool) -> None:
-    with ServerProcess(tmp_path / "data") as server:
+    with ServerProcess(tmp_path / "data", program=("tests.processes.faulty_server",)) as server:
         fill(server)
         if snapshot:
             assert server.ask(b"SAVE", 30) == b"+OK\r\n"
         server.kill()
+        slow_flag(server.directory).touch()
         server.launch()
         with connect(server) as connection:
             answers = connection.makefile("rb")
@@ -44,6 +46,7 @@ def test_a_loading_server_says_so_and_tells_how_far_it_is(tmp_path: Path, snapsh
                 b"GET key:1\r\nSET key:1 x\r\nPING\r\nECHO hi\r\n"
                 b"MULTI\r\nGET key:1\r\nEXEC\r\nINFO persistence\r\n"
             )
+            slow_flag(server.directory).unlink()
             for _ in range(3):
                 loading = b"-LOADING Redis is loading the dataset in memory\r\n"
                 assert answers.readline() == loading

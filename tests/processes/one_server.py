@@ -7,7 +7,7 @@ import redis
 
 from respkv.cluster.told import fields_told
 from tests.patience import wait_until
-from tests.processes.trio import Trio, TrioProcess
+from tests.processes.trio import Trio, TrioProcess, first_leaders
 
 
 class OneServer(Trio):
@@ -25,6 +25,13 @@ class OneServer(Trio):
         """Wait until every running node has loaded, and has the same leader."""
         self.leader()
         self.clients = [redis.Redis(port=node.port, socket_timeout=60) for node in self.nodes]
+
+    def wait_balanced(self) -> None:
+        """Wait until the ring's choice leads, and the followers reach each other as well."""
+        ((_, wanted),) = first_leaders(self.nodes[0].directory)
+        wait_until(lambda: self.leader().port == wanted.port, self._logs)
+        links = b"cluster_connections:%d\r" % (2 * len(self.running()) - 2)
+        wait_until(lambda: all(links in node.call("INFO") for node in self.running()), self._logs)
 
     def _leader_port(self) -> int:
         seen = set()

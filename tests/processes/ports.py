@@ -11,15 +11,15 @@ _claims: deque[socket.socket] = deque()
 _chance = random.SystemRandom()  # tests seed the usual one, alike in all workers
 
 
-def listening_port(room: int = 0, count: int = 1) -> int:
+def listening_port(*room: int, count: int = 1) -> int:
     """Return a free port that neither a connection nor another test takes while its process is down.
 
-    It is the first of `count` in a row, and those that are higher by `room` are free as well.
+    It is the first of `count` in a row, and those that are higher by each `room` are free as well.
     """
     first, end = LISTENING_PORTS
     while True:
-        port = _chance.randrange(first, end - room - count)
-        if all(_claim(port + step + offset) for step in range(count) for offset in {0, room}):
+        port = _chance.randrange(first, end - max(room, default=0) - count)
+        if all(_claim(port + step + offset) for step in range(count) for offset in (0, *room)):
             return port
 
 

@@ -123,6 +123,8 @@ def first_leaders(directory: Path) -> list[tuple[int, Member]]:
 class Trio:
     """The three, or `count` of them; use it as a context manager."""
 
+    begins_balanced = True
+
     def __init__(
         self,
         directory: Path,
@@ -153,7 +155,7 @@ class Trio:
             if len(self.running()) < len(self.nodes):
                 ended = [node.log_text() for node in self.nodes if node not in self.running()]
                 raise RuntimeError("a node has ended: " + "".join(ended))
-            if type(self) is Trio:  # a node that was slow to start is still to get its partitions
+            if self.begins_balanced:  # a node that was slow to start is still to get its partitions
                 self.wait_balanced()
         except BaseException:
             self.__exit__()
