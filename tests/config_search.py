@@ -69,8 +69,8 @@ loglevel notice
 OURS_ONLY: Final = {
     "client-listener", "cluster-announce-replicas", "cluster-auto-join", "cluster-hold-ms", "cluster-join",
     "cluster-move-bytes-per-second", "cluster-partitions", "cluster-peer-queue-bytes", "cluster-peers", "cluster-replication-factor", "cluster-secret", "cluster-secret-file", "cluster-zone", "http-port", "http-tls",
-    "log-bytes-max", "log-format", "read-consistency", "replica-reads", "requirepass-file", "sentinel-master-name", "sentinel-port",
-    "snapshot-log-bytes",
+    "log-bytes-max", "log-format", "read-consistency", "refuse-huge-commands", "replica-reads", "requirepass-file",
+    "sentinel-master-name", "sentinel-port", "snapshot-log-bytes",
 }  # fmt: skip
 NAMES: Final = sorted({*OPTIONS, *ALIASES} - NOT_COMPARED - OURS_ONLY)
 WORDS: Final = (

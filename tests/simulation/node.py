@@ -84,6 +84,7 @@ class SimulatedNode(Machine):
         self.audience = Listeners(self.simulation)
         self._forwarded: set[tuple[int, int, int]] = set()
         self.node.limits.take(lambda _: self.id * 2 - 2)
+        self.node.limits.refuses_huge = False
         self.node.limits.in_cluster = self.simulation.databases == 1
 
     def _boot(self) -> None:
