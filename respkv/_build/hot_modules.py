@@ -5,8 +5,8 @@ references to compiled ones corrupt memory (mypyc 2.4).
 """
 
 EACH_COMMAND = {  # compiled with optimization
-    "commands/": ("strings",),
-    "keyspace/": ("accesses", "database", "deadlines", "keyspace", "usage"),
+    "commands/": ("counters", "lists", "strings"),
+    "keyspace/": ("accesses", "database", "deadlines", "keyspace", "members", "usage"),
     "node/": ("connection", "dispatch", "runtime", "session"),
     "replica/": (
         *("batch", "client", "collecting", "reading", "replay", "running", "state", "writing"),
@@ -16,14 +16,14 @@ EACH_COMMAND = {  # compiled with optimization
 OTHERS = {
     "": ("clock", "entry"),
     "commands/": (
-        *("arguments", "blocking", "counters", "expiry", "hashes", "keys", "list_items", "lists"),
-        *("routing", "scores", "sets", "table", "zset_pops", "zset_ranges", "zsets"),
+        *("arguments", "blocking", "expiry", "hashes", "keys", "list_items", "routing", "scores"),
+        *("set_picks", "sets", "table", "zset_pops", "zset_ranges", "zsets"),
     ),
     "consensus/": (
         *("entry_log", "followers", "messages", "pair_heartbeat", "progress", "raft"),
         *("election_timer", "read_rounds", "ready"),
     ),
-    "keyspace/": ("hash", "list", "members", "order", "set", "slots", "stream", "values", "zset"),
+    "keyspace/": ("hash", "list", "order", "set", "slots", "stream", "values", "zset"),
     "log/": ("partition", "records", "wal"),
     "network/": ("peer_link", "peer_network", "peer_protocol", "peer_queue", "tls_transport"),
     "node/": ("asker", "gathering", "lanes", "node", "partitions", "router", "visitor"),
@@ -31,7 +31,7 @@ OTHERS = {
         *("forwarding", "handing_on", "log_clock", "log_writer", "peer_codec", "replica"),
         *("author", "runtime", "transaction", "waiting_reads", "waits"),
     ),
-    "wire/": ("frames",),
+    "wire/": ("frames", "inline", "long_reply"),
 }
 
 

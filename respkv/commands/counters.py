@@ -2,7 +2,6 @@
 
 from respkv.commands import long_double
 from respkv.commands.arguments import (
-    INT64_MAX,
     INT64_MIN,
     int64_or_none,
     lookup_string,
@@ -62,14 +61,15 @@ def incrbyfloat(keyspace: Keyspace, argv: Argv) -> bytes:
 
 def _increment(keyspace: Keyspace, key: bytes, increment: int) -> int:
     value = lookup_string(keyspace, key)
-    if value is None:
-        number: int | None = 0
-    else:
-        number = None if isinstance(value, LongString) else int64_or_none(value)
+    number: int | None = 0
+    if isinstance(value, (bytes, bytearray)):
+        number = int64_or_none(value)
+    elif value is not None:
+        number = None
     if number is None:
         raise NotAnInteger
     number += increment
-    if not INT64_MIN <= number <= INT64_MAX:
+    if number.bit_length() > 63 and number != INT64_MIN:
         raise WouldOverflow
     keyspace.set(key, b"%d" % number, keeps_deadline=True)
     keyspace.notify(STRING, b"incrby", key)

@@ -23,7 +23,7 @@ def parse_score(text: bytes) -> float:
         NotAFloat: it is not a number, or one that overflows or becomes 0.
     """
     if text.isdigit() and len(text) < DIGITS_MAX:  # true for most scores, and saves 0.3 us of 0.5
-        return float(text)
+        return float(int(text))
     number = in_range(text) if text and text[0] > SPACE else None
     if number is None:
         raise NotAFloat

@@ -19,7 +19,7 @@ def sadd(keyspace: Keyspace, argv: Argv) -> int:
         keyspace.set(key, set_)
         keyspace.notify(SET, b"sadd", key)
         return len(set_)
-    added = set_.add_all(argv[2:])
+    added = int(set_.add(argv[2])) if len(argv) == 3 else set_.add_all(argv[2:])
     if added:
         keyspace.modified(key)
         keyspace.notify(SET, b"sadd", key)

@@ -115,5 +115,8 @@ def _pop(keyspace: Keyspace, argv: Argv, lowest: bool) -> Reply:
     zset = lookup_zset(keyspace, argv[1])
     if zset is None or count == 0:
         return []
-    popped = _pop_some(keyspace, argv[1], zset, count, lowest)
-    return [popped.items[0], popped.values[0]] if len(argv) == 2 else popped
+    if len(argv) == 3:
+        return _pop_some(keyspace, argv[1], zset, count, lowest)
+    score, member = zset.pop_some(1, lowest)[0]
+    keyspace.shrunk(argv[1], zset, SORTED_SET, _event(lowest))
+    return [member, score]

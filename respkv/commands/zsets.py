@@ -25,7 +25,7 @@ _OPTIONS: Final = {b"NX": NX, b"XX": XX, b"GT": GT, b"LT": LT, b"CH": CH, b"INCR
     arity=-4, flags=WRITE | DENYOOM | FAST, group="sorted-set", keys=(1, 1, 1), access="RW update"
 )
 def zadd(keyspace: Keyspace, argv: Argv) -> float | int | None:
-    if len(argv) == 4 and argv[2].upper() not in _OPTIONS:
+    if len(argv) == 4 and (argv[2].isdigit() or argv[2].upper() not in _OPTIONS):
         return _add_one(keyspace, argv[1], parse_score(argv[2]), argv[3])
     return _add(keyspace, argv, 0)
 

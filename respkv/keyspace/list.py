@@ -37,7 +37,7 @@ class List(Container):
             self.items.extendleft(items)
         else:
             self.items.extend(items)
-        self.payload_bytes += sum(map(len, items))
+        self.payload_bytes += len(items[0]) if len(items) == 1 else sum(map(len, items))
 
     def pop(self, left: bool) -> bytes:
         """Remove and return the item at one end; the list must not be empty."""
