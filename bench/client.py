@@ -95,7 +95,7 @@ def probe(
     command = encode_command([b"SET", b"probe", b"x" * 64])
     with Client(port) as client, Client(port) as other:
         started = before = time.perf_counter()
-        while before - started < seconds and not until():
+        while not latencies or (before - started < seconds and not until()):
             if event is not None and before - started > seconds / 10:
                 event(other)
                 event = None

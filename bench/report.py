@@ -23,14 +23,14 @@ class Asked:
         self.bound = bound
         self.of = of  # a build, FASTEST, or nothing
 
-    def holds(self, value: float, reference: float | None) -> bool:
-        """Return whether `value` keeps the bound."""
+    def judge(self, value: float, reference: float | None) -> str:
+        """Return whether `value` keeps the bound, as reports say it."""
         bound = self.bound
         if self.of:
             if reference is None:
-                return True
+                return "not compared"
             bound *= reference
-        return value >= bound if self.sign == "≥" else value <= bound
+        return "yes" if (value >= bound if self.sign == "≥" else value <= bound) else "NO"
 
     def __str__(self) -> str:
         return f"{self.sign} {self.bound:g}{f' × {self.of}' if self.of else ''}"
@@ -91,7 +91,7 @@ class Figure:
         verdicts = []
         for asked in self.asked.get(build, []):
             reference = self.median(self.fastest() if asked.of == FASTEST else asked.of)
-            verdicts.append(f"{asked} {'yes' if asked.holds(value, reference) else 'NO'}")
+            verdicts.append(f"{asked} {asked.judge(value, reference)}")
         return ", ".join(verdicts)
 
 

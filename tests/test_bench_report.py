@@ -25,3 +25,9 @@ def test_the_fastest_peer_comes_first_and_is_what_counts() -> None:
 def test_a_goal_beside_one_peer_is_that_peer_s() -> None:
     rate = figure("requests/s", Asked("≥", 3, ETCD), redis=500, etcd=100, compiled=301)
     assert rate.verdict(COMPILED) == "≥ 3 × etcd yes"
+
+
+def test_a_bound_does_not_hold_by_a_peer_that_was_not_measured() -> None:
+    rate = Figure("rate", "requests/s", {COMPILED: [Asked("≥", 3, ETCD)]})
+    rate.add(COMPILED, 1)
+    assert rate.verdict(COMPILED) == "≥ 3 × etcd not compared"
