@@ -236,9 +236,11 @@ def _bars(axes: Any, row: list[Figure], builds: list[str]) -> None:
     width = 0.8 / len(builds)
     for offset, build in enumerate(builds):
         places = [group + offset * width for group in range(len(row))]
-        heights = [figure.median(build) or 0.0 for figure in row]
-        bars = axes.bar(places, heights, width * 0.95, label=build)
-        axes.bar_label(bars, [shown(height) for height in heights], fontsize=7, padding=2)
+        medians = [figure.median(build) for figure in row]
+        heights = [median or 0.0 for median in medians]
+        color = f"C{BUILDS.index(build)}"  # the same in all plots
+        bars = axes.bar(places, heights, width * 0.95, label=build, color=color)
+        axes.bar_label(bars, list(map(shown, medians)), fontsize=6, padding=2)
     middle = width * (len(builds) - 1) / 2
     axes.set_xticks(
         [group + middle for group in range(len(row))],

@@ -18,6 +18,8 @@ BEGIN: Final = "<!-- figures begin: python -m tests.figures_table --write -->"
 END: Final = "<!-- figures end -->"
 REPORTS: Final = {  # folder -> what it is about
     ".": "One node",
+    "pauses": "Pauses of one node",
+    "interpreted": "The interpreted build",
     "cluster": "Three nodes",
     "large": "Many keys, huge commands, idle nodes",
     "types": "Data types, one node",
