@@ -172,7 +172,7 @@ class Huge(CommandError):
 
     default_text = (
         b"ERR this would keep other clients waiting, and refuse-huge-commands is on: "
-        b"take at most 20,000 elements at a time"
+        b"take fewer elements or bytes at a time"
     )
 
 

@@ -7,6 +7,7 @@ options may differ.
 from bisect import bisect_right
 from collections.abc import Callable
 from functools import partial
+from itertools import pairwise
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
@@ -63,9 +64,9 @@ def _popped(values: Values, argv: Argv) -> int:
 
 
 def _with_count(values: Values, argv: Argv) -> int:
-    """Return the number behind COUNT, which only JUSTID may follow."""
-    word, count = argv[-3:-1] if argv[-1].upper() == b"JUSTID" else argv[-2:]
-    return parse_int64(count) if word.upper() == b"COUNT" else 1
+    """Return the number behind the last COUNT."""
+    counts = [count for word, count in pairwise(argv) if word.upper() == b"COUNT"]
+    return parse_int64(counts[-1]) if counts else 1
 
 
 def _in_range(source: int, kind: int, values: Values, argv: Argv) -> int:
@@ -74,7 +75,8 @@ def _in_range(source: int, kind: int, values: Values, argv: Argv) -> int:
         return 0
     options = RangeOptions(argv, source, kind)
     start, stop = options.range.ranks(zset)
-    return stop - start if options.limit < 0 else min(stop - start, options.limit)
+    count = stop - start - options.offset
+    return count if options.limit < 0 else min(count, options.limit)
 
 
 def _restored(values: Values, argv: Argv) -> int:
@@ -84,7 +86,7 @@ def _restored(values: Values, argv: Argv) -> int:
 def _delivered(values: Values, argv: Argv) -> int:
     options = ReadOptions(argv, grouped=True)
     if options.count:
-        return options.count
+        return options.count * len(options.keys)
     count = 0
     for key, after in zip(options.keys, options.ids, strict=True):
         stream = values.get(key)

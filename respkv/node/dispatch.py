@@ -96,7 +96,8 @@ class Dispatcher(Session):
     def dispatch(self, argvs: list[Argv], raw: bytes) -> None:
         """Run commands of one name and argument count; `raw` is their RESP form."""
         node = self.node
-        command = TABLE.get(argvs[0][0]) if len(argvs[0]) <= LONG_ITEMS else None
+        is_refused = len(argvs[0]) > LONG_ITEMS and node.limits.refuses_huge
+        command = None if is_refused else TABLE.get(argvs[0][0])
         if (
             command is None
             or command.subcommands

@@ -45,7 +45,14 @@ HUGE_AND_SMALL = [
         "XREADGROUP GROUP level busy STREAMS stream 0",
         "XREADGROUP GROUP level busy COUNT 2 STREAMS stream 0",
     ),
-    ("XAUTOCLAIM stream level c 0 0 COUNT 20001 JUSTID", "XAUTOCLAIM stream level c 0 0 COUNT 2"),
+    (
+        "XREADGROUP GROUP behind c COUNT 10001 STREAMS stream stream > >",
+        "ZRANGESTORE made sorted 0 9 BYSCORE LIMIT 20900 -1",
+    ),
+    (
+        "XAUTOCLAIM stream level c 0 0 COUNT 20001 JUSTID JUSTID",
+        "XAUTOCLAIM stream level c 0 0 COUNT 2",
+    ),
     ("XGROUP DELCONSUMER stream level busy", "XGROUP DELCONSUMER stream level c"),
 ]
 CALL = [b"EVAL", b"return redis.call(unpack(ARGV))", b"0"]
