@@ -15,7 +15,7 @@ NODES = 3
 TICKS = 100
 TICK_SECONDS = 0.1
 
-Links = dict[tuple[int, ...], tuple[socket.socket, socket.socket]]  # by sender and recipient
+Links = dict[tuple[int, int], tuple[socket.socket, socket.socket]]  # by sender and recipient
 
 
 def _link() -> tuple[socket.socket, socket.socket]:
