@@ -166,6 +166,14 @@ class Raft:
         """Stand for election at once, without a pre-vote: for a sole voter at start."""
         self._become_candidate()
 
+    def stand_first(self) -> None:
+        """Stand for election as soon as no lease may rely on a promise from before the start."""
+        is_alone = self.configuration_is_committed and self._has_quorum({self.node_id: True})
+        if self._timer.has_promised() and not is_alone:
+            self._timer.expire_in_turn(0)
+        else:
+            self.start_pre_vote()
+
     def force_election(self) -> None:
         """Stand for election without a pre-vote; if a leader is alive, ask it to hand over instead.
 

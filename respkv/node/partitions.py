@@ -138,7 +138,7 @@ class Partitions:
         keeper.close(lambda: self._runtime.log_writer.drop(replica, dropped))
 
     def start(self) -> None:
-        """Begin with elections: the node that the ring prefers stands at once."""
+        """Begin with elections: the node that the ring prefers stands first."""
         restarts = any([replica.raft.term for replica in self.replicas.values()])
         for partition in range(self.view.partitions):
             if restarts and partition not in self.replicas:
@@ -146,7 +146,7 @@ class Partitions:
         for partition, replica in self.groups.items():
             is_preferred = self._is_preferred(partition)
             if is_preferred and replica.raft.role != LEADER:
-                replica.raft.start_pre_vote()
+                replica.raft.stand_first()
             self._runtime.log_writer.touch(replica)
         if self._node.config["cluster-enabled"]:
             self.router = ClusterRouter(

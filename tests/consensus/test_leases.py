@@ -74,6 +74,21 @@ def test_nor_does_it_after_a_restart() -> None:
     assert group[2].role == LEADER
 
 
+def test_nor_does_it_vote_for_itself_after_a_restart() -> None:
+    """The other follower has not heard the leader for long, and would elect it."""
+    group = leased()
+    group.cut(1)
+    group.wait_for_timeouts(2)
+    group.restart(3)
+    group[3].stand_first()
+    for _ in range(ELECTION_TIMEOUT_TICKS):
+        group.settle()
+        assert group[3].role == FOLLOWER
+        group[3].tick()
+    group.settle()
+    assert group[3].role == LEADER
+
+
 def test_nor_when_it_learns_of_a_later_term() -> None:
     """A late refusal tells of a term that nobody leads; its candidate asks again."""
     group = leased()
