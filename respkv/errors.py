@@ -176,6 +176,15 @@ class Huge(CommandError):
     )
 
 
+class Discarded(CommandError):
+    """EXEC is refused, for the reason that another error line gives."""
+
+    def __init__(self, reason: bytes) -> None:
+        super().__init__(
+            b"EXECABORT Transaction discarded because of: " + reason.removeprefix(b"ERR ")
+        )
+
+
 class InvalidDatabase(CommandError):
     """A database number that is not there."""
 

@@ -430,6 +430,10 @@ class Raft:
             raise InvariantViolation(f"{self.configuration} must not become {configuration}")
         return self._append_own(self.log_time_ms, configuration.encode(), CONFIGURATION)
 
+    def is_member(self, peer: int) -> bool:
+        """Return whether a node has, or is being sent, a copy: as a voter or as a learner."""
+        return peer in self.voters or peer in self.learners
+
     def has_caught_up(self, peer: int) -> bool:
         """Return whether a follower or learner of this leader holds about all of the log."""
         progress = self._followers.progress.get(peer)

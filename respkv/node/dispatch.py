@@ -27,7 +27,7 @@ from respkv.commands.table import (
     lookup,
     resolve,
 )
-from respkv.errors import CommandError, Huge, NotForSubscribers
+from respkv.errors import CommandError, Discarded, Huge, NotForSubscribers
 from respkv.keyspace.keyspace import Watched
 from respkv.node.loop import Timer
 from respkv.node.node import LOADING_TEXT, Node
@@ -208,8 +208,7 @@ class Dispatcher(Session):
             self._transaction_broken = True
             if argv[0].upper() == b"EXEC":  # whatever is wrong with it, it ends the transaction
                 self.end_transaction()
-                reason = error.text.removeprefix(b"ERR ")
-                error = CommandError(b"EXECABORT Transaction discarded because of: " + reason)
+                error = Discarded(error.text)
             if command is not None and command.subcommands and len(argv) > 1:
                 command = command.subcommands.get(argv[1].upper())
             node.count_rejected(command)

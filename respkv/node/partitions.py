@@ -300,7 +300,7 @@ class Partitions:
         replica = self.groups[partition]
         if replica.raft.role == LEADER:  # `leads` may be of a term that has just ended
             for number in self.view.nodes:
-                if not _holds(replica, number):
+                if not replica.raft.is_member(number):
                     self._announce_to(number, replica)
 
     def _announce_to(self, number: int, replica: Replica) -> None:
@@ -365,7 +365,7 @@ class Partitions:
             replica.node_changed(number, up)
         if up:
             for replica in self.groups.values():
-                if replica.raft.role == LEADER and not _holds(replica, number):
+                if replica.raft.role == LEADER and not replica.raft.is_member(number):
                     self._announce_to(number, replica)
             self._runtime.request_end_of_turn()
             self._node.call_soon(self._retry_held)
@@ -442,8 +442,3 @@ class PartitionPeers:
         if leader_id == view.own_number:
             return TryAgain().text
         return router.redirection(client.connection, slot).text
-
-
-def _holds(replica: Replica, number: int) -> bool:
-    """Return whether a node has, or is being sent, a copy of a partition."""
-    return number in replica.raft.voters or number in replica.raft.learners

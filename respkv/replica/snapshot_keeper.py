@@ -235,7 +235,7 @@ class SnapshotKeeper:
                 self._start_sending(peer)
         for peer, sender in list(self._senders.items()):
             # Not `serving`: a leader that does not serve yet may need this very follower.
-            if raft.role != LEADER or not (peer in raft.voters or peer in raft.learners):
+            if raft.role != LEADER or not raft.is_member(peer):
                 self._stop_sending(peer, False)
             elif sender.is_held:
                 self._send_next(sender)

@@ -6,7 +6,7 @@ from typing import Final
 
 from respkv.commands.huge import elements_of
 from respkv.commands.table import RUNS_FIRST, WEIGHED, WRITE, Command, resolve_logged
-from respkv.errors import CommandError, Huge
+from respkv.errors import CommandError, Discarded, Huge
 from respkv.replica.batch import COMPOSED, LOGGED, Argv, database_number, select_in_transaction
 from respkv.replica.client import Client
 from respkv.replica.effects import encode_watched
@@ -91,12 +91,10 @@ class Writing(Reading):
             self._redirect_all(client, [argv])
             return
         if self.refusals.growth and transaction.may_grow:
-            text = b"EXECABORT Transaction discarded because of: " + OUT_OF_MEMORY
-            self.answer(client, CommandError(text))
+            self.answer(client, Discarded(OUT_OF_MEMORY))
             return
         if self.keyspace.limits.refuses_huge and self._is_huge(transaction, client.db):
-            text = b"EXECABORT Transaction discarded because of: " + Huge.default_text[4:]
-            self.answer(client, CommandError(text))
+            self.answer(client, Discarded(Huge.default_text))
             return
         size = sum(map(len, raws))
         if self.refusals.flags & WRITE or self._is_full(size):
