@@ -9,12 +9,12 @@ from pathlib import Path
 from respkv.admin import dev_state
 from respkv.admin.client import Refused, Unreachable
 from respkv.cli.cluster import nodes_seen
+from respkv.cli.dev_cluster import HTTP_PORT_OFFSET
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.ports import listening_port
 from tests.processes.trio import first_leaders
 
 BUS_PORT_OFFSET = 10_000
-HTTP_PORT_OFFSET = 1_000
 
 
 def respkv(*arguments: str) -> subprocess.CompletedProcess[str]:
