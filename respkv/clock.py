@@ -1,22 +1,26 @@
 """Time and chance, passed in as arguments so that a log replays alike on every machine."""
 
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
+
+if TYPE_CHECKING:
+    from mypy_extensions import u64  # compiled, it wraps around; interpreted, the mask does that
 
 MASK: Final = (1 << 64) - 1
 GAMMA: Final = 0x9E3779B97F4A7C15
-MIXERS: Final = (0xBF58476D1CE4E5B9, 0x94D049BB133111EB)
+FIRST_MIXER: Final = 0xBF58476D1CE4E5B9
+SECOND_MIXER: Final = 0x94D049BB133111EB
 
 
-class Clock(Protocol):
+class Clock:
     """Where a node reads time; the simulator turns its own by hand."""
 
     def now_ms(self) -> int:
         """Return wall-clock time in Unix milliseconds; it may jump either way."""
-        ...
+        raise NotImplementedError
 
     def monotonic_ms(self) -> int:
         """Return milliseconds that never go back; the origin is arbitrary."""
-        ...
+        raise NotImplementedError
 
 
 class Chance(Protocol):
@@ -31,19 +35,25 @@ class SeededChance:
     """SplitMix64 (Steele, Lea and Flood 2014): small, fast, the same on every machine."""
 
     def __init__(self, seed: int) -> None:
-        self._state = seed & MASK
+        self._state: u64 = seed & MASK
 
     def below(self, bound: int) -> int:
         """Return an integer in [0, bound); the modulo bias is below bound / 2**64."""
         self._state = (self._state + GAMMA) & MASK
         mixed = self._state
-        mixed = ((mixed ^ (mixed >> 30)) * MIXERS[0]) & MASK
-        mixed = ((mixed ^ (mixed >> 27)) * MIXERS[1]) & MASK
-        return (mixed ^ (mixed >> 31)) % bound
+        mixed = ((mixed ^ (mixed >> 30)) * FIRST_MIXER) & MASK
+        mixed = ((mixed ^ (mixed >> 27)) * SECOND_MIXER) & MASK
+        number: int = mixed ^ (mixed >> 31)
+        return number % bound
 
 
 def seed_of(term: int, index: int, position: int) -> int:
     """Return the seed of the command at `position` of an entry: same on all replicas, new for each."""
+    of_term: u64 = term
+    of_index: u64 = index
+    of_position: u64 = position if position >= 0 else position & MASK
     return (
-        term * 0xD6E8FEB86659FD93 + index * 0xA0761D6478BD642F + position * 0xE7037ED1A0B428DB
+        of_term * 0xD6E8FEB86659FD93
+        + of_index * 0xA0761D6478BD642F
+        + of_position * 0xE7037ED1A0B428DB
     ) & MASK

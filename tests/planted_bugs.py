@@ -115,9 +115,10 @@ BUGS = [
         "replica/waiting_reads.py",
         [
             (
-                "while self._open and next(iter(self._open)) <= number:\n"
-                "            confirmed = self._open.pop(next(iter(self._open)))",
-                "if number in self._open:\n            confirmed = self._open.pop(number)",
+                "while self._open and self._open[0].number <= number:\n"
+                "            confirmed = self._open.pop(0)",
+                "for confirmed in [each for each in self._open if each.number == number]:\n"
+                "            self._open.remove(confirmed)",
             )
         ],
     ),
@@ -372,7 +373,7 @@ from respkv.wire.run import encode_command
         [
             (
                 """        if client.reads_pending:
-            client.hold(lambda: self.submit_write(client, command, argvs, raw))
+            client.hold(partial(self.submit_write, client, command, argvs, raw))
             return
 """,
                 "",

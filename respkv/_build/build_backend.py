@@ -24,7 +24,7 @@ def _compiles():  # type: ignore[no-untyped-def]
 
 def get_requires_for_build_wheel(config_settings=None):  # type: ignore[no-untyped-def]
     """Ask for mypy only when it compiles."""
-    return ["mypy>=1.15"] if _compiles() else []
+    return ["mypy>=2.5"] if _compiles() else []
 
 
 def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):  # type: ignore[no-untyped-def]

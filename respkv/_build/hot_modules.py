@@ -5,16 +5,17 @@ references to compiled ones corrupt memory (mypyc 2.4).
 """
 
 EACH_COMMAND = {  # compiled with optimization
+    "": ("clock",),
     "commands/": ("counters", "lists", "strings"),
     "keyspace/": ("accesses", "database", "deadlines", "keyspace", "members", "usage"),
     "node/": ("connection", "dispatch", "runtime", "session"),
     "replica/": (
         *("batch", "client", "collecting", "reading", "replay", "running", "state", "writing"),
     ),
-    "wire/": ("reply", "request", "run", "scan", "split"),
+    "wire/": ("digits", "reply", "request", "run", "scan", "split"),
 }
 OTHERS = {
-    "": ("clock", "entry"),
+    "": ("entry",),
     "commands/": (
         *("arguments", "blocking", "expiry", "hashes", "keys", "list_items", "routing", "scores"),
         *("set_picks", "sets", "table", "zset_pops", "zset_ranges", "zsets"),
@@ -23,13 +24,21 @@ OTHERS = {
         *("entry_log", "followers", "messages", "pair_heartbeat", "progress", "raft"),
         *("election_timer", "read_rounds", "ready"),
     ),
-    "keyspace/": ("hash", "list", "order", "set", "slots", "stream", "values", "zset"),
-    "log/": ("partition", "records", "wal"),
-    "network/": ("peer_link", "peer_network", "peer_protocol", "peer_queue", "tls_transport"),
-    "node/": ("asker", "gathering", "lanes", "node", "partitions", "router", "visitor"),
+    "keyspace/": (
+        *("hash", "limits", "list", "order", "set", "slots", "stream", "values", "waiters", "zset"),
+    ),
+    "log/": ("direct", "partition", "records", "segment", "wal"),
+    "network/": (
+        *("gate", "outlet", "peer_link", "peer_network", "peer_protocol", "peer_queue", "publications"),
+        "tls_transport",
+    ),
+    "node/": (
+        *("asker", "gathering", "lanes", "node", "partitions", "peers", "router", "sync_helper"),
+        *("syncing", "visitor", "waiting"),
+    ),
     "replica/": (
         *("forwarding", "handing_on", "log_clock", "log_writer", "peer_codec", "replica"),
-        *("author", "runtime", "transaction", "waiting_reads", "waits"),
+        *("author", "fatal_entries", "refusals", "runtime", "transaction", "waiting_reads", "waits"),
     ),
     "wire/": ("frames", "inline", "long_reply"),
 }

@@ -15,7 +15,7 @@ from mypyc.build import mypycify
 from setuptools.command.build_ext import build_ext
 
 # Sums and products of floats are state: none may be fused, as some processors would.
-FLAGS = ("-g0", "-w", "-pipe", "-ffp-contract=off", "-fvisibility=hidden")
+FLAGS = ("-g0", "-w", "-pipe", "-fno-plt", "-ffp-contract=off", "-fvisibility=hidden")
 LEVELS = {"command": "-O1", "other": "-Og"}  # -O2 is no faster
 FILES = 2  # of each level
 RUNTIME = ("bytes_ops.c", "dict_ops.c", "int_ops.c", "list_ops.c")  # mypyc's, used by each command

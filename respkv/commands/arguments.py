@@ -5,6 +5,7 @@ from typing import Final
 from respkv.errors import CommandError, NotAnInteger, WrongType
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.values import Container, Text
+from respkv.wire.digits import short_number
 
 INT64_MIN: Final = -(1 << 63)
 INT64_MAX: Final = (1 << 63) - 1
@@ -26,8 +27,10 @@ def parse_int64(text: bytes) -> int:
 
 def int64_or_none(text: bytes | bytearray) -> int | None:
     """Return the number as `parse_int64` reads it, None when it is not one."""
-    if text.isdigit() and len(text) < 19 and text[0] != 0x30:  # most numbers are: saves 0.1 us
-        return int(text)
+    if isinstance(text, bytes):
+        number = short_number(text)
+        if number >= 0 and (text[0] != 0x30 or len(text) == 1):
+            return number
     if not text or len(text) > 20:
         return None
     try:

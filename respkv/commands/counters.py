@@ -68,7 +68,7 @@ def _increment(keyspace: Keyspace, key: bytes, increment: int) -> int:
         number = None
     if number is None:
         raise NotAnInteger
-    number += increment
+    number = number + increment
     if number.bit_length() > 63 and number != INT64_MIN:
         raise WouldOverflow
     keyspace.set(key, b"%d" % number, keeps_deadline=True)

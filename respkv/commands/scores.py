@@ -7,6 +7,7 @@ from typing import Final
 from respkv.commands.arguments import parse_int64
 from respkv.errors import CommandError, NotAFloat
 from respkv.keyspace.zset import ZSet
+from respkv.wire.digits import short_number
 
 _HEX: Final = re.compile(
     rb"[ \t-\r]*[+-]?0x(?:[0-9a-f]+\.?[0-9a-f]*|\.[0-9a-f]+)(?:p[+-]?[0-9]+)?", re.IGNORECASE
@@ -22,8 +23,9 @@ def parse_score(text: bytes) -> float:
     Raises:
         NotAFloat: it is not a number, or one that overflows or becomes 0.
     """
-    if text.isdigit() and len(text) < DIGITS_MAX:  # true for most scores, and saves 0.3 us of 0.5
-        return float(int(text))
+    whole = short_number(text)
+    if whole >= 0:  # true for most scores, and saves 0.3 us of 0.5
+        return float(whole)
     number = in_range(text) if text and text[0] > SPACE else None
     if number is None:
         raise NotAFloat

@@ -11,6 +11,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.members import BULK
 from respkv.keyspace.order import REMOVED_SINGLY
 from respkv.keyspace.zset import ZSet
+from respkv.wire.digits import short_number
 
 NX: Final = 1
 XX: Final = 2
@@ -25,7 +26,7 @@ _OPTIONS: Final = {b"NX": NX, b"XX": XX, b"GT": GT, b"LT": LT, b"CH": CH, b"INCR
     arity=-4, flags=WRITE | DENYOOM | FAST, group="sorted-set", keys=(1, 1, 1), access="RW update"
 )
 def zadd(keyspace: Keyspace, argv: Argv) -> float | int | None:
-    if len(argv) == 4 and (argv[2].isdigit() or argv[2].upper() not in _OPTIONS):
+    if len(argv) == 4 and (short_number(argv[2]) >= 0 or argv[2].upper() not in _OPTIONS):
         return _add_one(keyspace, argv[1], parse_score(argv[2]), argv[3])
     return _add(keyspace, argv, 0)
 

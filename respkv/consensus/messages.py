@@ -1,6 +1,5 @@
 """What replicas of one partition say to each other (Raft paper, figure 2; thesis 6.4 and 9.6)."""
 
-from collections.abc import Sequence
 from typing import Final
 
 from respkv.entry import Entry
@@ -32,6 +31,8 @@ KIND_NAMES: Final = {
     READ: "read",
     COMMITTED: "committed",
 }
+
+NO_ENTRIES: Final[list[Entry]] = []
 
 
 class Message:
@@ -73,7 +74,7 @@ class Message:
         index: int = 0,
         log_term: int = 0,
         commit: int = 0,
-        entries: Sequence[Entry] = (),
+        entries: list[Entry] = NO_ENTRIES,
         reject: bool = False,
         hint_index: int = 0,
         hint_term: int = 0,

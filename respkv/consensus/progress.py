@@ -1,6 +1,5 @@
 """What a leader knows of one follower, and how much it may send ahead of acknowledgements."""
 
-from collections import deque
 from typing import Final
 
 IN_FLIGHT_MESSAGES_MAX: Final = 64
@@ -25,7 +24,7 @@ class Progress:
         self.heard_lately = True  # since the last check-quorum
         self.round_acknowledged = 0
         self.stands_before = 0  # an entry that the follower refuses to apply; 0: none
-        self._in_flight: deque[tuple[int, int]] = deque()  # (last index, bytes) of each append
+        self._in_flight: list[tuple[int, int]] = []  # (last index, bytes) of each append
         self._in_flight_bytes = 0
         self._ticks_without_ack = 0
 
@@ -53,7 +52,7 @@ class Progress:
         """Take an acknowledgement; return whether it brought anything new."""
         was_probing = self.probing
         while self._in_flight and self._in_flight[0][0] <= index:
-            self._in_flight_bytes -= self._in_flight.popleft()[1]
+            self._in_flight_bytes -= self._in_flight.pop(0)[1]
         self._ticks_without_ack = 0
         self.probing = False
         self.probe_sent = False

@@ -581,7 +581,7 @@ class Raft:
             self._ready.hard_state = (self.term, self.vote)
         self.role = FOLLOWER
         self.leader_id = leader_id
-        self._followers.progress = {}
+        self._followers.clear()
         self.read_rounds.end_term()
         self._asked.clear()
         self._transfer_to = 0
@@ -692,7 +692,7 @@ class Raft:
         self._timer.restart()
         self.read_rounds.begin_term()
         self._first_of_term = self.log.last_index + 1
-        self._followers.progress = {}
+        self._followers.clear()
         self._configure()
         # Entries of older terms commit only with a later one of this term (paper 5.4.2, section 8).
         self._append_own(self.log_time_ms, b"", NOOP)
@@ -815,7 +815,8 @@ class Raft:
         progress.heard_lately = True
         if not message.reject:
             if message.index <= self.log.last_index and progress.matched(message.index):
-                self._advance_commit()
+                if message.index > self.commit_index:
+                    self._advance_commit()
                 self._tell_awaited(message.sender, progress)
             return
         stale = message.index <= progress.match or (
@@ -830,7 +831,7 @@ class Raft:
 
     def _advance_commit(self) -> None:
         """Commit what a majority holds durably, if it is of this term (paper 5.4.2)."""
-        index = self._followers.majority_match(self.electorates, self._persisted_index)
+        index = self._followers.majority_match(self._persisted_index)
         if index > self.commit_index and self.log.term_at(index) == self.term:
             self._commit_to(index)
             for peer, progress in self._followers.progress.items():
@@ -952,14 +953,14 @@ class Raft:
         rounds = self.read_rounds
         if not rounds.any_open():
             return
-        confirmed = self._followers.majority_round(self.electorates, rounds.last)
+        confirmed = self._followers.majority_round(rounds.last)
+        if not rounds.closes(confirmed):
+            return
         leased = 0
-        if rounds.may_lease:
-            leased = self._followers.majority_round(
-                self.electorates, rounds.last, self._first_of_term
-            )
+        if rounds.may_lease and self.offers_lease:
+            leased = self._followers.majority_round(rounds.last, self._first_of_term)
         for number, read_index in rounds.close(confirmed, leased):
-            peer, context = self._asked.pop(number, (0, 0))
+            peer, context = self._asked.pop(number, (0, 0)) if self._asked else (0, 0)
             if not peer:
                 self._ready.reads.append((number, read_index))
             elif peer in self._followers.progress:

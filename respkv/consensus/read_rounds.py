@@ -36,10 +36,14 @@ class ReadRounds:
         """Return whether a round waits for its quorum."""
         return bool(self._open)
 
+    def closes(self, confirmed: int) -> bool:
+        """Return whether a round up to `confirmed` is still open."""
+        return bool(self._open) and self._open[0][0] <= confirmed
+
     def close(self, confirmed: int, leased: int) -> list[tuple[int, int]]:
         """Return (round, read index) up to `confirmed`; rounds up to `leased` renew the lease."""
         closed: list[tuple[int, int]] = []
-        while self._open and self._open[0][0] <= confirmed:
+        while self.closes(confirmed):
             number, read_index, began_ms = self._open.pop(0)
             closed.append((number, read_index))
             if number <= leased and began_ms:

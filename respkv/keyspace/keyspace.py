@@ -7,7 +7,7 @@ follows from the log: equal logs give an equal `digest()` on every machine.
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import chain
-from typing import Final
+from typing import Any, Final
 from zlib import crc32
 
 from respkv.clock import SeededChance, seed_of
@@ -43,6 +43,7 @@ Change = bytes | None | Callable[[], None]
 # So many changed values may wait until their memory is estimated again. A list that is pushed to
 # all the time is then estimated once in a thousand pushes, not after each (300 ns of 720).
 UNCOUNTED_MAX: Final = 1_000
+_crc32: Final = crc32  # compiled code would look it up for each key
 
 
 def tell_nobody(db: int, event: bytes, key: bytes) -> None:
@@ -96,7 +97,7 @@ class Keyspace:
         self.users: Users = Users()
         self.user: bytes = b""  # with whose rights a script begins; empty: with all
         self._waited: dict[tuple[int, bytes], dict[WaiterId, Waiter]] = self.waiters.by_key
-        self.select(0)
+        self._use(0)
 
     # --- entries -----------------------------------------------------------------------------
 
@@ -117,6 +118,10 @@ class Keyspace:
         """Select database `db` for the calls below."""
         if len(self._uncounted) > UNCOUNTED_MAX:
             self._database.count_changed()
+        if db != self.db_index or self.databases[db] is not self._database:
+            self._use(db)
+
+    def _use(self, db: int) -> None:
         database = self.databases[db]
         self.db_index: int = db
         # The current database's containers as attributes of their own: saves 20 ns a command.
@@ -126,7 +131,7 @@ class Keyspace:
         self._positions: dict[bytes, int] = database.positions
         self._deadlines: dict[bytes, int] = database.deadlines.by_key
         self._uncounted = database.uncounted
-        self._counter_seed: int = crc32(b"%d" % db)
+        self._counter_seed: Any = crc32(b"%d" % db)  # compiled, an int is boxed for each call
 
     def chance(self) -> SeededChance:
         """Return a source of random numbers for this command; ask for it once in a command.
@@ -202,7 +207,7 @@ class Keyspace:
         if type(value) is not bytes:
             self._database.count(key, value)
         self._values[key] = value
-        self.counters[crc32(key, self._counter_seed) & COUNTER_MASK] += 1
+        self._count_change(key)
         if self.accesses is not None and (old is None or not keeps_deadline):
             self.accesses.touch(self._database.accesses, key, self.leader_ms)
         if self.changed is not None:
@@ -222,7 +227,7 @@ class Keyspace:
     def modified(self, key: bytes) -> None:
         """Count a change made inside the value of `key`."""
         self._uncounted[key] = None
-        self.counters[crc32(key, self._counter_seed) & COUNTER_MASK] += 1
+        self._count_change(key)
         if self.changed is not None:
             self.changed.append(key)
         if self._waited:
@@ -286,7 +291,7 @@ class Keyspace:
         if self._deadlines:
             database.deadlines.remove(key)
         if not has_expired or self.semantics < 4:
-            self.counters[crc32(key, self._counter_seed) & COUNTER_MASK] += 1
+            self._count_change(key)
         if self.changed is not None:
             self.changed.append(key)
         if self._waited:
@@ -302,7 +307,7 @@ class Keyspace:
     def set_deadline(self, key: bytes, deadline_ms: int) -> None:
         """Make an existing key expire once now > `deadline_ms`, which is not negative."""
         self._database.deadlines.set(key, deadline_ms)
-        self.counters[crc32(key, self._counter_seed) & COUNTER_MASK] += 1
+        self._count_change(key)
         if self.changed is not None:
             self.changed.append(key)
 
@@ -310,7 +315,7 @@ class Keyspace:
         """Remove the deadline of `key`; return whether it had one."""
         if not self._database.deadlines.remove(key):
             return False
-        self.counters[crc32(key, self._counter_seed) & COUNTER_MASK] += 1
+        self._count_change(key)
         if self.changed is not None:
             self.changed.append(key)
         return True
@@ -614,7 +619,11 @@ class Keyspace:
 
     def counter_number(self, key: bytes) -> int:
         """Return the index in `counters` for `key` of the selected database."""
-        return crc32(key, self._counter_seed) & COUNTER_MASK
+        return _crc32(key, self._counter_seed) & COUNTER_MASK
+
+    def _count_change(self, key: bytes) -> None:
+        number = _crc32(key, self._counter_seed) & COUNTER_MASK
+        self.counters[number] = self.counters[number] + 1
 
     def _count_keys_of(self, *dbs: int) -> None:
         """Count a change of all keys of these databases, in each of the databases."""

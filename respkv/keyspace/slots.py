@@ -4,6 +4,9 @@ from binascii import crc_hqx
 from typing import Final
 
 SLOTS: Final = 16384
+_OPEN: Final = 0x7B  # "{"; a number is found faster than a text
+_CLOSE: Final = 0x7D
+_crc16: Final = crc_hqx  # compiled code would look it up for each key
 
 
 def slot_of(key: bytes) -> int:
@@ -12,10 +15,9 @@ def slot_of(key: bytes) -> int:
     The tag is the text between the first `{` and the first `}` after it, unless it is empty. Keys
     with the same tag have the same slot.
     """
-    # 200 ns for a key of 12 bytes, 460 with a tag in 21; most of it is the CRC (bench/micro/slots.py).
-    if b"{" in key:
-        start = key.find(b"{") + 1
-        end = key.find(b"}", start)
+    if _OPEN in key:
+        start = key.find(_OPEN) + 1
+        end = key.find(_CLOSE, start)
         if end > start:
-            return crc_hqx(key[start:end], 0) & 16383
-    return crc_hqx(key, 0) & 16383
+            key = key[start:end]
+    return _crc16(key, 0) & 16383

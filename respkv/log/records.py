@@ -15,6 +15,8 @@ BATCH_HEADER: Final = struct.Struct(
 )  # magic, crc, salt, LSN, durable LSN, bytes, records
 BATCH_MAGIC: Final = 0x48435442  # "BTCH"
 BATCH_ALIGNMENT: Final = 8
+_PADDINGS: Final = [bytes(size) for size in range(BATCH_ALIGNMENT)]
+_JOINED_BYTES_MAX: Final = 32 << 10  # up to here a copy costs less than a checksum of each buffer
 SALT_AT: Final = 8  # where the salt lies in a batch header
 _BATCH_CHECKED: Final = struct.Struct("<QQQQII")  # offset, salt, LSN, durable LSN, bytes, records
 
@@ -27,6 +29,7 @@ RESTART: Final = 6
 CONFIGURATION: Final = 7
 
 ENTRY_HEAD: Final = struct.Struct("<BIQQQBHI")  # type partition term index time kind semantics size
+_pack_entry_head: Final = ENTRY_HEAD.pack
 HARD_STATE_BODY: Final = struct.Struct("<BIQQ")  # type, partition, term, vote
 SNAPSHOT_BODY: Final = struct.Struct("<BIQQ")  # type (SNAPSHOT or RESTART), partition, index, term
 CHECKPOINT_BODY: Final = struct.Struct("<BIQQQQQ")  # ..., term, vote, snapshot index, term, last
@@ -108,7 +111,7 @@ Record = LoggedEntry | HardState | SnapshotMark | Checkpoint | Dropped | Configu
 
 def pack_entry_head(partition: int, entry: Entry) -> bytes:
     """Return the start of an entry's record; the payload follows it."""
-    head: bytes = ENTRY_HEAD.pack(
+    head: bytes = _pack_entry_head(
         ENTRY,
         partition,
         entry.term,
@@ -172,16 +175,18 @@ def pack_batch(
 ) -> bytes:
     """Return a batch for this offset of a segment, padded to the alignment.
 
-    `records` are the buffers of `count` records. They may be large, so they are copied only once.
+    `records` are the buffers of `count` records. Large ones are copied only once.
     """
     size = 0
     for part in records:
         size += len(part)
+    if size <= _JOINED_BYTES_MAX:
+        records = [b"".join(records)]
     checksum = crc32(_BATCH_CHECKED.pack(offset, salt, lsn, durable_lsn, size, count))
     for part in records:
         checksum = crc32(part, checksum)
     head = BATCH_HEADER.pack(BATCH_MAGIC, checksum, salt, lsn, durable_lsn, size, count)
-    return b"".join((head, *records, bytes(-size % BATCH_ALIGNMENT)))
+    return b"".join([head] + records + [_PADDINGS[-size % BATCH_ALIGNMENT]])
 
 
 class Batch:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.network.names import NameResolver
+from respkv.network.outlet import Outlet
 from respkv.network.peer_auth import NONCE_BYTES, Dialer, Identity, Malformed
 from respkv.network.peer_protocol import (
     ANNOUNCEMENT,
@@ -24,7 +25,6 @@ from respkv.network.peer_tls import PeerTls
 from respkv.network.publications import PublicationQueue
 from respkv.network.tls_transport import TlsTransport
 from respkv.replica.peer_codec import PeerMessage
-from respkv.system import system
 
 RECONNECT_SECONDS_MIN: Final = 0.01
 RECONNECT_SECONDS_MAX: Final = 0.5
@@ -43,8 +43,7 @@ class DialingProtocol(PeerProtocol):
         self.address = address
         self.peer_id = peer_id
         self.paused = False
-        self._has_tls = False
-        self._fd = -1
+        self._outlet: Outlet | None = None
         self._link = link
         self._dialer = Dialer(link.identity, peer_id, os.urandom(NONCE_BYTES))
         self._expected = CHALLENGE
@@ -52,9 +51,7 @@ class DialingProtocol(PeerProtocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Say who we are."""
         super().connection_made(transport)
-        self._has_tls = isinstance(self.transport, TlsTransport)
-        if system.sockets_are_files:
-            self._fd = self.transport.get_extra_info("socket").fileno()
+        self._outlet = Outlet(transport)
         self.send_frame(HELLO, self._dialer.hello())
 
     def take_frame(self, kind: int, flags: int, body: bytes) -> None:
@@ -71,22 +68,10 @@ class DialingProtocol(PeerProtocol):
             self._link.opened(self)
 
     def send(self, parts: list[bytes]) -> None:
-        """Write at once: a transport would write after the loop's turn, and so after the disk."""
-        if self.transport.is_closing():
-            return
+        """Write at once."""
         data = b"".join(parts)
-        transport = self.transport
-        if self._has_tls:
-            data, transport = transport.seal(data), transport.socket_transport
-        self.counters.bytes_sent += len(data)
-        sent = 0
-        if self._fd >= 0 and not transport.get_write_buffer_size():
-            try:
-                sent = os.write(self._fd, data)
-            except OSError:  # a broken connection is the transport's business
-                sent = 0
-        if sent < len(data):
-            transport.write(data[sent:])
+        if self._outlet is not None and self._outlet.send(data):
+            self.counters.bytes_sent += len(data)
 
     def pause_writing(self) -> None:
         """The kernel takes no more: messages stay in the queue, where heartbeats can overtake."""

@@ -7,7 +7,6 @@ partition, nor does a batch on its way to the leader: the peer would reject it, 
 again.
 """
 
-import struct
 from collections import deque
 from typing import Final
 
@@ -16,7 +15,7 @@ from respkv.errors import FrameError
 from respkv.replica.forwarding import Forward
 from respkv.replica.peer_codec import PeerMessage, encode_message
 from respkv.replica.snapshot_transfer import SnapshotChunk
-from respkv.wire.frames import BODY_BYTES_MAX, MORE, frame_parts
+from respkv.wire.frames import BODY_BYTES_MAX, MORE, frame_parts, u32_at
 
 MESSAGES: Final = 16  # frame types: whole messages, each behind its size
 CHUNK: Final = 17  # a part of one message
@@ -26,9 +25,18 @@ EXPRESS_BYTES_MAX: Final = 64 << 10
 # to take data must still hear that its leader lives.
 CONTROL_BYTES_RESERVED: Final = 1 << 20
 
-SIZE: Final = struct.Struct("<I")
+SIZE_BYTES: Final = 4
 
 _Bulk = tuple[int, int, deque[bytes | memoryview]]  # partition, bytes, unsent buffers
+
+
+class _Body:
+    """The whole messages of one frame."""
+
+    def __init__(self) -> None:
+        self.buffers: list[bytes] = []
+        self.messages = 0
+        self.bytes = 0  # with their sizes
 
 
 class PeerQueue:
@@ -41,15 +49,17 @@ class PeerQueue:
         self.bytes_max = bytes_max
         self.bytes = 0
         self.messages_taken = 0  # handed out whole, ever
-        self._express: deque[bytes] = deque()
+        self._express: list[_Body] = []
         self._bulk: deque[_Bulk] = deque()
         self._bulk_partitions: dict[int, int] = {}  # how many of its messages are in the bulk lane
         self._sent_of_first = 0  # bytes of the first bulk message that are sent
 
     def add(self, partition: int, message: PeerMessage) -> bool:
         """Queue a message; return False when there is no room."""
-        is_snapshot = isinstance(message, SnapshotChunk)
-        is_data = is_snapshot or (isinstance(message, Message) and message.kind == APPEND)
+        if isinstance(message, Message):
+            is_snapshot, is_data = False, message.kind == APPEND
+        else:
+            is_snapshot = is_data = isinstance(message, SnapshotChunk)
         if self.bytes >= self.bytes_max + (0 if is_data else CONTROL_BYTES_RESERVED):
             return False
         encoded = encode_message(partition, message)
@@ -65,14 +75,24 @@ class PeerQueue:
             self._bulk.append((partition, size, deque(encoded)))
             self._bulk_partitions[partition] = self._bulk_partitions.get(partition, 0) + 1
         else:
-            self._express.append(b"".join(encoded))
+            self._add_whole(encoded, size)
         self.bytes += size
         return True
+
+    def _add_whole(self, encoded: list[bytes], size: int) -> None:
+        express = self._express
+        if not express or express[-1].bytes + SIZE_BYTES + size > BODY_BYTES_MAX:
+            express.append(_Body())
+        body = express[-1]
+        body.buffers.append(size.to_bytes(SIZE_BYTES, "little"))
+        body.buffers.extend(encoded)
+        body.messages += 1
+        body.bytes += SIZE_BYTES + size
 
     @property
     def messages(self) -> int:
         """How many wait, one sent in part included."""
-        return len(self._express) + len(self._bulk)
+        return sum([body.messages for body in self._express]) + len(self._bulk)
 
     def clear(self) -> None:
         """Forget everything, also what was sent in part."""
@@ -94,18 +114,11 @@ class PeerQueue:
         return parts
 
     def _take_messages(self, parts: list[bytes]) -> int:
-        express = self._express
-        body: list[bytes] = []
-        size = 0
-        while express and size + SIZE.size + len(express[0]) <= BODY_BYTES_MAX:
-            encoded = express.popleft()
-            body.append(SIZE.pack(len(encoded)))
-            body.append(encoded)
-            size += SIZE.size + len(encoded)
-            self.bytes -= len(encoded)
-            self.messages_taken += 1
-        parts += frame_parts(MESSAGES, 0, b"".join(body))
-        return size
+        body = self._express.pop(0)
+        self.bytes -= body.bytes - SIZE_BYTES * body.messages
+        self.messages_taken += body.messages
+        parts.extend(frame_parts(MESSAGES, 0, b"".join(body.buffers)))
+        return body.bytes
 
     def _take_chunk(self, parts: list[bytes]) -> int:
         partition, size, buffers = self._bulk[0]
@@ -145,11 +158,10 @@ def message_bounds(body: bytes) -> list[tuple[int, int]]:
     bounds: list[tuple[int, int]] = []
     at = 0
     while at < len(body):
-        start = at + SIZE.size
+        start = at + SIZE_BYTES
         if start > len(body):
             raise FrameError("a size is cut short")
-        (size,) = SIZE.unpack_from(body, at)
-        at = start + size
+        at = start + u32_at(body, at)
         if at > len(body):
             raise FrameError("a message is longer than its frame")
         bounds.append((start, at))

@@ -9,7 +9,7 @@ from collections import deque
 from typing import Final
 
 from respkv.errors import FrameError
-from respkv.network.peer_queue import SIZE, message_bounds
+from respkv.network.peer_queue import SIZE_BYTES, message_bounds
 from respkv.wire.frames import BODY_BYTES_MAX, MORE, frame_parts
 
 PUBLISHED: Final = 18  # frame type
@@ -17,7 +17,7 @@ PUBLISHED: Final = 18  # frame type
 
 def encode_publication(channel: bytes, message: bytes) -> bytes:
     """Return a message's bytes, the same for every peer: channel and text, each after its size."""
-    sizes = SIZE.pack(len(channel)), SIZE.pack(len(message))
+    sizes = [len(part).to_bytes(SIZE_BYTES, "little") for part in (channel, message)]
     return b"%b%b%b%b" % (sizes[0], channel, sizes[1], message)
 
 

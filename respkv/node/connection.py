@@ -9,6 +9,7 @@ from typing import Any, Final
 from respkv.cluster.redirect import Entrance
 from respkv.config import BufferLimit
 from respkv.errors import CommandError
+from respkv.network.outlet import Outlet
 from respkv.node.backlog import CHUNK_BYTES, Backlog
 from respkv.node.dispatch import Dispatcher
 from respkv.node.node import Node
@@ -49,6 +50,7 @@ class Connection(Dispatcher):
         self._parser = RequestParser(node.config["proto-max-bulk-len"])
         self._parser.authenticated = self.authenticated
         self._transport: Any = None
+        self._outlet: Outlet | None = None
         self._reads_slowly = False  # too much waits in the transport
         self._long: LongReply | None = None  # being sent
         self._has_long = False  # one is being sent, or in `replies`
@@ -68,6 +70,7 @@ class Connection(Dispatcher):
     def connection_made(self, transport: asyncio.Transport) -> None:
         """A client has connected: admit it, or say why not."""
         self._transport = transport
+        self._outlet = Outlet(transport)
         peer = transport.get_extra_info("peername")
         local = transport.get_extra_info("sockname")
         is_unix = self.is_unix = not isinstance(peer, tuple)
@@ -299,11 +302,7 @@ class Connection(Dispatcher):
             self.mute_next = max(0, self.mute_next - 1)
             if not isinstance(reply, Several):  # confirmations are pushes
                 return
-        encoded = encode_or_begin(reply, self.resp)
-        if type(encoded) is bytes:
-            self.replies.append(encoded)
-        else:
-            self._append(encoded)
+        self._append(encode_or_begin(reply, self.resp))
 
     def reply_all(self, replies: list[Reply]) -> None:
         """Append the replies to a run of commands, the most frequent kinds flat."""
@@ -322,6 +321,8 @@ class Connection(Dispatcher):
                 out.append(INTEGERS[reply] if small else b":%d\r\n" % reply)
             elif reply is None:
                 out.append(NULL_RESP2 if self.resp == 2 else NULL_RESP3)
+            elif type(reply) is list:
+                self._append(encode_or_begin(reply, self.resp))
             else:
                 self.reply(reply)
 
@@ -354,17 +355,15 @@ class Connection(Dispatcher):
             return
         if not self.replies:
             return
-        replies: Any = self.replies
+        replies: list[Any] = self.replies
         data = replies[0] if len(replies) == 1 else b"".join(replies)
         self.replies.clear()
         self._write(data)
 
     def _write(self, data: bytes) -> None:
-        transport = self._transport
-        if transport.is_closing():
+        if self._outlet is None or not self._outlet.send(data):
             return
         self.node.output_bytes += len(data)
-        transport.write(data)
         if self._reads_slowly or self.output_limit.hard:
             self.check_output()
 

@@ -1,6 +1,5 @@
 """One client in cluster mode: a stream of commands to each partition, and the order of replies."""
 
-from collections import deque
 from collections.abc import Callable
 
 from respkv.errors import CommandError, Unblocked
@@ -8,7 +7,7 @@ from respkv.keyspace.keyspace import Watched
 from respkv.node.session import Session
 from respkv.replica.client import Client, Wait
 from respkv.wire.long_reply import Encoded, encode_or_begin
-from respkv.wire.reply import Reply
+from respkv.wire.reply import OK, OK_RESP, Reply
 
 
 class Stream(Client):
@@ -17,13 +16,14 @@ class Stream(Client):
     def __init__(
         self,
         connection: Session,
-        drain: Callable[[Session], None],
+        lane: "Lane",
+        partition: int,
         moved: Callable[[Session, int], CommandError],
     ) -> None:
-        """`drain` passes on the replies that are next in the client's order."""
         super().__init__()
         self.connection = connection
-        self._drain = drain
+        self.partition = partition
+        self._lane = lane
         self._moved = moved
         self.is_broken = False  # the outcome of its next command is unknown
         self.waits_for_slot = 0  # the slot of the last command that may block
@@ -31,6 +31,9 @@ class Stream(Client):
     def reply(self, reply: Reply) -> None:
         """Keep a reply until all before it have left; after an unknown outcome, keep none."""
         if self.is_broken:
+            return
+        if reply is OK:
+            self.replies.append(OK_RESP)
             return
         if type(reply) is not bytes and isinstance(reply, CommandError):
             if isinstance(reply, Unblocked) and reply.text == Unblocked.default_text:
@@ -48,13 +51,13 @@ class Stream(Client):
 
     def send_replies(self) -> None:
         """Pass on the replies that are next in the client's order."""
-        self._drain(self.connection)
+        self._lane.drain(self.connection)
 
     def close_unknown(self) -> None:
         """Close the client when this stream's next reply is due."""
         if not self.is_broken:
             self.is_broken = True
-            self._drain(self.connection)
+            self._lane.drain(self.connection)
 
 
 # Where the client's next replies come from: a stream and their number, or a reply known already.
@@ -68,9 +71,57 @@ class Lane:
         self.masters = masters  # when it connected, or asked for a map here ...
         self.has_map = False  # ... which it has done
         self.streams: dict[int, Stream] = {}
-        self.order: deque[Awaited] = deque()
+        self.order: list[Awaited] = []
         self.is_gathering = False
         self.held_since_ms = 0  # a command waits for a leader since then; 0: none does
         self.has_waited = False  # long enough: its commands are answered now, leader or not
         self.watches: list[Watched] = []  # that the slots below belong to
         self.watched_slots: set[int] = set()
+        self._is_closed = False
+
+    def expect(self, stream: Stream) -> None:
+        """Note that the client's next reply comes from this stream."""
+        order = self.order
+        if order and order[-1][0] is stream:
+            order[-1] = (stream, order[-1][1] + 1, b"")
+        else:
+            order.append((stream, 1, b""))
+
+    def drain(self, connection: Session) -> None:
+        """Pass on the replies whose turn has come."""
+        if self._is_closed:
+            return
+        order = self.order
+        out: list[Encoded] = []
+        done = 0
+        broken = False
+        for stream, count, reply in order:
+            if stream is None:
+                out.append(reply)
+            elif len(stream.replies) > count:
+                out += stream.replies[:count]
+                del stream.replies[:count]
+            else:
+                missing = count - len(stream.replies)
+                out.extend(stream.replies)
+                stream.replies.clear()
+                if missing:
+                    order[done] = (stream, missing, b"")
+                    broken = stream.is_broken
+                    break
+            done += 1
+        if done == len(order):
+            order.clear()
+        else:
+            del order[:done]
+        connection.take_encoded(out)
+        if broken:
+            order.clear()
+            connection.close_unknown()
+        connection.send_replies()
+
+    def close(self) -> None:
+        """The client is gone. Let go of its streams, which refer to this lane."""
+        self._is_closed = True
+        self.streams.clear()
+        self.order.clear()

@@ -31,6 +31,7 @@ from respkv.replica.forwarding import Forward, ForwardAnswer
 from respkv.replica.peer_codec import PeerMessage
 from respkv.replica.recover import recovering_replica
 from respkv.replica.replica import Replica
+from respkv.replica.runtime import Peers
 from respkv.replica.snapshot_keeper import SnapshotKeeper
 from respkv.replica.snapshot_transfer import Pace, SnapshotAck, SnapshotChunk
 from respkv.steps import Steps
@@ -316,6 +317,13 @@ class Partitions:
 
     def take_message(self, partition: int, message: PeerMessage) -> None:
         """Take what a peer has sent."""
+        if isinstance(message, Message):
+            replica = self.groups.get(partition)
+            if replica is not None:
+                replica.step(message)
+            elif message.kind == HEARTBEAT:
+                self._take_announced(partition, message)
+            return
         if isinstance(message, PairMessage):
             answer = self.pairs.step(message)
             if answer is not None:
@@ -329,8 +337,6 @@ class Partitions:
             return
         replica = self.groups.get(partition)
         if replica is None:
-            if isinstance(message, Message) and message.kind == HEARTBEAT:
-                self._take_announced(partition, message)
             return
         if isinstance(message, Forward):
             if self._paused_nodes and message.sender not in self._paused_nodes:
@@ -342,10 +348,8 @@ class Partitions:
             replica.take_forward_answer(message)
         elif isinstance(message, SnapshotChunk):
             self.keepers[partition].take_chunk(message)
-        elif isinstance(message, SnapshotAck):
-            self.keepers[partition].take_ack(message)
         else:
-            replica.step(message)
+            self.keepers[partition].take_ack(message)
 
     def _take_announced(self, partition: int, heartbeat: Message) -> None:
         """Learn who leads a partition that this node has no copy of."""
@@ -409,8 +413,8 @@ class Partitions:
         return sum([raft.last_index for raft in rafts if raft.leader_id == number])
 
 
-class PartitionPeers:
-    """Implements `respkv.replica.runtime.Peers` for one partition."""
+class PartitionPeers(Peers):
+    """The other nodes, for one partition."""
 
     def __init__(self, partitions: Partitions, partition: int) -> None:
         self._partitions = partitions

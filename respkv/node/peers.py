@@ -4,11 +4,12 @@ from respkv.consensus.messages import Message
 from respkv.errors import LogFailed
 from respkv.replica.client import Client
 from respkv.replica.forwarding import Forward, ForwardAnswer
+from respkv.replica.runtime import Peers
 from respkv.replica.snapshot_transfer import SnapshotAck, SnapshotChunk
 
 
-class NoPeers:
-    """Implements `respkv.replica.runtime.Peers`."""
+class NoPeers(Peers):
+    """Nothing is sent, and nobody is sent elsewhere."""
 
     def send(
         self, message: Message | SnapshotChunk | SnapshotAck | Forward | ForwardAnswer

@@ -34,7 +34,7 @@ from respkv.node.shown_maps import ClientKey, ShownMaps
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
 from respkv.replica.transaction import Transaction, execute
-from respkv.wire.long_reply import Encoded, encode_or_begin
+from respkv.wire.long_reply import encode_or_begin
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv, encode_command
 
@@ -56,6 +56,7 @@ class ClusterRouter:
         config: Config,
     ) -> None:
         self.view = view
+        self._partition_of_slot = view.partition_of_slot
         self._keyless = keyless
         self._runtime = runtime
         self._loop = loop
@@ -116,9 +117,7 @@ class ClusterRouter:
         if lane.watches is not watches:
             lane.watches, lane.watched_slots = watches, set()
         lane.watched_slots.add(slot)  # known now; the rest only once the read is served
-        stream = self._stream(connection, replica.partition)
-        self._expect(connection, stream)
-        replica.submit_watch(stream, watches, argv)
+        replica.submit_watch(self._expecting(connection, lane, replica), watches, argv)
 
     def submit_transaction(
         self,
@@ -141,15 +140,13 @@ class ClusterRouter:
             replica = self._leading(slot)
             follower = None if replica is not None or raws else self._following(connection, slot)
             if follower is not None:
-                stream = self._stream(connection, follower.partition)
-                self._expect(connection, stream)
+                stream = self._expecting(connection, self._lane(connection), follower)
                 follower.submit_stale_read(stream, transaction, [argv])
                 return
             if replica is None:
                 self.answer(connection, self.redirection(connection, slot))
                 return
-            stream = self._stream(connection, replica.partition)
-            self._expect(connection, stream)
+            stream = self._expecting(connection, self._lane(connection), replica)
             replica.submit_transaction(stream, transaction, raws, argv, changes_db)
 
     def _slots_of(self, connection: Session, transaction: Transaction) -> set[int]:
@@ -242,13 +239,11 @@ class ClusterRouter:
     def forget(self, connection: Session) -> None:
         """The client is gone; what it proposed goes on without it."""
         lane = self._lanes.pop(connection.id, None)
-        if (
-            lane is not None
-            and lane.has_map
-            and connection.library
-            and not lane.masters.issuperset(self.view.preferred)
-        ):
-            self._shown_maps.leave(_client_key(connection), lane.masters)
+        if lane is not None:
+            lane.close()
+            is_short = not lane.masters.issuperset(self.view.preferred)
+            if lane.has_map and connection.library and is_short:
+                self._shown_maps.leave(_client_key(connection), lane.masters)
         if connection in self._held:
             self._held.remove(connection)
 
@@ -262,7 +257,9 @@ class ClusterRouter:
         raw: bytes,
         logged: bool,
     ) -> None:
-        shares: dict[int, list[Argv]] = {}
+        shares: dict[Stream, list[Argv]] = {}
+        lane = self._lane(connection)
+        routed = 0
         for position, argv in enumerate(argvs):
             try:
                 slot = slot_of_command(command, argv)
@@ -281,49 +278,48 @@ class ClusterRouter:
                         connection, execute(command.handler, self._keyless.keyspace(), argv)
                     )
                     continue
-                self._submit_shares(connection, command, shares, b"", logged)
+                self._submit_shares(command, shares, b"", logged)
                 self._gather(connection, command, argvs[position:])
                 return
             replica = self._leading(slot)
             if replica is None and not command.flags & WRITE:
                 replica = self._following(connection, slot)
             if replica is not None:
-                stream = self._stream(connection, replica.partition)
+                stream = self._expecting(connection, lane, replica)
                 if command.flags & BLOCKING:
                     stream.waits_for_slot = slot
-                self._expect(connection, stream)
-                shares.setdefault(replica.partition, []).append(argv)
+                if len(argvs) == 1:
+                    self._submit_share(stream, command, argvs, raw, logged)
+                    return
+                shares.setdefault(stream, []).append(argv)
+                routed += 1
                 continue
             refusal = self.redirection(connection, slot)
             if isinstance(refusal, SlotNotServed) and self._hold(connection, argvs[position:]):
                 break
             self.answer(connection, refusal)
-        if sum(map(len, shares.values())) < len(argvs):
-            raw = b""  # it has commands that do not go to a partition here
-        self._submit_shares(connection, command, shares, raw, logged)
+        is_whole = len(shares) == 1 and routed == len(argvs)
+        self._submit_shares(command, shares, raw if is_whole else b"", logged)
 
     def _submit_shares(
-        self,
-        connection: Session,
-        command: Command,
-        shares: dict[int, list[Argv]],
-        raw: bytes,
-        logged: bool,
+        self, command: Command, shares: dict[Stream, list[Argv]], raw: bytes, logged: bool
     ) -> None:
-        """Submit each partition's commands; `raw` is theirs when one partition got all."""
-        for partition, argvs in shares.items():
-            replica = self.replicas[partition]
-            stream = self._stream(connection, partition)
-            if not logged:
-                if not replica.leads:
-                    replica.submit_stale_read(stream, command.handler, argvs)
-                    continue
-                replica.begin_input()
-                replica.submit_read(stream, command, argvs)
-            elif len(shares) > 1 or not raw:
-                replica.submit_write(stream, command, argvs, b"".join(map(encode_command, argvs)))
-            else:
-                replica.submit_write(stream, command, argvs, raw)
+        for stream, argvs in shares.items():
+            self._submit_share(stream, command, argvs, raw, logged)
+
+    def _submit_share(
+        self, stream: Stream, command: Command, argvs: list[Argv], raw: bytes, logged: bool
+    ) -> None:
+        """Submit one partition's commands; `raw` is theirs, or empty."""
+        replica = self.replicas[stream.partition]
+        if logged:
+            raw = raw or b"".join([encode_command(argv) for argv in argvs])
+            replica.submit_write(stream, command, argvs, raw)
+        elif replica.leads:
+            replica.begin_input()
+            replica.submit_read(stream, command, argvs)
+        else:
+            replica.submit_stale_read(stream, command.handler, argvs)
 
     def redirection(self, connection: Session, slot: int, to_itself: bool = False) -> CommandError:
         """Return the error for a command that this node cannot serve; see `redirect`."""
@@ -346,14 +342,14 @@ class ClusterRouter:
 
     def _leading(self, slot: int) -> Replica | None:
         """Return the replica that serves a slot; None when none on this node leads it."""
-        replica = self.replicas.get(self.view.partition_of_slot[slot])
+        replica = self.replicas.get(self._partition_of_slot[slot])
         return replica if replica is not None and replica.leads else None
 
     def _following(self, connection: Session, slot: int) -> Replica | None:
         """Return the follower here that a READONLY client may read a slot from; None for none."""
         if not connection.reads_followers:
             return None
-        replica = self.replicas.get(self.view.partition_of_slot[slot])
+        replica = self.replicas.get(self._partition_of_slot[slot])
         return replica if replica is not None and replica.follows else None
 
     def _lane(self, connection: Session) -> Lane:
@@ -362,21 +358,18 @@ class ClusterRouter:
             lane = self._lanes[connection.id] = Lane(self.view.telling())
         return lane
 
-    def _stream(self, connection: Session, partition: int) -> Stream:
-        streams = self._lane(connection).streams
-        if (stream := streams.get(partition)) is None:
-            stream = streams[partition] = Stream(connection, self.drain, self._moved)
+    def _stream(self, connection: Session, lane: Lane, partition: int) -> Stream:
+        stream = lane.streams.get(partition)
+        if stream is None:
+            stream = lane.streams[partition] = Stream(connection, lane, partition, self._moved)
         stream.author = connection.author
         return stream
 
-    def _expect(self, connection: Session, stream: Stream) -> None:
-        order = self._lane(connection).order
-        if order:
-            last, count, _ = order[-1]
-            if last is stream:
-                order[-1] = (stream, count + 1, b"")
-                return
-        order.append((stream, 1, b""))
+    def _expecting(self, connection: Session, lane: Lane, replica: Replica) -> Stream:
+        """Return the stream to a replica; the client's next reply will come from there."""
+        stream = self._stream(connection, lane, replica.partition)
+        lane.expect(stream)
+        return stream
 
     # --- commands that wait for a leader ------------------------------------------------------
 
@@ -475,7 +468,7 @@ class ClusterRouter:
                 return
             for number, part in gathering.parts.items():
                 if part.written_index:
-                    self._stream(connection, number).written_index = part.written_index
+                    self._stream(connection, lane, number).written_index = part.written_index
             self.answer(connection, reply)
             self._loop.call_soon(connection.go_on)
 
@@ -527,33 +520,8 @@ class ClusterRouter:
     def drain(self, connection: Session) -> None:
         """Pass on the replies whose turn has come."""
         lane = self._lanes.get(connection.id)
-        if lane is None:
-            return
-        order = lane.order
-        out: list[Encoded] = []
-        broken = False
-        while order:
-            stream, count, reply = order[0]
-            if stream is None:
-                out.append(reply)
-                order.popleft()
-                continue
-            replies = stream.replies
-            if len(replies) >= count:
-                out += replies[:count]
-                del replies[:count]
-                order.popleft()
-                continue
-            out += replies
-            order[0] = (stream, count - len(replies), b"")
-            replies.clear()
-            broken = stream.is_broken
-            break
-        connection.take_encoded(out)
-        if broken:
-            order.clear()
-            connection.close_unknown()
-        connection.send_replies()
+        if lane is not None:
+            lane.drain(connection)
 
 
 def _client_key(connection: Session) -> ClientKey:

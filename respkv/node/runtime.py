@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-from respkv.clock import Chance, SeededChance
+from respkv.clock import SeededChance
 from respkv.errors import LogFailed
 from respkv.log.direct import STAGED_BYTES_MAX
 from respkv.log.spares import NO_ROOM
@@ -15,7 +15,7 @@ from respkv.log.wal import Wal
 from respkv.node.syncing import Syncer
 from respkv.replica.client import Client
 from respkv.replica.log_writer import LogWriter
-from respkv.replica.runtime import Audience
+from respkv.replica.runtime import Runtime
 from respkv.steps import Steps
 from respkv.system import system
 
@@ -23,26 +23,26 @@ SLICE_SECONDS: Final = 0.005  # of long work, each turn
 SLICE_MS: Final = 5
 # A small batch is synced here while at least 8 of 9 syncs take less time than this: another
 # process costs some 100 us more. With many clients, their next requests are read meanwhile.
-QUICK_SYNC_SECONDS: Final = 0.0005
+QUICK_SYNC_SECONDS: Final = 0.001
 QUICK_SYNCS_MIN: Final = 16
 NO_ROOM_SECONDS: Final = 0.1  # until it is tried again
 SEAL_SECONDS: Final = 0.01  # idle for so long, the last batch is sealed
 
 
-class NodeRuntime:
-    """Implements `respkv.replica.runtime.Runtime` on an event loop."""
+class NodeRuntime(Runtime):
+    """The runtime on an event loop."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, wal: Wal, syncer: Syncer) -> None:
-        self.chance: Chance = SeededChance(int.from_bytes(os.urandom(8), "little"))
+        self.chance = SeededChance(int.from_bytes(os.urandom(8), "little"))
         self.failed: asyncio.Future[None] = loop.create_future()
         self.log_writer: LogWriter
-        self.audience: Audience
         self.current_client: Client | None = None  # its input is being run
         self.on_end_of_turn: Callable[[], None] = lambda: None
         self.send_messages: Callable[[], None] = lambda: None  # those to peers leave now
         self.check_memory: Callable[[], None] | None = None  # while there is a limit
         self.before_replies: Callable[[], None] | None = None  # once, in this turn
         self._loop = loop
+        self._call_soon = loop.call_soon
         self._clock_ns = system.clock_ns()
         self.wal = wal
         self._syncer = syncer
@@ -80,7 +80,7 @@ class NodeRuntime:
             if self.turn_seconds:
                 self._loop.call_later(self.turn_seconds, self._end_turn)
             else:
-                self._loop.call_soon(self._end_turn)
+                self._call_soon(self._end_turn)
 
     def request_sending(self) -> None:
         """Have what was queued for peers or clients sent when the turn ends."""
@@ -137,7 +137,7 @@ class NodeRuntime:
         """Run them in slices, a step of each long work in turn."""
         self._steps.append(steps)
         if len(self._steps) == 1:
-            self._loop.call_soon(self._run_slice)
+            self._call_soon(self._run_slice)
 
     def _run_slice(self) -> None:
         if self._closed:
@@ -153,7 +153,7 @@ class NodeRuntime:
             self.fail(error)
             return
         if self._steps:
-            self._loop.call_soon(self._run_slice)
+            self._call_soon(self._run_slice)
 
     def replies_ready(self, client: Client) -> None:
         """Send the client's replies when the turn ends."""
@@ -171,7 +171,7 @@ class NodeRuntime:
             return
         self._last_answered = client
         if not self._answered:
-            self._loop.call_soon(self._send_answered)
+            self._call_soon(self._send_answered)
         self._answered.append(client)
 
     def _send_answered(self) -> None:

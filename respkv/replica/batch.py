@@ -27,7 +27,7 @@ Item = tuple[Client | None, Handler, list[Argv], int, int, Author]
 
 def count_commands(items: list[Item]) -> int:
     """Return how many commands of clients there are."""
-    return sum([len(item[2]) for item in items if item[0] is not None])
+    return sum(len(item[2]) for item in items if item[0] is not None)
 
 
 class Batch:
@@ -61,7 +61,7 @@ class Batch:
         """Return whether the batch holds anything but LOCAL items, and so needs an entry."""
         if self.refusal:
             return False
-        return self.origin is not None or any([item[4] != LOCAL for item in self.items])
+        return self.origin is not None or any(item[4] != LOCAL for item in self.items)
 
     def has_reads(self) -> bool:
         """Return whether it has reads that only this node can answer."""

@@ -5,7 +5,6 @@ batch is unsynced at a time under `appendfsync always`: what arrives meanwhile t
 """
 
 from collections.abc import Callable
-from typing import Protocol
 
 from respkv.consensus.messages import Message
 from respkv.consensus.ready import Ready
@@ -14,22 +13,24 @@ from respkv.log.wal import Wal
 from respkv.replica.runtime import Runtime
 
 
-class Writer(Protocol):
+class Writer:
     """A replica, as the log writer sees it."""
 
-    partition: int
+    def __init__(self, partition: int) -> None:
+        self.partition = partition
+        self.is_touched = False  # `flush` will be called when the turn ends
 
     def flush(self) -> None:
         """Propose what this turn collected and hand over what Raft wants written."""
-        ...
+        raise NotImplementedError
 
     def send(self, message: Message) -> None:
         """Send a message that had to wait for the log to be durable."""
-        ...
+        raise NotImplementedError
 
     def persisted(self, term: int, index: int) -> bool:
         """Learn that the log is durable here up to (term, index); return whether to `flush`."""
-        ...
+        raise NotImplementedError
 
 
 class _Written:
@@ -79,7 +80,8 @@ class LogWriter:
 
     def touch(self, replica: Writer) -> None:
         """Have `replica.flush()` called at the end of this turn."""
-        if replica not in self._touched:
+        if not replica.is_touched:
+            replica.is_touched = True
             if not self._touched and not self._in_turn:
                 self._runtime.request_end_of_turn()
             self._touched.append(replica)
@@ -103,7 +105,8 @@ class LogWriter:
                 self._forget_replaced(self._in_flight, replica.partition, ready.entries[0].index)
             last = ready.entries[-1]
             collected.persisted[replica.partition] = (replica, last.term, last.index)
-        collected.messages += [(replica, message) for message in ready.messages_after_sync]
+        for message in ready.messages_after_sync:
+            collected.messages.append((replica, message))
 
     def add_snapshot(
         self,
@@ -137,6 +140,7 @@ class LogWriter:
         for touched in (self._touched, self._touched_when_synced):
             if replica in touched:
                 touched.remove(replica)
+        replica.is_touched = False
         self._wal.drop_partition(replica.partition)
         self._has_records = True
         self._collected.then.append(then)
@@ -168,6 +172,8 @@ class LogWriter:
     def _flush(self) -> None:
         touched = self._touched
         self._touched = []
+        for replica in touched:
+            replica.is_touched = False
         for replica in touched:
             replica.flush()
         self._write()

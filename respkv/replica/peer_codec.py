@@ -8,7 +8,7 @@ import struct
 from typing import Final
 
 from respkv.cluster.leader_call import CALL_KINDS, LeaderCall, decode_call, encode_call
-from respkv.consensus.messages import KIND_NAMES, Message
+from respkv.consensus.messages import KIND_NAMES, NO_ENTRIES, Message
 from respkv.consensus.pair_heartbeat import PAIR_KIND_NAMES, PairMessage
 from respkv.entry import Entry
 from respkv.errors import PeerCodecError
@@ -30,6 +30,13 @@ PAIR: Final = 160  # plus the kind of a `PairMessage`
 # context, number of entries
 _MESSAGE: Final = struct.Struct("<BBIQQQQQQQQQI")
 _ENTRY: Final = struct.Struct("<QQQBHI")  # term, index, time, kind, semantics, bytes of the payload
+_MESSAGE_BYTES: Final[int] = _MESSAGE.size
+_ENTRY_BYTES: Final[int] = _ENTRY.size
+# Compiled code would look these up for each message.
+_pack_message: Final = _MESSAGE.pack
+_pack_entry: Final = _ENTRY.pack
+_unpack_message: Final = _MESSAGE.unpack_from
+_unpack_entry: Final = _ENTRY.unpack_from
 # kind, partition, sender, recipient, term, index, log term, offset, size, bytes of the
 # configuration; this and the data follow
 _CHUNK: Final = struct.Struct("<BIQQQQQQQI")
@@ -82,7 +89,7 @@ def encode_message(partition: int, message: PeerMessage) -> list[bytes]:
 
 def _encode_message(partition: int, message: Message) -> list[bytes]:
     entries = message.entries
-    head: bytes = _MESSAGE.pack(
+    head: bytes = _pack_message(
         message.kind,
         message.reject,
         partition,
@@ -101,7 +108,7 @@ def _encode_message(partition: int, message: Message) -> list[bytes]:
     for entry in entries:
         payload = entry.payload
         parts.append(
-            _ENTRY.pack(
+            _pack_entry(
                 entry.term,
                 entry.index,
                 entry.time_ms,
@@ -155,12 +162,14 @@ def decode_message(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]
 
 
 def _decode_message(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]:
-    at = start + _MESSAGE.size
+    at = start + _MESSAGE_BYTES
     if at > end:
         raise PeerCodecError("a message is cut short")
+    count: int
+    size: int
     (
         kind,
-        reject,
+        _,
         partition,
         sender,
         recipient,
@@ -172,17 +181,18 @@ def _decode_message(data: bytes, start: int, end: int) -> tuple[int, PeerMessage
         hint_term,
         context,
         count,
-    ) = _MESSAGE.unpack_from(data, start)
+    ) = _unpack_message(data, start)
+    reject = data[start + 1]
     if reject > 1:
         raise PeerCodecError(f"reject is {reject}, neither yes nor no")
-    if count * _ENTRY.size > end - at:
+    if count * _ENTRY_BYTES > end - at:
         raise PeerCodecError(f"{count} entries do not fit into the message")
-    entries: list[Entry] = []
+    entries: list[Entry] = [] if count else NO_ENTRIES
     for _ in range(count):
-        payload_at = at + _ENTRY.size
+        payload_at = at + _ENTRY_BYTES
         if payload_at > end:
             raise PeerCodecError("an entry is cut short")
-        entry_term, entry_index, time_ms, entry_kind, semantics, size = _ENTRY.unpack_from(data, at)
+        entry_term, entry_index, time_ms, entry_kind, semantics, size = _unpack_entry(data, at)
         at = payload_at + size
         if at > end:
             raise PeerCodecError(f"entry {entry_index} is longer than its message")

@@ -1,6 +1,7 @@
 """Reads: at once, in a lease, after a round with the other voters, or within a batch."""
 
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from respkv.commands.table import Command
@@ -118,7 +119,7 @@ class Reading(Waits):
         self, client: Client, handler: Handler, argvs: list[Argv], awaited: bool = False
     ) -> None:
         if client.held:
-            client.hold(lambda: self._submit_read(client, handler, argvs, awaited))
+            client.hold(partial(self._submit_read, client, handler, argvs, awaited))
         elif self.refusals.busy:
             for _ in argvs:
                 self.answer(client, CommandError(self.refusals.busy))

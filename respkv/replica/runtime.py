@@ -1,4 +1,7 @@
-"""What a replica asks of the world around it; asyncio in production, virtual time in the simulator."""
+"""What a replica asks of the world around it; asyncio in production, virtual time in the simulator.
+
+What each turn calls is a base class, not a protocol: compiled, such a call needs no lookup.
+"""
 
 from typing import Protocol
 
@@ -23,7 +26,7 @@ class Audience(Protocol):
         ...
 
 
-class Runtime(Clock, Protocol):
+class Runtime(Clock):
     """The node under a replica."""
 
     chance: Chance
@@ -31,38 +34,38 @@ class Runtime(Clock, Protocol):
 
     def request_end_of_turn(self) -> None:
         """Call `LogWriter.end_turn()` once all input of this turn has been handled."""
-        ...
+        raise NotImplementedError
 
     def start_sync(self, lsn: int) -> None:
         """Make the log durable up to `lsn`, then call `LogWriter.synced(lsn)`, at once or later."""
-        ...
+        raise NotImplementedError
 
     def is_time_up(self, began_ms: int) -> bool:
         """Return whether work that began at `began_ms`, by `monotonic_ms`, has to pause."""
-        ...
+        raise NotImplementedError
 
     def run_steps(self, steps: Steps[None]) -> None:
         """Run the steps to their end, a few milliseconds a turn; clients are served in between."""
-        ...
+        raise NotImplementedError
 
     def replies_ready(self, client: Client) -> None:
         """Send what is in `client.replies` before the turn ends."""
-        ...
+        raise NotImplementedError
 
 
-class Peers(Protocol):
+class Peers:
     """The other nodes, as the replica of one partition sees them."""
 
     def send(
         self, message: Message | SnapshotChunk | SnapshotAck | Forward | ForwardAnswer
     ) -> None:
         """Send to `message.recipient`; the message may be lost, doubled or late, never changed."""
-        ...
+        raise NotImplementedError
 
     def leader_changed(self, leader_id: int, term: int) -> None:
         """Learn who leads the partition (0: unknown) in which term."""
-        ...
+        raise NotImplementedError
 
     def redirection(self, client: Client, leader_id: int, argv: list[bytes]) -> bytes:
         """Return the error line that sends a client with this command to the leader (0: unknown)."""
-        ...
+        raise NotImplementedError

@@ -15,7 +15,7 @@ from respkv.replica.client import Client
 from respkv.replica.fatal_entries import FatalEntries
 from respkv.replica.forwarding import Forward, Forwarding
 from respkv.replica.log_clock import LogClock
-from respkv.replica.log_writer import LogWriter
+from respkv.replica.log_writer import LogWriter, Writer
 from respkv.replica.parked_calls import ParkedCall
 from respkv.replica.refusals import Refusals
 from respkv.replica.runtime import Peers, Runtime
@@ -25,7 +25,7 @@ from respkv.replica.weighing import Weighing
 from respkv.wire.reply import Reply
 
 
-class ReplicaState:
+class ReplicaState(Writer):
     """The state that all layers of `Replica` share; see the module's text."""
 
     def __init__(
@@ -38,7 +38,7 @@ class ReplicaState:
         runtime: Runtime,
         peers: Peers,
     ) -> None:
-        self.partition = partition
+        super().__init__(partition)
         self.peers = peers
         self.raft = raft
         self.keyspace = keyspace
@@ -142,10 +142,6 @@ class ReplicaState:
             and client.batch_serial <= self._done_serial
             and not client.is_parked
         )
-
-    def flush(self) -> None:
-        """Do the work of this turn; see `Writer` in `log_writer.py`."""
-        raise NotImplementedError
 
     def send(self, message: Message) -> None:
         """Send a message that had to wait for the log to be durable."""

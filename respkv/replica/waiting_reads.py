@@ -1,6 +1,5 @@
 """Reads that wait for a quorum to confirm who leads, in rounds (ReadIndex, thesis section 6.4)."""
 
-from collections import deque
 from typing import Final
 
 from respkv.replica.batch import Item
@@ -11,7 +10,8 @@ LATE_TICKS: Final = 3  # a question to the leader, or its answer, may have been 
 class ReadRound:
     """Reads that share one confirmation."""
 
-    def __init__(self, items: list[Item], batch_serial: int, since: float) -> None:
+    def __init__(self, number: int, items: list[Item], batch_serial: int, since: float) -> None:
+        self.number = number
         self.items = items
         self.since = since  # when the first came, by the clock of `Usage`
         self.batch_serial = batch_serial  # the clients' own earlier writes come first
@@ -25,9 +25,9 @@ class WaitingReads:
         self.since = 0.0  # when the first without a round came
         self._unasked: list[Item] = []
         self._unasked_after_serial = 0
-        self._open: dict[int, ReadRound] = {}
+        self._open: list[ReadRound] = []
         self._ticks = 0  # since a round was begun or confirmed
-        self._confirmed: deque[ReadRound] = deque()
+        self._confirmed: list[ReadRound] = []
 
     def add(self, item: Item, after_serial: int) -> None:
         """Queue an item for the next round; it also waits for its client's last batch."""
@@ -46,7 +46,7 @@ class WaitingReads:
 
     def round_began(self, number: int) -> None:
         """Put all reads queued so far into this round."""
-        self._open[number] = ReadRound(self._unasked, self._unasked_after_serial, self.since)
+        self._open.append(ReadRound(number, self._unasked, self._unasked_after_serial, self.since))
         self._unasked = []
         self._unasked_after_serial = 0
 
@@ -55,8 +55,8 @@ class WaitingReads:
 
         The answer to an earlier round may have been lost, and the reads keep their order.
         """
-        while self._open and next(iter(self._open)) <= number:
-            confirmed = self._open.pop(next(iter(self._open)))
+        while self._open and self._open[0].number <= number:
+            confirmed = self._open.pop(0)
             self._ticks = 0
             confirmed.read_index = read_index
             self._confirmed.append(confirmed)
@@ -68,11 +68,11 @@ class WaitingReads:
         first = self._confirmed[0]
         if applied_index < first.read_index or done_serial < first.batch_serial:
             return None
-        return self._confirmed.popleft()
+        return self._confirmed.pop(0)
 
     def take_all(self) -> list[Item]:
         """Remove and return all reads, oldest rounds first."""
-        rounds = [*self._confirmed, *self._open.values()]
+        rounds = self._confirmed + self._open
         items = [item for round_ in rounds for item in round_.items] + self._unasked
         self._confirmed.clear()
         self._open.clear()

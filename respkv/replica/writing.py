@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from respkv.commands.huge import elements_of
@@ -32,7 +33,7 @@ class Writing(Reading):
     def submit_write(self, client: Client, command: Command, argvs: list[Argv], raw: bytes) -> None:
         """Queue a run of a command that may change the keyspace; `raw` is its RESP form."""
         if client.reads_pending:
-            client.hold(lambda: self.submit_write(client, command, argvs, raw))
+            client.hold(partial(self.submit_write, client, command, argvs, raw))
             return
         if self._redirects:
             self._redirect_all(client, argvs)

@@ -3,7 +3,7 @@
 from struct import Struct
 from typing import Final
 
-from respkv.clock import GAMMA, MASK, MIXERS
+from respkv.clock import FIRST_MIXER, GAMMA, MASK, SECOND_MIXER
 
 # One long integer holds them side by side, 128 bits each, so that no product reaches the next one.
 LANES: Final = 512
@@ -25,8 +25,8 @@ class BulkChance:
         if not self._ahead:
             mixed = (self._state * _ONES + _STEPS) & _MASKS
             self._state = mixed & MASK
-            mixed = ((mixed ^ mixed >> 30) & _MASKS) * MIXERS[0] & _MASKS
-            mixed = ((mixed ^ mixed >> 27) & _MASKS) * MIXERS[1] & _MASKS
+            mixed = ((mixed ^ mixed >> 30) & _MASKS) * FIRST_MIXER & _MASKS
+            mixed = ((mixed ^ mixed >> 27) & _MASKS) * SECOND_MIXER & _MASKS
             mixed ^= mixed >> 31
             self._ahead = list(_LOW_HALVES.unpack(mixed.to_bytes(16 * LANES, "little")))
         return self._ahead.pop() % bound

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
-from respkv.clock import Chance, SeededChance
+from respkv.clock import SeededChance
 from respkv.config import Config
 from respkv.log.apply_marks import ApplyMarks
 from respkv.log.wal import Wal
@@ -12,7 +12,7 @@ from respkv.node.node import Node
 from respkv.replica.client import Client
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.replica import Replica
-from respkv.replica.runtime import Audience
+from respkv.replica.runtime import Runtime
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.simulation.world import MILLISECOND, SECOND, World
 from respkv.steps import Steps
@@ -57,13 +57,13 @@ class SimulatedLongReplies(LongReplies):
         return self._host.world.happens(900)
 
 
-class Host:
+class Host(Runtime):
     """One process on one machine; its subclass says how it lives and dies."""
 
     def __init__(self, world: World, number: int, options: dict[str, str]) -> None:
         self.world = world
         self.id = number
-        self.chance: Chance = SeededChance(world.chance.below(1 << 62))
+        self.chance = SeededChance(world.chance.below(1 << 62))
         self.disk = FaultyDisk(SeededChance(world.chance.below(1 << 62)))
         self.skew_ms = 0
         self.speed_per_mille = 1000
@@ -81,7 +81,6 @@ class Host:
 
     def reset(self) -> None:
         """A new process knows nothing of the one before."""
-        self.audience: Audience
         self.current_client: Client | None = None
         self.before_replies: Callable[[], None] | None = None
         self.check_memory: Callable[[], None] | None = None

@@ -14,8 +14,9 @@ from respkv.errors import FrameError, WrongChecksum, WrongFrameVersion
 MAGIC: Final = b"rK"
 FRAME_VERSION: Final = 1  # of this layout; the messages inside have a version of their own
 _HEAD: Final = struct.Struct("<2sBBBI")  # magic, version, type, flags, bytes of the body
-_CHECKSUM: Final = struct.Struct("<I")
-HEADER_BYTES: Final = _HEAD.size + _CHECKSUM.size
+_pack_head: Final = _HEAD.pack
+_HEAD_BYTES: Final = 9
+HEADER_BYTES: Final = _HEAD_BYTES + 4  # with the checksum
 BODY_BYTES_MAX: Final = 256 << 10
 
 MORE: Final = 1  # the message continues in the next frame of this type
@@ -27,13 +28,18 @@ JOINED_BYTES_MAX: Final = (1 << 30) + (1 << 20)
 Frame = tuple[int, int, bytes]  # type, flags, body
 
 
+def u32_at(data: bytes, at: int) -> int:
+    """Return the number in four bytes, little-endian; compiled, this makes no object."""
+    return data[at] | data[at + 1] << 8 | data[at + 2] << 16 | data[at + 3] << 24
+
+
 def frame_parts(kind: int, flags: int, body: bytes) -> list[bytes]:
     """Return a frame's buffers, to be joined with those of other frames: the body is not copied."""
     size = len(body)
     if size > BODY_BYTES_MAX:
         raise ValueError(f"a body of {size} bytes must travel in chunks")
-    head = _HEAD.pack(MAGIC, FRAME_VERSION, kind, flags, size)
-    return [head + _CHECKSUM.pack(crc32(body, crc32(head))), body]
+    head: bytes = _pack_head(MAGIC, FRAME_VERSION, kind, flags, size)
+    return [head + crc32(body, crc32(head)).to_bytes(4, "little"), body]
 
 
 def pack_frame(kind: int, flags: int, body: bytes) -> bytes:
@@ -62,23 +68,21 @@ class FrameSplitter:
         """
         if self._broken:
             raise FrameError("there was no frame before this")
-        self._pieces.append(data)
-        self._held += len(data)
-        if self._held < self._needed:
-            return []
-        if len(self._pieces) > 1:
+        if self._held:
+            self._pieces.append(data)
+            self._held += len(data)
+            if self._held < self._needed:
+                return []
             data = b"".join(self._pieces)
+            self._pieces, self._held = [], 0
         frames: list[Frame] = []
         try:
             at = self._take_frames(data, frames)
         except FrameError:
             self._broken = True
-            self._pieces = []
-            self._held = 0
             raise
-        tail = data[at:]
-        self._pieces = [tail] if tail else []
-        self._held = len(tail)
+        if at < len(data):
+            self._pieces, self._held = [data[at:]], len(data) - at
         return frames
 
     def _take_frames(self, data: bytes, frames: list[Frame]) -> int:
@@ -89,8 +93,9 @@ class FrameSplitter:
             if len(data) < body_at:
                 self._needed = HEADER_BYTES
                 return at
-            magic, version, kind, flags, size = _HEAD.unpack_from(data, at)
-            if magic != MAGIC:
+            head = data[at : at + _HEAD_BYTES]
+            version, size = head[2], u32_at(head, 5)
+            if not head.startswith(MAGIC):
                 raise FrameError("not a frame")
             if version != FRAME_VERSION:
                 raise WrongFrameVersion(f"frames of version {version}, not {FRAME_VERSION}")
@@ -101,10 +106,9 @@ class FrameSplitter:
                 self._needed = HEADER_BYTES + size
                 return at
             body = data[body_at:end]
-            (checksum,) = _CHECKSUM.unpack_from(data, at + _HEAD.size)
-            if checksum != crc32(body, crc32(data[at : at + _HEAD.size])):
+            if u32_at(data, at + _HEAD_BYTES) != crc32(body, crc32(head)):
                 raise WrongChecksum("a frame does not fit its checksum")
-            frames.append((kind, flags, body))
+            frames.append((head[3], head[4], body))
             at = end
 
 

@@ -24,7 +24,7 @@ EncodedReply              its bytes
 """
 
 from collections.abc import Sequence
-from math import isfinite
+from math import floor, isfinite
 from typing import Any, Final
 
 from respkv.errors import CommandError
@@ -178,6 +178,8 @@ def bulk(value: bytes) -> bytes:
 
 def format_double(number: float) -> bytes:
     """Return a double as Redis 7.0 prints it (%.17g)."""
+    if 1.0 <= abs(number) < 1e15 and floor(number) == number:  # most scores, in a third of the time
+        return b"%d" % floor(number)
     if isfinite(number):
         return b"%.17g" % number
     if number != number:

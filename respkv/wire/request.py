@@ -11,6 +11,7 @@ from typing import Final
 
 from respkv.errors import ProtocolError
 from respkv.wire.alike import PIPELINE_BYTES_MIN, take_alike
+from respkv.wire.digits import COMPILED
 from respkv.wire.inline import INLINE_BYTES_MAX, split_inline, take_inline
 from respkv.wire.run import Argv, Run, encode_command
 from respkv.wire.scan import take_by_scanning
@@ -57,7 +58,7 @@ class RequestParser:
     def feed(self, data: bytes) -> list[Run]:
         """Return the commands that `data` completes."""
         runs: list[Run] = []
-        if self._rest:
+        if len(self._rest):
             if len(self._rest) > len(data):
                 self._rest += data
                 self._read_on(runs)
@@ -70,7 +71,7 @@ class RequestParser:
             return runs
         taken = 0
         if self.authenticated and (COMPILED or len(data) <= SPLIT_BYTES_MAX):
-            if data[:1] != b"*":
+            if not data or data[0] != 0x2A:  # "*"
                 taken = take_inline(data, runs)
             elif COMPILED:
                 taken = take_by_scanning(data, runs)
@@ -230,7 +231,3 @@ def _strict_int(text: bytearray) -> int | None:
         return None
     number = int(text)
     return number if -(1 << 63) <= number < 1 << 63 else None
-
-
-# Functions that mypyc has compiled have no code object.
-COMPILED: Final = not hasattr(_strict_int, "__code__")

@@ -4,17 +4,24 @@ Compiled, a byte costs about a nanosecond: a SET takes 115 ns, and 280 if split 
 Interpreted, a byte costs 50 times as much, so that build splits (see `request.py`).
 """
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from respkv.wire.run import Argv, Run
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64
 
 LENGTH_MAX: Final = 1 << 30  # `request.py` reads longer arguments
 
 
 def take_by_scanning(data: bytes, runs: list[Run]) -> int:
     """Take commands up to the first incomplete or unusual one; return how many bytes were taken."""
-    start = run_start = 0
-    end = len(data)
+    start: i64 = 0
+    run_start: i64 = 0
+    end: i64 = len(data)
+    missing: i64
+    digit: i64
+    length: i64
     run: list[Argv] = []
     name = b""
     count = 0
