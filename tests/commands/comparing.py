@@ -5,6 +5,7 @@ whose order Redis does not promise, sorted.
 """
 
 import os
+import re
 from collections.abc import Callable
 from typing import Final
 
@@ -115,6 +116,8 @@ def _run_in_transaction(sequence: list[Argv], reference: Reference, served: Serv
 
 def comparable(argv: Argv, reply: bytes, resp: int) -> Parsed:
     """Return the reply in a form that is equal for equal meaning."""
+    if argv[:2] == [b"FUNCTION", b"RESTORE"]:  # of several that exist, Redis names any
+        reply = re.sub(rb"^(-ERR (?:Library|Function)) \w+ already", rb"\1 already", reply)
     return sort_elements(argv, parse(reply), resp)
 
 
