@@ -22,7 +22,8 @@ def keys(keyspace: Keyspace, argv: Argv) -> Reply:
     if keyspace.size() >= LONG_ITEMS:
         matches = None if argv[1] == b"*" else matcher(argv[1])
         copied = keyspace.copy_keys()
-        return SteppedReply(_keys_in_steps(keyspace, copied, matches), [copied], looks_up=True)
+        steps = _keys_in_steps(keyspace, keyspace.db_index, copied, matches)
+        return SteppedReply(steps, [copied], looks_up=True)
     if argv[1] == b"*":
         return keyspace.all_keys()
     matches = matcher(argv[1])
@@ -31,11 +32,12 @@ def keys(keyspace: Keyspace, argv: Argv) -> Reply:
 
 def _keys_in_steps(
     keyspace: Keyspace,
+    db: int,
     copied: list[bytes],
     matches: Callable[[bytes], object] | None,
     type_name: str | None = None,
 ) -> Steps[list[bytes]]:
-    db = keyspace.db_index
+    """`db` is given, as others may select another one before the first step."""
     found: list[bytes] = []
     for start in range(0, len(copied), STEP_KEYS):
         with ReadingOn(keyspace, db):
@@ -66,16 +68,16 @@ def scan(keyspace: Keyspace, argv: Argv) -> Reply:
     options.parse(argv, 2, takes_type=True)
     if min(options.count, keyspace.size()) >= LONG_ITEMS:
         cursor, copied = keyspace.scan_copied(options.cursor, options.count)
-        steps = _scan_in_steps(keyspace, cursor, copied, options)
+        steps = _scan_in_steps(keyspace, keyspace.db_index, cursor, copied, options)
         return SteppedReply(steps, [copied], looks_up=True)
     cursor, keys = keyspace.scan(options.cursor, options.count)
     return [b"%d" % cursor, _filtered(keyspace, keys, options.matches, options.type_name)]
 
 
 def _scan_in_steps(
-    keyspace: Keyspace, cursor: int, copied: list[bytes], options: ScanOptions
+    keyspace: Keyspace, db: int, cursor: int, copied: list[bytes], options: ScanOptions
 ) -> Steps[Reply]:
-    found = yield from _keys_in_steps(keyspace, copied, options.matches, options.type_name)
+    found = yield from _keys_in_steps(keyspace, db, copied, options.matches, options.type_name)
     return [b"%d" % cursor, found]
 
 
