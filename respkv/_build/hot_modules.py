@@ -7,7 +7,7 @@ references to compiled ones corrupt memory (mypyc 2.4).
 EACH_COMMAND = {  # compiled with optimization
     "": ("clock",),
     "commands/": ("counters", "lists", "strings"),
-    "keyspace/": ("accesses", "database", "deadlines", "keyspace", "members", "usage"),
+    "keyspace/": ("accesses", "database", "deadlines", "keyspace", "members", "positions", "usage"),
     "node/": ("connection", "dispatch", "runtime", "session"),
     "replica/": (
         *("batch", "client", "collecting", "reading", "replay", "running", "state", "writing"),
@@ -25,7 +25,7 @@ OTHERS = {
         *("election_timer", "read_rounds", "ready"),
     ),
     "keyspace/": (
-        *("hash", "limits", "list", "order", "set", "slots", "stream", "values", "waiters", "zset"),
+        *("hash", "limits", "list", "list_block", "order", "set", "slots", "stream", "values", "waiters", "zset"),
     ),
     "log/": ("direct", "partition", "records", "segment", "wal"),
     "network/": (

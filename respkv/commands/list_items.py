@@ -6,8 +6,8 @@ from respkv.commands.table import DENYOOM, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, NoSuchKey
 from respkv.keyspace.events import GENERIC, LIST
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.list import List
-from respkv.wire.reply import LARGE_BYTES, OK, Reply, stepped_if_large
+from respkv.wire.long_reply import LONG_ITEMS
+from respkv.wire.reply import LARGE_BYTES, OK, Reply, SteppedReply, stepped_if_large
 
 
 @command(arity=4, flags=READONLY, group="list", keys=(1, 1, 1), access="RO access")
@@ -16,10 +16,13 @@ def lrange(keyspace: Keyspace, argv: Argv) -> Reply:
     list_ = lookup_list(keyspace, argv[1])
     if list_ is None:
         return []
-    items = list_.range(first, last)
+    start, end = list_.bounds(first, last)
+    if end - start >= LONG_ITEMS:
+        return SteppedReply(list_.part(start, end).emptying([]), [])
+    items = list_.between(start, end)
     if list_.payload_bytes < LARGE_BYTES:
         return items
-    return stepped_if_large(items, sum(map(len, items)))
+    return stepped_if_large(items, sum(len(item) for item in items))
 
 
 @command(arity=3, flags=READONLY, group="list", keys=(1, 1, 1), access="RO access")
@@ -28,7 +31,7 @@ def lindex(keyspace: Keyspace, argv: Argv) -> bytes | None:
     if list_ is None:
         return None
     index = parse_int64(argv[2])
-    return list_.items[index] if -len(list_) <= index < len(list_) else None
+    return list_.get(index) if -len(list_) <= index < len(list_) else None
 
 
 @command(arity=4, flags=WRITE | DENYOOM, group="list", keys=(1, 1, 1), access="RW update")
@@ -88,7 +91,7 @@ def ltrim(keyspace: Keyspace, argv: Argv) -> str:
         keyspace.delete(key)
         keyspace.notify(GENERIC, b"del", key)
     elif kept < len(list_) - kept:  # the larger part is freed later, in slices
-        keyspace.set(key, List(list_.range(first, last)), keeps_deadline=True)
+        keyspace.set(key, list_.part(start, end), keeps_deadline=True)
     else:
         list_.pop_some(len(list_) - end, left=False)
         list_.pop_some(start, left=True)

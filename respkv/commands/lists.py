@@ -74,7 +74,7 @@ def push(keyspace: Keyspace, key: bytes, items: list[bytes], left: bool) -> int:
     list_.push(items, left)
     keyspace.modified(key)
     keyspace.notify(LIST, b"lpush" if left else b"rpush", key)
-    return len(list_.items)
+    return list_.count
 
 
 def shrunk(keyspace: Keyspace, key: bytes, list_: List, left: bool) -> None:

@@ -7,6 +7,7 @@ from respkv.commands.lookups import Lookups, ReadingOn
 from respkv.commands.sort_keys import (
     Options,
     Pattern,
+    elements_in_steps,
     elements_of,
     limits,
     numbers,
@@ -14,6 +15,7 @@ from respkv.commands.sort_keys import (
 )
 from respkv.commands.sorting import STEP_ITEMS, at_places, sort_in_steps
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.values import Value
 from respkv.steps import Steps, free_some
 
 ATTEMPTS_MAX: Final = 3  # then elements that others keep changing are sorted at once
@@ -50,31 +52,43 @@ def _keys(weights: Sequence[bytes | None], options: Options) -> list[Any]:
 
 
 def long_sort(
+    keyspace: Keyspace, key: bytes, value: Value, options: Options, held: list[list[Any]]
+) -> Steps[Found]:
+    """Return steps to what SORT finds, as of one moment; lists to be freed later are added to `held`.
+
+    Without patterns this is the moment of this call. With patterns it is the moment of the last
+    lookup; if `key` has changed by then, the work starts again.
+
+    Raises:
+        WrongType: `value` has no elements.
+    """
+    db = keyspace.db_index  # others may select and write before the first step
+    copying = elements_in_steps(keyspace, value, options, held)
+    return _attempts(keyspace, db, (key, keyspace.counter(db, key)), copying, options, held)
+
+
+def _attempts(
     keyspace: Keyspace,
-    key: bytes,
-    elements: list[bytes],
+    db: int,
+    source: tuple[bytes, int],
+    copying: Steps[list[bytes]],
     options: Options,
     held: list[list[Any]],
 ) -> Steps[Found]:
-    """Return what SORT finds, as of one moment; lists to be freed later are added to `held`.
-
-    Without patterns this is the moment when `elements` were copied. With patterns it is the moment
-    of the last lookup; if `key` has changed by then, the work starts again.
-    """
-    db = keyspace.db_index
-    source = keyspace.counter(db, key)
-    for _ in range(ATTEMPTS_MAX):
-        held.append(elements)
-        found = yield from _attempt(keyspace, db, (key, source), elements, options, held)
+    key = source[0]
+    for attempt in range(ATTEMPTS_MAX):
+        if attempt:
+            with ReadingOn(keyspace, db):
+                source = key, keyspace.counter(db, key)
+                copying = elements_in_steps(keyspace, keyspace.lookup(key), options, held)
+        elements = yield from copying
+        found = yield from _attempt(keyspace, db, source, elements, options, held)
         if found is not None:
             return found
         while free_some(held):
             yield 0
-        with ReadingOn(keyspace, db):
-            source = keyspace.counter(db, key)
-            elements = elements_of(keyspace, keyspace.lookup(key), options)
     with ReadingOn(keyspace, db):
-        return sort_at_once(keyspace, elements, options)
+        return sort_at_once(keyspace, elements_of(keyspace, keyspace.lookup(key), options), options)
 
 
 def _attempt(

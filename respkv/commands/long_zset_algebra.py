@@ -1,6 +1,6 @@
 """Unions, intersections and differences of large sorted sets, in steps, from copied members."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from math import isnan
 from typing import Any
 
@@ -23,8 +23,7 @@ class LongOperation:
         self.members: list[bytes] = []
         self.scores: list[float] = []
         self.held: list[list[Any]] = [self.members, self.scores]
-        for source in self.sources:
-            self.held += [source.members, source.scores]
+        self.held += [source.members for source in self.sources]
 
     def union(self) -> Steps[None]:
         """Find the members of all sources together."""
@@ -120,13 +119,13 @@ class Copy:
 
     def __init__(self, source: Source | None) -> None:
         self.members: list[bytes] = []
-        self.scores: list[float] = []
+        self.scores: Sequence[float] = []
         self.weight: float = 1.0
         self.times: int = 1
         if source is not None:
             self.times = source.times
             self.members = source.members.items.copy()
-            self.scores = [] if source.scores is None else source.scores.copy()
+            self.scores = [] if source.scores is None else source.scores[:]
             self.weight = source.weight
 
     def some(self, start: int, zero_for_nan: bool) -> list[tuple[bytes, float]]:
@@ -135,7 +134,7 @@ class Copy:
         weight = self.weight
         scores = [weight] * len(members)
         if self.scores:
-            scores = self.scores[start : start + STEP_MEMBERS]
+            scores = list(self.scores[start : start + STEP_MEMBERS])
             if weight != 1.0:
                 scores = [weight * score for score in scores]
                 if zero_for_nan:

@@ -53,11 +53,11 @@ def picks(
 ) -> Reply:
     """Return |count| items, with their values if there are any; distinct if count > 0."""
     if count >= len(items):
-        return items.copy() if values is None else Pairs(items.copy(), list(values))
+        return items.copy() if values is None else Pairs(items.copy(), values[:])
     if abs(count) >= LONG_ITEMS:
-        columns: list[list[Any]] = [items.copy()]
+        columns: list[Any] = [items.copy()]
         if values is not None:
-            columns.append(list(values))
+            columns.append(values[:])
         return SteppedReply(_picks_in_steps(chance, count, columns), columns)
     positions = pick(chance, len(items), count)
     picked = [items[position] for position in positions]

@@ -25,6 +25,7 @@ from respkv.keyspace.events import GENERIC, LIST
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.list import List
 from respkv.keyspace.set import Set
+from respkv.keyspace.values import Container
 from respkv.wire.long_reply import LONG_ITEMS
 from respkv.wire.reply import Reply, SteppedReply
 
@@ -116,9 +117,8 @@ def _sort(keyspace: Keyspace, key: bytes, options: Options) -> Reply:
     if isinstance(value, Set) and not options.sorts and is_kept:
         options.sorts = options.alpha = True  # stored results must not depend on a set's own order
         options.by = None
-    elements = elements_of(keyspace, value, options)
-    if len(elements) >= LONG_ITEMS and options.store is None:
+    if isinstance(value, Container) and len(value) >= LONG_ITEMS and options.store is None:
         held: list[list[Any]] = []
         looks_up = bool(options.gets) or (options.sorts and options.by is not None)
-        return SteppedReply(long_sort(keyspace, key, elements, options, held), held, looks_up)
-    return sort_at_once(keyspace, elements, options)
+        return SteppedReply(long_sort(keyspace, key, value, options, held), held, looks_up)
+    return sort_at_once(keyspace, elements_of(keyspace, value, options), options)

@@ -1,7 +1,7 @@
 """The values that SORT compares, and the keys that its patterns find."""
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Any, Final
 
 from respkv.commands.scores import in_range
 from respkv.errors import CommandError, WrongType
@@ -12,6 +12,7 @@ from respkv.keyspace.list import List
 from respkv.keyspace.set import Set
 from respkv.keyspace.values import Container
 from respkv.keyspace.zset import ZSet
+from respkv.steps import Steps
 
 _PLAIN: Final = b"0123456789.-"  # with only these characters, float() and strtod agree
 _NORMAL_MIN: Final = 2.2250738585072014e-308  # strtod reports an underflow for numbers nearer to 0
@@ -43,7 +44,7 @@ def elements_of(keyspace: Keyspace, value: object, options: Options) -> list[byt
     if isinstance(value, Set):
         return value.in_order(keyspace.limits if options.store is None else DEFAULT_LIMITS)
     if isinstance(value, List):
-        elements = list(value.items)
+        elements = value.all()
     elif isinstance(value, ZSet):
         elements = value.order.members(0, len(value))
     else:
@@ -51,6 +52,28 @@ def elements_of(keyspace: Keyspace, value: object, options: Options) -> list[byt
     if options.descending and not options.sorts:
         elements.reverse()
     return elements
+
+
+def elements_in_steps(
+    keyspace: Keyspace, value: object, options: Options, held: list[list[Any]]
+) -> Steps[list[bytes]]:
+    """Return steps to what `elements_of` returns now; that list is added to `held`.
+
+    Raises:
+        WrongType: `value` has no elements.
+    """
+    is_list = isinstance(value, List)
+    elements = [] if is_list else elements_of(keyspace, value, options)
+    held.append(elements)
+    copy = value.copy() if isinstance(value, List) else List()
+
+    def steps() -> Steps[list[bytes]]:
+        yield from copy.emptying(elements)
+        if is_list and options.descending and not options.sorts:
+            elements.reverse()
+        return elements
+
+    return steps()
 
 
 def limits(options: Options, size: int) -> tuple[int, int]:

@@ -1,5 +1,6 @@
 """Computes ZUNION, ZINTER, ZDIFF and their relatives, and reads their arguments."""
 
+from array import array
 from collections.abc import Callable
 from math import copysign, isnan
 from typing import Final
@@ -162,7 +163,7 @@ class Operation:
 class Source:
     """One source: `scores[i]` is that of `members.items[i]`; members of a plain set have 1."""
 
-    def __init__(self, members: Members, scores: list[float] | None) -> None:
+    def __init__(self, members: Members, scores: "array[float] | None") -> None:
         self.members = members
         self.scores = scores
         self.weight: float = 1.0
@@ -173,7 +174,7 @@ class Source:
         if self.scores is None:
             return [self.weight] * len(self.members)
         if self.weight == 1.0:
-            return self.scores
+            return self.scores.tolist()
         weight = self.weight
         return [0.0 if isnan(weight * score) else weight * score for score in self.scores]
 

@@ -1,11 +1,12 @@
 """One numbered database: values by key, and keys by position for random picks and scans."""
 
 from respkv.keyspace.deadlines import Deadlines
+from respkv.keyspace.positions import Positions
 from respkv.keyspace.values import Container, Value
 
 
 class Database:
-    """`positions` maps a key to its place in the dense list `keys`.
+    """`positions` knows each key's place in the dense list `keys`, and changes that list.
 
     When a key is removed, the last key takes its position. The order is part of the state. It
     follows from the log alone, and SCAN cursors are positions, so a scan survives a change of
@@ -15,8 +16,8 @@ class Database:
 
     def __init__(self) -> None:
         self.values: dict[bytes, Value] = {}
-        self.keys: list[bytes] = []
-        self.positions: dict[bytes, int] = {}
+        self.positions = Positions()
+        self.keys: list[bytes] = self.positions.keys
         self.deadlines = Deadlines()
         # Estimates of this node, not part of the state: see `memory.py` and `accesses.py`.
         self.used_bytes: int = 0

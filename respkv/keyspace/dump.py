@@ -192,23 +192,20 @@ def _read_strings(chunk: bytes, databases: list[Database], texts: list[bytes]) -
     database = databases[db]
     parts = unpack_items(chunk, _COUNTED.size, 2 * count, texts)
     keys = parts[:count]
-    first = len(database.keys)
-    database.positions.update(zip(keys, range(first, first + count), strict=True))
-    database.keys.extend(keys)
+    database.positions.extend(keys)
     database.values.update(zip(keys, parts[count:], strict=True))
     database.used_bytes += sum(map(len, parts)) + KEY_BYTES * count
 
 
 def _deadlines(db: int, keys: list[bytes], database: Database) -> bytes:
     count = len(keys)
-    positions = [database.positions[key] for key in keys]
+    positions = list(map(database.positions.position, keys))
     deadlines = [database.deadlines.by_key[key] for key in keys]
     return _COUNTED.pack(b"D", db, count) + pack(f"<{count}I{count}Q", *positions, *deadlines)
 
 
 def _append(database: Database, key: bytes, value: Value) -> None:
-    database.positions[key] = len(database.keys)
-    database.keys.append(key)
+    database.positions.append(key)
     database.values[key] = value
     database.used_bytes += KEY_BYTES + len(key)
     database.count(key, value)

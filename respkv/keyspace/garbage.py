@@ -8,6 +8,7 @@ from typing import Final
 from respkv.keyspace.database import Database
 from respkv.keyspace.huge_text import HUGE_BYTES, HugeText
 from respkv.keyspace.long_string import Block, LongString
+from respkv.keyspace.positions import Positions
 from respkv.keyspace.values import Container, Value
 
 ELEMENTS_AT_ONCE: Final = 64  # smaller containers are freed at once
@@ -18,7 +19,7 @@ class Garbage:
     """Dropped values, emptied a little at each `free_some`."""
 
     def __init__(self) -> None:
-        self._keys: list[list[bytes]] = []
+        self._keys: list[Positions] = []
         self._values: list[dict[bytes, Value]] = []
         self._dicts: list[dict[bytes, int]] = []
         self._windows: list[dict[int, dict[bytes, None]]] = []
@@ -38,9 +39,8 @@ class Garbage:
 
     def add_database(self, database: Database) -> None:
         """Take a whole database that was replaced by an empty one."""
-        self._keys.append(database.keys)
+        self._keys.append(database.positions)
         self._values.append(database.values)
-        self._dicts.append(database.positions)
         self._dicts.append(database.deadlines.by_key)
         self._dicts.append(database.accesses)
         self._dicts.append(database.grown_bytes)
@@ -63,11 +63,10 @@ class Garbage:
             elif self._values:
                 items -= self._free_values(items)
             elif self._keys:
-                keys = self._keys[-1]
-                del keys[-items:]  # this is quick: `positions` still refers to the keys
-                items = 0
-                if not keys:
+                freed = self._keys[-1].free_some(items)
+                if freed == 0:
                     self._keys.pop()
+                items -= freed + 1
             elif self._dicts:
                 items -= _pop_some(self._dicts, items)
             elif self._windows:

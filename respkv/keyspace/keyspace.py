@@ -128,7 +128,6 @@ class Keyspace:
         self._database: Database = database
         self._values: dict[bytes, Value] = database.values
         self._keys: list[bytes] = database.keys
-        self._positions: dict[bytes, int] = database.positions
         self._deadlines: dict[bytes, int] = database.deadlines.by_key
         self._uncounted = database.uncounted
         self._counter_seed: Any = crc32(b"%d" % db)  # compiled, an int is boxed for each call
@@ -189,8 +188,7 @@ class Keyspace:
         growth = len(value) if type(value) is bytes else 0
         if old is None:
             self.notify(NEW, b"new", key)
-            self._positions[key] = len(self._keys)
-            self._keys.append(key)
+            self._database.positions.append(key)
             growth += KEY_BYTES + len(key)
         else:
             if type(old) is bytes:
@@ -283,11 +281,7 @@ class Keyspace:
             database.discount(key, value)
         if database.accesses:
             database.accesses.pop(key, None)
-        position = self._positions.pop(key)
-        last_key = self._keys.pop()
-        if position != len(self._keys):
-            self._keys[position] = last_key
-            self._positions[last_key] = position
+        database.positions.remove(key)
         if self._deadlines:
             database.deadlines.remove(key)
         if not has_expired or self.semantics < 4:

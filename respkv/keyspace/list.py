@@ -1,89 +1,137 @@
 """The list type."""
 
-from collections import deque
 from collections.abc import Sequence
-from itertools import compress, islice
 from struct import pack, unpack_from
 from typing import ClassVar, Final
 
 from respkv.keyspace.limits import Limits
+from respkv.keyspace.list_block import BLOCK_ITEMS, Block
 from respkv.keyspace.packed import AS_THEY_ARE, Packer, unpack_repeated
 from respkv.keyspace.values import LOADERS, Container
+from respkv.steps import Steps
 
-LIST_BYTES: Final = 720  # an empty list: a deque starts with one block
-ITEM_BYTES: Final = 50  # a bytes object and its slot in a block of the deque: measured
-INDEXED_AT_ONCE: Final = 100  # items; indexing an item in the middle of 1,000,000 takes 10 us
-SEARCHED_FIRST: Final = 16
-SEARCHED_AT_ONCE: Final = 256  # items: half the time of a loop that looks at each
-REMOVED_SINGLY: Final = 10  # items; removing one takes up to 1.3 ms, rebuilding the deque 30 ms
+# Measured: an empty list, a block without its items, a bytes object with its slot in a block.
+LIST_BYTES: Final = 200
+BLOCK_BYTES: Final = 170
+LOOSE_ITEM_BYTES: Final = 48
+STEP_BLOCKS: Final = 64
 
 
 class List(Container):
-    """Byte strings from left to right; access is fast at both ends and near them."""
+    """Byte strings from left to right, in blocks; those between the two ends are packed.
+
+    No block is empty.
+    """
 
     type_code: ClassVar[int] = 2
     type_name: ClassVar[str] = "list"
 
     def __init__(self, items: list[bytes] | None = None) -> None:
-        self.items: deque[bytes] = deque(items or [])
-        self.payload_bytes: int = sum(map(len, self.items))
+        self.count: int = 0
+        self.payload_bytes: int = 0
+        self._blocks: list[Block] = []
+        self._packed_items: int = 0
+        if items:
+            self.push(items, left=False)
 
     def __len__(self) -> int:
-        return len(self.items)
+        return self.count
+
+    # --- the ends ----------------------------------------------------------------------------
 
     def push(self, items: list[bytes], left: bool) -> None:
         """Add items at one end, one after the other."""
-        if left:
-            self.items.extendleft(items)
-        else:
-            self.items.extend(items)
+        blocks = self._blocks
+        end = 0 if left else -1
+        start = 0
+        while start < len(items):
+            if not blocks or blocks[end].count == BLOCK_ITEMS:
+                if len(blocks) > 1:
+                    self._pack(blocks[end])
+                blocks.insert(0 if left else len(blocks), Block([]))
+            block = blocks[end]
+            loose = self._loose(block)
+            if len(items) == 1:
+                loose.insert(0 if left else len(loose), items[0])
+            elif left:
+                loose[:0] = items[start : start + BLOCK_ITEMS - block.count][::-1]
+            else:
+                loose += items[start : start + BLOCK_ITEMS - block.count]
+            start += len(loose) - block.count
+            block.count = len(loose)
+        self.count += len(items)
         self.payload_bytes += len(items[0]) if len(items) == 1 else sum(map(len, items))
 
     def pop(self, left: bool) -> bytes:
         """Remove and return the item at one end; the list must not be empty."""
-        item = self.items.popleft() if left else self.items.pop()
+        end = 0 if left else -1
+        block = self._blocks[end]
+        item = self._loose(block).pop(end)
+        block.count -= 1
+        if not block.count:
+            self._blocks.pop(end)
+        self.count -= 1
         self.payload_bytes -= len(item)
         return item
 
     def pop_some(self, count: int, left: bool) -> list[bytes]:
         """Remove and return at most `count` items of one end, the outermost first."""
-        items = self.items
-        take = items.popleft if left else items.pop
-        popped = [take() for _ in range(min(count, len(items)))]
-        self.payload_bytes -= sum(map(len, popped))
+        end = 0 if left else -1
+        popped: list[bytes] = []
+        while len(popped) < count and self._blocks:
+            block = self._blocks[end]
+            loose = self._loose(block)
+            taken = min(count - len(popped), block.count)
+            if left:
+                popped += loose[:taken]
+                del loose[:taken]
+            else:
+                popped += loose[: -taken - 1 : -1]
+                del loose[-taken:]
+            block.count -= taken
+            if not block.count:
+                self._blocks.pop(end)
+        self.count -= len(popped)
+        self.payload_bytes -= sum(len(item) for item in popped)
         return popped
+
+    # --- by position -------------------------------------------------------------------------
+
+    def get(self, index: int) -> bytes:
+        """Return the item at an existing position, counted from the end if negative."""
+        at, place = self._locate(index % self.count)
+        return self._blocks[at].item(place)
 
     def set(self, index: int, item: bytes) -> None:
         """Replace the item at an existing position, counted from the end if negative."""
-        self.payload_bytes += len(item) - len(self.items[index])
-        self.items[index] = item
+        at, place = self._locate(index % self.count)
+        loose = self._loose(self._blocks[at])
+        self.payload_bytes += len(item) - len(loose[place])
+        loose[place] = item
+        self._tidy(at, at + 1)
 
     def insert(self, index: int, item: bytes) -> None:
         """Add an item in front of position `index`, or at the end."""
-        self.items.insert(index, item)
+        if index == self.count:
+            self.push([item], left=False)
+            return
+        at, place = self._locate(index)
+        loose = self._loose(self._blocks[at])
+        loose.insert(place, item)
+        parts = [loose]
+        if len(loose) > BLOCK_ITEMS:
+            parts = [loose[: BLOCK_ITEMS // 2], loose[BLOCK_ITEMS // 2 :]]
+        self._blocks[at : at + 1] = [Block(part) for part in parts]
+        self.count += 1
         self.payload_bytes += len(item)
-
-    def remove(self, item: bytes, left: bool, limit: int) -> int:
-        """Remove at most `limit` items (0: all) equal to `item`, beginning at one end."""
-        items = self.items
-        positions = self.find(item, left, 0, limit, len(items))
-        self.payload_bytes -= len(item) * len(positions)
-        if len(positions) <= REMOVED_SINGLY:
-            for position in sorted(positions, reverse=True):
-                del items[position]
-        else:
-            kept = bytearray(b"\1") * len(items)
-            for position in positions:
-                kept[position] = 0
-            self.items = deque(compress(items, kept))
-        return len(positions)
+        self._tidy(at, at + len(parts))
 
     def bounds(self, first: int, last: int) -> tuple[int, int]:
         """Return positions `first` to `last` (from the end if negative) as a half-open range.
 
         It is (0, 0) if there are none.
         """
-        count = len(self.items)
+        count = self.count
         if first < 0:
             first = max(first + count, 0)
         if last < 0:
@@ -91,57 +139,177 @@ class List(Container):
         last = min(last, count - 1)
         return (0, 0) if first > last else (first, last + 1)
 
-    def range(self, first: int, last: int) -> list[bytes]:
-        """Return the items from `first` to `last`, both counted from the end if negative."""
-        start, end = self.bounds(first, last)
-        items = self.items
-        behind = len(items) - end
-        # Indexing walks from the nearer end each time, a block at a time; a slice walks only once.
-        if end - start <= INDEXED_AT_ONCE and min(start, behind) > 16 * (end - start):
-            return [items[position] for position in range(start, end)]
-        if start > behind:
-            return list(islice(reversed(items), behind, len(items) - start))[::-1]
-        return list(islice(items, start, end))
+    def between(self, start: int, end: int) -> list[bytes]:
+        """Return the items of the existing positions start <= position < end."""
+        if start == end:
+            return []
+        at, place = self._locate(start)
+        items = self._blocks[at].read()[place : place + end - start]
+        while len(items) < end - start:
+            at += 1
+            block = self._blocks[at]
+            missing = end - start - len(items)
+            items += block.read() if block.count <= missing else block.read()[:missing]
+        return items
+
+    def all(self) -> list[bytes]:
+        """Return all items."""
+        return self.between(0, self.count)
+
+    def part(self, start: int, end: int) -> "List":
+        """Return the same items as `between`, as a new list; whole blocks are not unpacked."""
+        other = List()
+        if start == end:
+            return other
+        first, before = self._locate(start)
+        last, place = self._locate(end - 1)
+        for block in self._blocks[first : last + 1]:
+            other._blocks.append(block.copy())
+            other.count += block.count
+            other.payload_bytes += block.payload_bytes()
+            other._packed_items += block.count if block.packed else 0
+        other.pop_some(self._blocks[last].count - place - 1, left=False)
+        other.pop_some(before, left=True)
+        return other
+
+    def emptying(self, items: list[bytes]) -> Steps[list[bytes]]:
+        """Move all items to the end of `items`, some in each step, and return that."""
+        while self.count:
+            items += self.pop_some(STEP_BLOCKS * BLOCK_ITEMS, left=True)
+            yield 0
+        return items
+
+    # --- by value ----------------------------------------------------------------------------
 
     def find(self, item: bytes, left: bool, skip: int, limit: int, within: int) -> list[int]:
         """Return positions that hold `item`, beginning at one end, without the first `skip`.
 
         At most `limit` of them, 0 for all, among the `within` items next to that end.
         """
-        items = self.items
-        walk = islice(items if left else reversed(items), within)
-        last = len(items) - 1
         found: list[int] = []
         passed = 0
-        searched = SEARCHED_FIRST
-        while candidates := list(islice(walk, searched)):
-            if item in candidates:
-                for position, candidate in enumerate(candidates, passed):
-                    if candidate == item:
-                        if skip:
-                            skip -= 1
-                            continue
-                        found.append(position if left else last - position)
-                        if len(found) == limit:
-                            return found
-            passed += len(candidates)
-            searched = SEARCHED_AT_ONCE
+        for at in range(len(self._blocks)):
+            block = self._blocks[at if left else -1 - at]
+            if passed >= within:
+                break
+            if block.may_hold(item):
+                candidates = block.read()
+                for step in range(min(block.count, within - passed)):
+                    if candidates[step if left else -1 - step] != item:
+                        continue
+                    if skip:
+                        skip -= 1
+                        continue
+                    found.append(passed + step if left else self.count - 1 - passed - step)
+                    if len(found) == limit:
+                        return found
+            passed += block.count
         return found
+
+    def remove(self, item: bytes, left: bool, limit: int) -> int:
+        """Remove at most `limit` items (0: all) equal to `item`, beginning at one end."""
+        blocks = self._blocks
+        wanted = limit or self.count
+        removed = 0
+        changed: list[int] = []
+        for step in range(len(blocks)):
+            at = step if left else len(blocks) - 1 - step
+            block = blocks[at]
+            if not (block.may_hold(item) and item in block.read()):
+                continue
+            block.items = _without(self._loose(block), item, left, wanted - removed)
+            removed += block.count - len(block.items)
+            block.count = len(block.items)
+            changed.append(at)
+            if removed == wanted:
+                break
+        self.count -= removed
+        self.payload_bytes -= len(item) * removed
+        for at in sorted(changed, reverse=True):
+            self._tidy(at, at + 1)
+        return removed
+
+    # --- blocks ------------------------------------------------------------------------------
+
+    def _locate(self, index: int) -> tuple[int, int]:
+        """Return the block of an existing position, and the place there."""
+        blocks = self._blocks
+        first = blocks[0].count
+        if index < first:
+            return 0, index
+        if self.count - first - blocks[-1].count == BLOCK_ITEMS * (len(blocks) - 2):  # all are full
+            return 1 + (index - first) // BLOCK_ITEMS, (index - first) % BLOCK_ITEMS
+        if 2 * index < self.count:
+            at, start = 0, 0
+            while start + blocks[at].count <= index:
+                start += blocks[at].count
+                at += 1
+        else:
+            at, start = len(blocks), self.count
+            while start > index:
+                at -= 1
+                start -= blocks[at].count
+        return at, index - start
+
+    def _loose(self, block: Block) -> list[bytes]:
+        """Return a block's items, to change them."""
+        if block.packed:
+            block.unpack()
+            self._packed_items -= block.count
+        return block.items
+
+    def _pack(self, block: Block) -> None:
+        if block.pack():
+            self._packed_items += block.count
+
+    def _tidy(self, start: int, end: int) -> None:
+        """Join changed blocks with neighbours that have room, drop empty ones, and pack the rest."""
+        blocks = self._blocks
+        start = max(start - 1, 0)
+        kept: list[Block] = []
+        for block in blocks[start : end + 1]:
+            if not block.count:
+                continue
+            if kept and kept[-1].count + block.count <= BLOCK_ITEMS:
+                self._loose(kept[-1]).extend(self._loose(block))
+                kept[-1].count += block.count
+            else:
+                kept.append(block)
+        blocks[start : end + 1] = kept
+        for at in range(max(start, 1), min(start + len(kept), len(blocks) - 1)):
+            self._pack(blocks[at])
+
+    # --- as a value --------------------------------------------------------------------------
 
     def encoding(self, limits: Limits) -> bytes:
         return b"quicklist"
 
     def memory_bytes(self) -> int:
-        return LIST_BYTES + self.payload_bytes + ITEM_BYTES * len(self.items)
+        items = self._packed_items + LOOSE_ITEM_BYTES * (self.count - self._packed_items)
+        return LIST_BYTES + BLOCK_BYTES * len(self._blocks) + items + self.payload_bytes
+
+    def unpacked_bytes(self) -> int:
+        return self.memory_bytes() + LOOSE_ITEM_BYTES * self._packed_items
 
     def copy(self) -> "List":
-        return List(list(self.items))
+        return self.part(0, self.count)
 
     def dump(self, packer: Packer = AS_THEY_ARE) -> bytes:
-        return pack("<I", len(self.items)) + packer.pack(list(self.items))
+        return pack("<I", self.count) + packer.pack(self.all())
 
     def free_some(self, items: int) -> int:
         return len(self.pop_some(items, left=False))
+
+
+def _without(items: list[bytes], item: bytes, left: bool, limit: int) -> list[bytes]:
+    """Return the items without at most `limit` that equal `item`, beginning at one end."""
+    kept: list[bytes] = []
+    for each in items if left else items[::-1]:
+        if limit and each == item:
+            limit -= 1
+        else:
+            kept.append(each)
+    return kept if left else kept[::-1]
 
 
 def load(dumped: bytes, texts: Sequence[bytes] = ()) -> List:

@@ -1,5 +1,6 @@
 """Distinct byte strings at dense positions: to pick a random one, or walk the next few, is fast."""
 
+from collections.abc import MutableSequence
 from typing import Final, TypeVar
 
 Item = TypeVar("Item")
@@ -115,7 +116,7 @@ class Members:
         return start, start, end
 
 
-def close_gap(items: list[Item], position: int) -> None:
+def close_gap(items: MutableSequence[Item], position: int) -> None:
     """Remove items[position] as `Members` does, from its own list or one parallel to it."""
     if len(items) <= ORDERED_MAX:
         del items[position]

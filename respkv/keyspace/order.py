@@ -30,7 +30,7 @@ class Order:
         self._count: int = 0
         self._scores: list[array[float]] = []
         self._members: list[list[bytes]] = []
-        self._first_scores: array[float] = array("d")
+        self._first_scores: list[float] = []
         self._first_members: list[bytes] = []
         self._sums: list[int] = []  # total length of each group; empty until a rank is asked for
 
@@ -250,7 +250,7 @@ class Order:
         self._sums = []
 
     def _note_firsts(self) -> None:
-        self._first_scores = array("d", [scores[0] for scores in self._scores])
+        self._first_scores = [scores[0] for scores in self._scores]
         self._first_members = [members[0] for members in self._members]
         self._sums = []
 

@@ -36,7 +36,7 @@ def _together(digest: int, first: bytes, second: bytes) -> int:
 
 def _of_container(digest: int, value: Container) -> int:
     if isinstance(value, List):
-        for item in value.items:
+        for item in value.all():
             digest = _mixed(digest, item)
     elif isinstance(value, Set):
         for member in value.members.items:

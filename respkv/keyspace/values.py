@@ -40,6 +40,10 @@ class Container:
         """Return about how much memory it takes, without walking through it."""
         raise NotImplementedError
 
+    def unpacked_bytes(self) -> int:
+        """Return the same for the time in which a command works on all elements."""
+        return self.memory_bytes()
+
     def copy(self) -> "Container":
         """Return an independent copy (COPY)."""
         raise NotImplementedError

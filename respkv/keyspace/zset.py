@@ -1,5 +1,6 @@
 """The sorted set type: members with a score each, at dense positions and in the order of scores."""
 
+from array import array
 from collections.abc import Sequence
 from struct import pack, unpack_from
 from typing import ClassVar, Final
@@ -10,9 +11,9 @@ from respkv.keyspace.order import Entry, Order
 from respkv.keyspace.packed import AS_THEY_ARE, Packer, unpack_items
 from respkv.keyspace.values import LOADERS, Container
 
-# Measured: a bytes object, a slot in a dict, an int, a float, four slots.
-ENTRY_BYTES: Final = 195
-ZSET_BYTES: Final = 800  # an empty one
+# Measured: a bytes object, a slot in a dict, an int, four slots.
+ENTRY_BYTES: Final = 165
+ZSET_BYTES: Final = 850  # an empty one
 
 
 class ZSet(Container):
@@ -27,7 +28,7 @@ class ZSet(Container):
 
     def __init__(self) -> None:
         self.members: Members = Members()
-        self.scores: list[float] = []
+        self.scores: array[float] = array("d")
         self.order: Order = Order()
         self.payload_bytes: int = 0
         # High-water marks: a Redis sorted set that has left the compact encoding never returns.
@@ -35,7 +36,7 @@ class ZSet(Container):
         self.peak_member_bytes: int = 0
 
     def __len__(self) -> int:
-        return len(self.scores)
+        return len(self.members.items)
 
     def score(self, member: bytes) -> float | None:
         """Return the score of `member`, None when it is not there."""
@@ -56,8 +57,8 @@ class ZSet(Container):
             self.payload_bytes += size
             if size > self.peak_member_bytes:
                 self.peak_member_bytes = size
-            if len(self.scores) > self.peak_entries:
-                self.peak_entries = len(self.scores)
+            if len(self.members.items) > self.peak_entries:
+                self.peak_entries = len(self.members.items)
         self.order.add(score, member)
         return position < 0
 
@@ -68,11 +69,11 @@ class ZSet(Container):
 
     def _added(self, members: list[bytes], scores: list[float]) -> None:
         scores = [score + 0.0 for score in scores]
-        self.scores += scores
+        self.scores.fromlist(scores)
         self.order.update(scores, members)
         sizes = list(map(len, members))
         self.payload_bytes += sum(sizes)
-        self.peak_entries = max(self.peak_entries, len(self.scores))
+        self.peak_entries = max(self.peak_entries, len(self.members.items))
         self.peak_member_bytes = max(self.peak_member_bytes, max(sizes, default=0))
 
     def add_new(self, members: list[bytes], scores: list[float]) -> bool:
@@ -95,7 +96,7 @@ class ZSet(Container):
         """Remove and return at most `count` entries of one end, the outermost first."""
         rank = 0 if lowest else -1
         popped: list[Entry] = []
-        for _ in range(min(count, len(self.scores))):
+        for _ in range(min(count, len(self.members.items))):
             entry = self.order.pop(rank)
             self._forget(entry[1])
             popped.append(entry)
@@ -108,12 +109,12 @@ class ZSet(Container):
 
     def without(self, start: int, stop: int) -> "ZSet":
         """Return a new sorted set of what `remove_slice` would leave, in log order."""
-        size = len(self.scores)
+        size = len(self.members.items)
         kept = self.order.members(0, start) + self.order.members(stop, size)
         positions = sorted([self.members.positions[member] for member in kept])
         left = ZSet()
         left.members.extend([self.members.items[position] for position in positions])
-        left.scores = [self.scores[position] for position in positions]
+        left.scores.fromlist([self.scores[position] for position in positions])
         left.order.update([*self.order.scores(0, start), *self.order.scores(stop, size)], kept)
         left.payload_bytes = sum(map(len, left.members.items))
         left.peak_entries = self.peak_entries
@@ -134,12 +135,12 @@ class ZSet(Container):
         return b"listpack"
 
     def memory_bytes(self) -> int:
-        return ZSET_BYTES + self.payload_bytes + ENTRY_BYTES * len(self.scores)
+        return ZSET_BYTES + self.payload_bytes + ENTRY_BYTES * len(self.members.items)
 
     def copy(self) -> "ZSet":
         other = ZSet()
         other.members = self.members.copy()
-        other.scores = self.scores.copy()
+        other.scores = self.scores[:]
         other.order = self.order.copy()
         other.payload_bytes = self.payload_bytes
         other.peak_entries = self.peak_entries
@@ -147,7 +148,7 @@ class ZSet(Container):
         return other
 
     def dump(self, packer: Packer = AS_THEY_ARE) -> bytes:
-        count = len(self.scores)
+        count = len(self.members.items)
         return (
             pack("<I", count) + pack(f"<{count}d", *self.scores) + packer.pack(self.members.items)
         )
@@ -156,10 +157,7 @@ class ZSet(Container):
         freed = self.order.free_some(items)
         if freed:
             return freed
-        if self.scores:
-            freed = min(items, len(self.scores))
-            del self.scores[-freed:]
-            return freed
+        del self.scores[:]
         return self.members.free_some(items)
 
     def _forget(self, member: bytes) -> None:

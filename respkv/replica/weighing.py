@@ -12,7 +12,7 @@ from typing import Final
 from respkv.commands.table import Argv, Command
 from respkv.commands.weights import weight_of
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.memory import memory_of
+from respkv.keyspace.memory import unpacked_memory_of
 
 WEIGHT_MAX: Final = 2 << 20  # bytes of results: about 20,000 members, some 10 ms of work
 NOTED_BYTES: Final = 4_096  # larger writes are noted, as later commands may read their keys
@@ -33,7 +33,7 @@ class Weighing:
 
         def size_of(key: bytes) -> int:
             value = values.get(key)
-            held = 0 if value is None else memory_of(key, value)
+            held = 0 if value is None else unpacked_memory_of(key, value)
             return held + made.get((db, key), 0)
 
         return weight_of(command, argv, size_of)

@@ -3,6 +3,7 @@
 import contextlib
 import random
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -124,6 +125,34 @@ def test_what_patterns_find_is_of_one_moment_whatever_is_written_between(
     except CommandError as error:
         found = error.text
     assert found in states
+
+
+@pytest.mark.parametrize(
+    "line", [b"SORT l BY w* LIMIT 50 3 GET w*", b"SCAN 0 COUNT 100000 TYPE list", b"KEYS w7?"]
+)
+def test_steps_look_at_the_database_of_the_call_whatever_others_select_first(line: bytes) -> None:
+    database = Database()
+    database.write(b"SET w77 expired PX 1".split())
+    for _ in range(3):
+        database.write(b"SET time passes".split())
+    argv = line.split()
+    expected = whole(database, argv)
+    reply = database.read(argv)
+    assert isinstance(reply, SteppedReply)
+    database.keyspace.select(1)
+    assert reply.finish() == expected
+
+
+def test_a_write_before_the_first_step_does_not_mix_two_moments() -> None:
+    database = Database()
+    argv = b"SORT l BY nosort LIMIT 0 1 GET w*".split()
+    before = whole(database, argv)
+    first = database.read(b"LINDEX l 0".split())
+    reply = database.read(argv)
+    assert isinstance(reply, SteppedReply)
+    database.write(b"LPUSH l new".split())
+    database.write([b"SET", b"w%b" % first, b"never first in the list with this"])
+    assert reply.finish() in (before, whole(database, argv))
 
 
 def whole(database: Database, argv: Argv) -> object:

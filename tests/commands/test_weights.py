@@ -7,7 +7,7 @@ import pytest
 
 from respkv.commands.table import WEIGHED, resolve
 from respkv.commands.weights import weight_of
-from respkv.keyspace.memory import memory_of
+from respkv.keyspace.memory import unpacked_memory_of
 from respkv.keyspace.rdb.weight import payload_weight
 from tests.commands.reference import Argv, Ours, Reference, Served, Server
 from tests.commands.test_dump_restore import VALUES, dumped, fill
@@ -18,7 +18,7 @@ LARGE_BYTES = 20_000
 
 def used_bytes(ours: Ours, key: bytes) -> int:
     value = ours.keyspace.databases[0].values.get(key)
-    return 0 if value is None else memory_of(key, value)
+    return 0 if value is None else unpacked_memory_of(key, value)
 
 
 @pytest.mark.parametrize("name", VALUES)

@@ -111,7 +111,7 @@ def test_huge_values_are_freed_in_slices() -> None:
     keyspace.delete(b"grown")
     assert freed_in(keyspace) == 6
     keyspace.flush_all()
-    assert freed_in(keyspace) == 7
+    assert freed_in(keyspace) == 6
     assert keyspace.used_bytes() == Keyspace().used_bytes()
 
 

@@ -59,9 +59,8 @@ def apply(keyspace: Keyspace, step: tuple[str, bytes, int]) -> object:
 def check(keyspace: Keyspace) -> None:
     """The three views of a database agree."""
     for database in keyspace.databases:
-        assert len(database.keys) == len(database.positions)
         assert set(database.keys) == set(database.values)
-        assert all(database.positions[key] == at for at, key in enumerate(database.keys))
+        assert all(database.positions.position(key) == at for at, key in enumerate(database.keys))
         deadlines = database.deadlines
         assert set(deadlines.by_key) <= set(database.values)
         assert sorted(deadlines.in_order()) == sorted(deadlines.by_key)

@@ -55,7 +55,7 @@ def _list(items: list[bytes]) -> List:
 
 
 def _list_content(list_: List) -> list[bytes]:
-    return list(list_.items)
+    return list_.all()
 
 
 def _set(members: list[bytes]) -> Set:

@@ -1,0 +1,132 @@
+"""Keys at dense positions, and where each one is, in 10 bytes a key; a dict would take 75.
+
+The first positions are in a dict. Behind them lie *tiers* of positions, each four times as far as the
+one before. A tier has a fixed number of *buckets*, so nothing is ever moved because the keys grow.
+A key's hash names its bucket and a *tag*, and the bucket has a record of that tag and the position.
+"""
+
+from typing import Final
+
+IN_DICT: Final = 4_096  # positions
+TIER_GROWTH: Final = 4
+BUCKET_RECORDS: Final = 32  # on average, in a full tier
+TAG_BYTES: Final = 3
+TAG_BITS: Final = 8 * TAG_BYTES
+TAG_MASK: Final = (1 << TAG_BITS) - 1
+RECORD_BYTES: Final = TAG_BYTES + 4
+HASH_MASK: Final = (1 << 60) - 1  # compiled, a larger number is an object
+
+
+class Tier:
+    """The records of the positions `first` <= position < `end`."""
+
+    def __init__(self, first: int) -> None:
+        self.first = first
+        self.end = TIER_GROWTH * first
+        self.buckets: list[bytearray | None] = [None] * ((self.end - first) // BUCKET_RECORDS)
+
+    def note(self, hashed: int, position: int) -> None:
+        """Add the record of a key with this hash."""
+        number = (hashed >> TAG_BITS) % len(self.buckets)
+        record = (hashed & TAG_MASK | position << TAG_BITS).to_bytes(RECORD_BYTES, "little")
+        bucket = self.buckets[number]
+        if bucket is None:
+            self.buckets[number] = bytearray(record)
+        else:
+            bucket += record
+
+    def find(self, hashed: int, key: bytes, keys: list[bytes], forgets: bool) -> int:
+        """Return the position of a key, -1 if it is not in this tier; `forgets` drops its record."""
+        number = (hashed >> TAG_BITS) % len(self.buckets)
+        bucket = self.buckets[number]
+        if bucket is None:
+            return -1
+        tag = (hashed & TAG_MASK).to_bytes(TAG_BYTES, "little")
+        at = bucket.rfind(tag)
+        while at >= 0:
+            if at % RECORD_BYTES == 0:
+                position = _position_at(bucket, at + TAG_BYTES)
+                if keys[position] == key:
+                    if forgets and len(bucket) == RECORD_BYTES:
+                        self.buckets[number] = None
+                    elif forgets:
+                        del bucket[at : at + RECORD_BYTES]
+                    return position
+            at = bucket.rfind(tag, 0, at + TAG_BYTES - 1)
+        return -1
+
+
+def _position_at(bucket: bytearray, at: int) -> int:
+    return bucket[at] | bucket[at + 1] << 8 | bucket[at + 2] << 16 | bucket[at + 3] << 24
+
+
+class Positions:
+    """`keys` is dense: when a key is removed, the last key takes its position."""
+
+    def __init__(self) -> None:
+        self.keys: list[bytes] = []
+        self._first: dict[bytes, int] = {}
+        self._tiers: list[Tier] = []
+
+    def append(self, key: bytes) -> None:
+        """Add a key that is not there, at the end."""
+        self._note(key, len(self.keys))
+        self.keys.append(key)
+
+    def extend(self, keys: list[bytes]) -> None:
+        """Add keys at the end, all distinct and none of them there."""
+        for key in keys:
+            self.append(key)
+
+    def position(self, key: bytes) -> int:
+        """Return the position of a key that is there."""
+        return self._find(key, False)
+
+    def remove(self, key: bytes) -> None:
+        """Remove a key that is there."""
+        keys = self.keys
+        position = self._find(key, True)
+        if position != len(keys) - 1:
+            last = keys[-1]
+            self._find(last, True)
+            self._note(last, position)
+            keys[position] = last
+        keys.pop()
+        if self._tiers and 2 * len(keys) < self._tiers[-1].first:
+            self._tiers.pop()
+
+    def free_some(self, count: int) -> int:
+        """Drop about `count` references and return how many; after this nothing is found."""
+        while self._tiers:
+            buckets = self._tiers[-1].buckets
+            if buckets:
+                del buckets[-count:]
+                return count
+            self._tiers.pop()
+        self._first.clear()
+        freed = min(count, len(self.keys))
+        del self.keys[-count:]
+        return freed
+
+    def _note(self, key: bytes, position: int) -> None:
+        if position < IN_DICT:
+            self._first[key] = position
+            return
+        tiers = self._tiers
+        end = tiers[-1].end if tiers else IN_DICT
+        if position == end:
+            tiers.append(Tier(end))
+        at = len(tiers) - 1
+        while position < tiers[at].first:
+            at -= 1
+        tiers[at].note(hash(key) & HASH_MASK, position)
+
+    def _find(self, key: bytes, forgets: bool) -> int:
+        at = len(self._tiers) - 1
+        hashed = hash(key) & HASH_MASK if at >= 0 else 0
+        while at >= 0:
+            position = self._tiers[at].find(hashed, key, self.keys, forgets)
+            if position >= 0:
+                return position
+            at -= 1
+        return self._first.pop(key) if forgets else self._first[key]

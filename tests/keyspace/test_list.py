@@ -1,0 +1,84 @@
+"""A list in blocks does what a plain list does, wherever its blocks end and whichever are packed."""
+
+from random import Random
+
+import pytest
+
+from respkv.keyspace.list import List, load
+from respkv.steps import finish
+
+
+def some_items(chance: Random, count: int, kinds: int) -> list[bytes]:
+    """Return items that contain each other, are empty, or too long to be packed."""
+    long = [b"1" * 63, b"1" * 64, b"1" * 300] if chance.random() < 0.1 else []
+    choices = [b"", b"\x01", *long, *[b"%d" % number for number in range(kinds)]]
+    return chance.choices(choices, k=count)
+
+
+def positions_of(plain: list[bytes], item: bytes, left: bool, within: int) -> list[int]:
+    order = range(len(plain)) if left else range(len(plain) - 1, -1, -1)
+    return [at for at in order[:within] if plain[at] == item]
+
+
+def change(chance: Random, kinds: int, list_: List, plain: list[bytes]) -> None:
+    left = chance.random() < 0.5
+    count = chance.choice([1, 1, 1, 2, 127, 128, 129, 700])
+    (item,) = some_items(chance, 1, kinds)
+    way = chance.choice(["push", "push", "pop", "pop_some", "set", "insert", "insert", "remove"])
+    if way == "push" or not plain:
+        items = some_items(chance, count, kinds)
+        list_.push(items, left)
+        plain[:] = items[::-1] + plain if left else plain + items
+    elif way == "pop":
+        assert list_.pop(left) == plain.pop(0 if left else -1)
+    elif way == "pop_some":
+        popped = [plain.pop(0 if left else -1) for _ in range(min(count, len(plain)))]
+        assert list_.pop_some(count, left) == popped
+    elif way == "set":
+        index = chance.randrange(-len(plain), len(plain))
+        list_.set(index, item)
+        plain[index] = item
+    elif way == "insert":
+        index = chance.randint(0, len(plain))
+        list_.insert(index, item)
+        plain.insert(index, item)
+    else:
+        limit = chance.choice([0, count])
+        gone = positions_of(plain, item, left, len(plain))[: limit or None]
+        assert list_.remove(item, left, limit) == len(gone)
+        for at in sorted(gone, reverse=True):
+            del plain[at]
+
+
+@pytest.mark.parametrize("kinds", [1, 5, 500])
+@pytest.mark.parametrize("seed", range(4))
+def test_it_is_a_list(seed: int, kinds: int) -> None:
+    chance = Random(seed)
+    list_, plain = List(), []
+    for _ in range(400):
+        change(chance, kinds, list_, plain)
+        assert list_.all() == plain
+        assert (len(list_), list_.payload_bytes) == (len(plain), sum(map(len, plain)))
+        if not plain:
+            assert list_.memory_bytes() == List().memory_bytes()
+            continue
+        index = chance.randrange(-len(plain), len(plain))
+        assert list_.get(index) == plain[index]
+        start, end = sorted([chance.randint(0, len(plain)), chance.randint(0, len(plain))])
+        part = list_.part(start, end)
+        assert list_.between(start, end) == plain[start:end]
+        assert part.payload_bytes == sum(map(len, plain[start:end]))
+        assert finish(part.emptying([])) == plain[start:end]
+        assert part.memory_bytes() == List().memory_bytes()
+        left, skip, limit = chance.random() < 0.5, chance.randrange(3), chance.randrange(3)
+        found = positions_of(plain, plain[index], left, end)[skip:][: limit or None]
+        assert list_.find(plain[index], left, skip, limit, end) == found
+    assert load(list_.dump()).all() == plain
+
+
+def test_short_items_take_little_more_than_their_bytes_also_when_most_are_removed() -> None:
+    items = [b"removed" if number % 100 else b"item:%09d" % number for number in range(200_000)]
+    list_ = List(items)
+    assert list_.memory_bytes() < 1.5 * list_.payload_bytes
+    list_.remove(b"removed", True, 0)
+    assert list_.memory_bytes() < 2 * list_.payload_bytes
