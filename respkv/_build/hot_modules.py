@@ -25,7 +25,7 @@ OTHERS = {
         *("election_timer", "read_rounds", "ready"),
     ),
     "keyspace/": (
-        *("hash", "limits", "list", "list_block", "order", "set", "slots", "stream", "values", "waiters", "zset"),
+        *("dump", "hash", "limits", "list", "list_block", "order", "set", "slots", "stream", "values", "waiters", "zset"),
     ),
     "log/": ("direct", "partition", "records", "segment", "wal"),
     "network/": (
@@ -36,6 +36,7 @@ OTHERS = {
         *("asker", "gathering", "lanes", "node", "partitions", "peers", "router", "sync_helper"),
         *("syncing", "visitor", "waiting"),
     ),
+    "node/commands/": ("session",),
     "replica/": (
         *("forwarding", "handing_on", "log_clock", "log_writer", "peer_codec", "replica"),
         *("author", "fatal_entries", "refusals", "runtime", "transaction", "waiting_reads", "waits"),

@@ -217,7 +217,10 @@ class Order:
         low = bisect_left(scores, score)
         if low == len(scores) or scores[low] != score:
             return low
-        return bisect_left(self._members[at], member, low, bisect_right(scores, score, low))
+        high = low + 1
+        if high < len(scores) and scores[high] == score:
+            high = bisect_right(scores, score, high)
+        return bisect_left(self._members[at], member, low, high)
 
     def _take(self, at: int, place: int) -> None:
         """Remove one entry."""

@@ -5,7 +5,10 @@ one before. A tier has a fixed number of *buckets*, so nothing is ever moved bec
 A key's hash names its bucket and a *tag*, and the bucket has a record of that tag and the position.
 """
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64
 
 IN_DICT: Final = 4_096  # positions
 TIER_GROWTH: Final = 4
@@ -54,6 +57,11 @@ class Tier:
                     return position
             at = bucket.rfind(tag, 0, at + TAG_BYTES - 1)
         return -1
+
+
+def _hash_of(key: bytes) -> int:
+    hashed: i64 = hash(key)
+    return hashed & HASH_MASK
 
 
 def _position_at(bucket: bytearray, at: int) -> int:
@@ -119,11 +127,11 @@ class Positions:
         at = len(tiers) - 1
         while position < tiers[at].first:
             at -= 1
-        tiers[at].note(hash(key) & HASH_MASK, position)
+        tiers[at].note(_hash_of(key), position)
 
     def _find(self, key: bytes, forgets: bool) -> int:
         at = len(self._tiers) - 1
-        hashed = hash(key) & HASH_MASK if at >= 0 else 0
+        hashed = _hash_of(key) if at >= 0 else 0
         while at >= 0:
             position = self._tiers[at].find(hashed, key, self.keys, forgets)
             if position >= 0:

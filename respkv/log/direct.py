@@ -15,7 +15,7 @@ from respkv.system import system
 
 BLOCK: Final = 4096  # bytes; what disks and file systems ask direct writes to be aligned to
 STAGED_BYTES_MAX: Final = 64 << 10  # larger writes go through the page cache
-READ_BYTES: Final = 8 << 20  # at once; the buffer takes this much memory besides the result
+READ_BYTES: Final = 16 << 20  # at once, a whole segment; the buffer takes this besides the result
 NO_DIRECT_WRITES: Final = (errno.EINVAL, errno.EOPNOTSUPP)  # opening raises these if unsupported
 
 

@@ -321,7 +321,7 @@ class Connection(Dispatcher):
                 out.append(INTEGERS[reply] if small else b":%d\r\n" % reply)
             elif reply is None:
                 out.append(NULL_RESP2 if self.resp == 2 else NULL_RESP3)
-            elif type(reply) is list:
+            elif type(reply) is list or type(reply) is str:
                 self._append(encode_or_begin(reply, self.resp))
             else:
                 self.reply(reply)

@@ -35,6 +35,7 @@ Reply = Any
 
 OK: Final = "OK"
 OK_RESP: Final = b"+OK\r\n"
+_USUAL: Final = {OK: OK_RESP, "PONG": b"+PONG\r\n", "QUEUED": b"+QUEUED\r\n"}
 NULL_RESP2: Final = b"$-1\r\n"
 NULL_RESP3: Final = b"_\r\n"
 
@@ -212,9 +213,11 @@ def encode(reply: Reply, resp: int) -> bytes:
     if reply is None:
         return NULL_RESP2 if resp == 2 else NULL_RESP3
     if type(reply) is str:
-        return OK_RESP if reply is OK else b"+%b\r\n" % reply.encode("utf-8", "surrogateescape")
+        return _USUAL.get(reply) or b"+%b\r\n" % reply.encode("utf-8", "surrogateescape")
     if type(reply) is int:
         return INTEGERS[reply] if 0 <= reply < SMALL_INTEGERS else b":%d\r\n" % reply
+    if type(reply) is list and not reply:
+        return b"*0\r\n"
     parts: list[bytes] = []
     _encode_into(reply, resp, parts)
     return b"".join(parts)

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from mypy_extensions import i64
 
 LENGTH_MAX: Final = 1 << 30  # `request.py` reads longer arguments
+COMPARED_BYTES_MAX: Final = 32
 
 
 def take_by_scanning(data: bytes, runs: list[Run]) -> int:
@@ -23,7 +24,7 @@ def take_by_scanning(data: bytes, runs: list[Run]) -> int:
     digit: i64
     length: i64
     run: list[Argv] = []
-    name = b""
+    name = key = b""  # of the last command
     count = 0
     try:
         while start < end and data[start] == 0x2A:  # "*"
@@ -53,7 +54,11 @@ def take_by_scanning(data: bytes, runs: list[Run]) -> int:
                 stop = at + length
                 if data[stop + 1] != 0x0A or data[stop] != 0x0D:
                     break
-                argv.append(data[at:stop])
+                known = key if argv else name
+                if len(argv) < 2 and length == len(known) and _stands_at(known, data, at):
+                    argv.append(known)  # no new object, and it knows its hash
+                else:
+                    argv.append(data[at:stop])
                 at = stop + 2
                 missing -= 1
             if missing:
@@ -64,6 +69,8 @@ def take_by_scanning(data: bytes, runs: list[Run]) -> int:
                     run = []
                     run_start = start
                 name, count = argv[0], len(argv)
+            if count > 1:
+                key = argv[1]
             run.append(argv)
             start = at
     except IndexError:  # the last command is incomplete
@@ -71,3 +78,15 @@ def take_by_scanning(data: bytes, runs: list[Run]) -> int:
     if run:
         runs.append((run, data[run_start:start] if run_start or start < end else data))
     return start
+
+
+def _stands_at(text: bytes, data: bytes, start: "i64") -> bool:
+    """Return whether a short text stands there; its end is compared first, where keys differ."""
+    at: i64 = len(text)
+    if at > COMPARED_BYTES_MAX:
+        return False
+    while at:
+        at -= 1
+        if text[at] != data[start + at]:
+            return False
+    return True
