@@ -105,7 +105,8 @@ def test_no_interpreted_class_extends_a_compiled_one() -> None:
     """The compiled build would refuse to make one, at the first call that needs it."""
     folder = PACKAGE / "_build" / "hot_modules.py"
     compiled = {ROOT / name for name in runpy.run_path(str(folder))["hot_modules"]()}
-    for path in set(modules()) - compiled:
+    simulated = set((PACKAGE / "simulation").iterdir())  # they run on the source alone
+    for path in set(modules()) - compiled - simulated:
         tree = ast.parse(path.read_text())
         origins = {
             alias.asname or alias.name: ROOT / (node.module.replace(".", "/") + ".py")

@@ -7,7 +7,7 @@ from respkv.errors import BadSyntax, CommandError, NoSuchKey
 from respkv.keyspace.events import GENERIC, LIST
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.long_reply import LONG_ITEMS
-from respkv.wire.reply import LARGE_BYTES, OK, Reply, SteppedReply, stepped_if_large
+from respkv.wire.reply import LARGE_BYTES, OK, ArrayInParts, Reply, stepped_if_large
 
 
 @command(arity=4, flags=READONLY, group="list", keys=(1, 1, 1), access="RO access")
@@ -18,7 +18,7 @@ def lrange(keyspace: Keyspace, argv: Argv) -> Reply:
         return []
     start, end = list_.bounds(first, last)
     if end - start >= LONG_ITEMS:
-        return SteppedReply(list_.part(start, end).emptying([]), [])
+        return ArrayInParts(end - start, list_.part(start, end).pop_part)
     items = list_.between(start, end)
     if list_.payload_bytes < LARGE_BYTES:
         return items

@@ -68,7 +68,9 @@ def elements_in_steps(
     copy = value.copy() if isinstance(value, List) else List()
 
     def steps() -> Steps[list[bytes]]:
-        yield from copy.emptying(elements)
+        while copy.count:
+            elements.extend(copy.pop_part())
+            yield 0
         if is_list and options.descending and not options.sorts:
             elements.reverse()
         return elements

@@ -1,20 +1,19 @@
 """The list type."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from struct import pack, unpack_from
 from typing import ClassVar, Final
 
 from respkv.keyspace.limits import Limits
 from respkv.keyspace.list_block import BLOCK_ITEMS, Block
-from respkv.keyspace.packed import AS_THEY_ARE, Packer, unpack_repeated
+from respkv.keyspace.packed import AS_THEY_ARE, Packer, unpack_parts
 from respkv.keyspace.values import LOADERS, Container
-from respkv.steps import Steps
 
 # Measured: an empty list, a block without its items, a bytes object with its slot in a block.
 LIST_BYTES: Final = 200
 BLOCK_BYTES: Final = 170
 LOOSE_ITEM_BYTES: Final = 48
-STEP_BLOCKS: Final = 64
+PART_ITEMS: Final = 32 * BLOCK_ITEMS
 
 
 class List(Container):
@@ -172,12 +171,14 @@ class List(Container):
         other.pop_some(before, left=True)
         return other
 
-    def emptying(self, items: list[bytes]) -> Steps[list[bytes]]:
-        """Move all items to the end of `items`, some in each step, and return that."""
-        while self.count:
-            items += self.pop_some(STEP_BLOCKS * BLOCK_ITEMS, left=True)
-            yield 0
-        return items
+    def parts(self) -> Iterator[list[bytes]]:
+        """Yield all items, some thousands at a time; nothing may change the list meanwhile."""
+        for start in range(0, self.count, PART_ITEMS):
+            yield self.between(start, min(start + PART_ITEMS, self.count))
+
+    def pop_part(self) -> list[bytes]:
+        """Remove and return the first of these parts; it is empty if the list is."""
+        return self.pop_some(PART_ITEMS, left=True)
 
     # --- by value ----------------------------------------------------------------------------
 
@@ -192,7 +193,7 @@ class List(Container):
             block = self._blocks[at if left else -1 - at]
             if passed >= within:
                 break
-            if block.may_hold(item):
+            if block.may_hold(item) and item in block.read():
                 candidates = block.read()
                 for step in range(min(block.count, within - passed)):
                     if candidates[step if left else -1 - step] != item:
@@ -295,7 +296,11 @@ class List(Container):
         return self.part(0, self.count)
 
     def dump(self, packer: Packer = AS_THEY_ARE) -> bytes:
-        return pack("<I", self.count) + packer.pack(self.all())
+        head = pack("<I", self.count)
+        if not self._packed_items:
+            return head + packer.pack(self.all())
+        longest = max([max(map(len, block.items), default=0) for block in self._blocks])
+        return head + packer.pack_parts(self.parts(), longest)
 
     def free_some(self, items: int) -> int:
         return len(self.pop_some(items, left=False))
@@ -315,7 +320,10 @@ def _without(items: list[bytes], item: bytes, left: bool, limit: int) -> list[by
 def load(dumped: bytes, texts: Sequence[bytes] = ()) -> List:
     """Return the list that `List.dump` described."""
     (count,) = unpack_from("<I", dumped)
-    return List(unpack_repeated(dumped, 4, count, texts))
+    list_ = List()
+    for items in unpack_parts(dumped, 4, count, texts):
+        list_.push(items, left=False)
+    return list_
 
 
 LOADERS[List.type_code] = load

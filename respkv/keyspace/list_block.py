@@ -32,7 +32,10 @@ class Block:
 
     def may_hold(self, item: bytes) -> bool:
         """Return False only if no item equals this one."""
-        return item in self.packed if self.packed else item in self.items
+        packed = self.packed
+        if not packed:
+            return item in self.items
+        return len(item) < SHORT_BYTES and len(item) in packed[: self.count] and item in packed
 
     def payload_bytes(self) -> int:
         """Return the size of all items."""

@@ -1,8 +1,7 @@
 """Byte strings one after the other, as dumps hold them: lengths first, then text."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from io import BytesIO
-from itertools import accumulate, pairwise
 from struct import pack, unpack_from
 from typing import Final
 
@@ -27,6 +26,19 @@ class Packer:
         """Return the items' lengths and then their bytes, or references to texts written before."""
         return pack_items(items)
 
+    def pack_parts(self, parts: Iterable[list[bytes]], longest: int) -> bytes:
+        """Return what `pack` does for the items of all parts, holding those of one at a time.
+
+        `longest` is the size of the longest item, unless all are short.
+        """
+        sizes: list[memoryview] = []
+        rest: list[memoryview] = []
+        for part in parts:
+            packed = memoryview(self.pack(part))
+            sizes.append(packed[: 4 * len(part)])
+            rest.append(packed[4 * len(part) :])
+        return b"".join(sizes + rest)
+
     def is_long(self, text: bytes | bytearray | LongString) -> bool:
         """Return whether `pack_long` writes this string, apart from others."""
         return isinstance(text, LongString)
@@ -49,39 +61,34 @@ WHOLE: Final = Whole()
 
 def unpack_items(packed: bytes, at: int, count: int, texts: Sequence[bytes] = ()) -> list[bytes]:
     """Return `count` items that were packed at offset `at`; `texts` are those written before."""
-    sizes = unpack_from(f"<{count}I", packed, at)
-    at += 4 * count
-    if texts and REPLACED in sizes:
-        items: list[bytes] = []
-        for size in sizes:
-            if size == REPLACED:
-                end = at + NUMBER_BYTES
-                items.append(texts[int.from_bytes(packed[at:end], "little")])
-            else:
-                end = at + size
-                items.append(packed[at:end])
-            at = end
-        return items
     source = BytesIO(packed)  # it copies nothing, and cuts in a third of the time of slices
-    source.seek(at)
-    return list(map(source.read, sizes))
+    source.seek(at + 4 * count)
+    return _read(source, unpack_from(f"<{count}I", packed, at), texts)
 
 
-def unpack_repeated(packed: bytes, at: int, count: int, texts: Sequence[bytes]) -> list[bytes]:
-    """Do what `unpack_items` does, but let equal neighbours share one object.
+def unpack_parts(
+    packed: bytes, at: int, count: int, texts: Sequence[bytes]
+) -> Iterator[list[bytes]]:
+    """Yield what `unpack_items` returns in parts, where many equal neighbours share one object."""
+    source = BytesIO(packed)
+    source.seek(at + 4 * count)
+    for first in range(0, count, SHARED_AT_ONCE):
+        sizes = unpack_from(f"<{min(SHARED_AT_ONCE, count - first)}I", packed, at + 4 * first)
+        items = _read(source, sizes, texts)
+        if len(items) == SHARED_AT_ONCE:
+            share_equal(items, 0)
+        yield items
 
-    A list of a million equal numbers then takes 8 bytes for each, as the original did, not 42.
-    """
-    sizes = unpack_from(f"<{count}I", packed, at)
-    if count < SHARED_AT_ONCE or (texts and REPLACED in sizes):
-        return unpack_items(packed, at, count, texts)
-    items: list[bytes] = []
-    shared = 0
-    for start, end in pairwise(accumulate(sizes, initial=at + 4 * count)):
-        items.append(packed[start:end])
-        if len(items) - shared == SHARED_AT_ONCE:
-            shared = share_equal(items, shared)
-    return items
+
+def _read(source: BytesIO, sizes: tuple[int, ...], texts: Sequence[bytes]) -> list[bytes]:
+    if not (texts and REPLACED in sizes):
+        return list(map(source.read, sizes))
+    return [
+        texts[int.from_bytes(source.read(NUMBER_BYTES), "little")]
+        if size == REPLACED
+        else source.read(size)
+        for size in sizes
+    ]
 
 
 def share_equal(items: list[bytes], start: int) -> int:

@@ -6,6 +6,7 @@ combined by XOR. Our own `Keyspace.digest()` covers more, the order of unordered
 
 from collections.abc import Callable
 from hashlib import sha1
+from itertools import chain
 from typing import Final
 
 from respkv.keyspace.hash import Hash
@@ -36,7 +37,7 @@ def _together(digest: int, first: bytes, second: bytes) -> int:
 
 def _of_container(digest: int, value: Container) -> int:
     if isinstance(value, List):
-        for item in value.all():
+        for item in chain.from_iterable(value.parts()):
             digest = _mixed(digest, item)
     elif isinstance(value, Set):
         for member in value.members.items:

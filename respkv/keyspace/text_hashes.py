@@ -4,7 +4,7 @@ A hash depends on the bytes alone, not on how they are stored. Zeros in a string
 nothing, so the time for a digest grows with the memory that the data takes.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from hashlib import blake2b
 from struct import pack
 from typing import Final
@@ -28,6 +28,16 @@ class TextHashes(Packer):
         if max(sizes, default=0) <= PLAIN_BYTES_MAX:
             return pack_items(items)
         return b"".join((pack(f"<{len(sizes)}Q", *sizes), *map(self._shown, items)))
+
+    def pack_parts(self, parts: Iterable[list[bytes]], longest: int) -> bytes:
+        if longest <= PLAIN_BYTES_MAX:
+            return super().pack_parts(parts, longest)
+        sizes: list[bytes] = []
+        shown: list[bytes] = []
+        for part in parts:
+            sizes.append(pack(f"<{len(part)}Q", *map(len, part)))
+            shown.append(b"".join(map(self._shown, part)))
+        return b"".join(sizes + shown)
 
     def is_long(self, text: bytes | bytearray | LongString) -> bool:
         return len(text) > LONG_BYTES

@@ -25,10 +25,10 @@ class Outlet:
         connected = transport.get_extra_info("socket") if system.sockets_are_files else None
         self._fd: int = -1 if connected is None else connected.fileno()
 
-    def send(self, data: bytes) -> bool:
-        """Send, unless the connection is closing; return whether it was open."""
+    def send(self, data: bytes) -> int:
+        """Send, unless the connection is closing; return how many bytes go over the network."""
         if self._is_closing():  # its descriptor may be another file's by now
-            return False
+            return 0
         if self._tls is not None:
             data = self._tls.seal(data)
         sent = 0
@@ -39,4 +39,4 @@ class Outlet:
                 sent = 0
         if sent < len(data):
             self._transport.write(memoryview(data)[sent:] if sent else data)
-        return True
+        return len(data)

@@ -69,9 +69,8 @@ class DialingProtocol(PeerProtocol):
 
     def send(self, parts: list[bytes]) -> None:
         """Write at once."""
-        data = b"".join(parts)
-        if self._outlet is not None and self._outlet.send(data):
-            self.counters.bytes_sent += len(data)
+        if self._outlet is not None:
+            self.counters.bytes_sent += self._outlet.send(b"".join(parts))
 
     def pause_writing(self) -> None:
         """The kernel takes no more: messages stay in the queue, where heartbeats can overtake."""

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from respkv.steps import Steps, free_some
 from respkv.wire.reply import (
+    ArrayInParts,
     MapReply,
     PairMap,
     Pairs,
@@ -42,7 +43,12 @@ class LongReply:
         self._begun = b""  # the head, or the whole reply if it is short
         self._sent_items = 0
         self._sent_bytes = 0
-        if isinstance(reply, SteppedReply):
+        self._parts: ArrayInParts | None = None  # brings more items ...
+        self._untaken = 0  # ... so many
+        if isinstance(reply, ArrayInParts):
+            self._begun = b"*%d\r\n" % reply.count
+            self._parts, self._untaken = reply, reply.count
+        elif isinstance(reply, SteppedReply):
             self._steps = reply.steps
             self._held = reply.held
         elif isinstance(reply, Replies):
@@ -117,10 +123,21 @@ class LongReply:
             self._held.append(self._values)
         while free_some(self._held):
             yield 0
+        while self._take_part():
+            yield 0
         while self._replies:
             each = self._replies.pop()
             if isinstance(each, LongReply):
                 yield from each.giving_up()
+
+    def _take_part(self) -> bool:
+        """Replace the items by the next part of the array; return False if there is none."""
+        if self._parts is None or not self._untaken:
+            return False
+        self._items = self._parts.take()
+        self._items.reverse()
+        self._untaken -= len(self._items)
+        return True
 
     @property
     def is_made(self) -> bool:
@@ -130,7 +147,7 @@ class LongReply:
     @property
     def bytes_left(self) -> int:
         """About how many bytes are still to come, judging by those already sent; 0 at first."""
-        items = len(self._items) + sum([len(items) for _, items, _ in self._later])
+        items = len(self._items) + self._untaken + sum([len(items) for _, items, _ in self._later])
         behind = sum(
             [len(each) if isinstance(each, bytes) else each.bytes_left for each in self._replies]
         )
@@ -154,7 +171,7 @@ class LongReply:
         if self._begun:
             begun, self._begun = self._begun, b""
             return begun
-        if self._items:
+        if self._items or self._take_part():
             return self._encode_some()
         if self._later:
             begun, self._items, is_shared = self._later.pop()

@@ -20,10 +20,11 @@ Push                      array              push
 Several                   one after another  one after another
 CommandError              error              error
 SteppedReply              what its steps return
+ArrayInParts              array              array
 EncodedReply              its bytes
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from math import floor, isfinite
 from typing import Any, Final
 
@@ -103,6 +104,23 @@ class SteppedReply:
             return finish(self.steps)
         except CommandError as error:
             return error.with_traceback(None)
+
+
+class ArrayInParts(SteppedReply):
+    """An array of `count` items that are made while it is sent: `take` returns the next ones."""
+
+    def __init__(self, count: int, take: Callable[[], list[Any]]) -> None:
+        super().__init__(_all_taken(count, take), [])
+        self.count = count
+        self.take = take
+
+
+def _all_taken(count: int, take: Callable[[], list[Any]]) -> Steps[Reply]:
+    items: list[Any] = []
+    while len(items) < count:
+        items += take()
+        yield 0
+    return items
 
 
 LARGE_BYTES: Final = 4 << 20  # encoding this much takes a few milliseconds

@@ -1,11 +1,17 @@
 """A list in blocks does what a plain list does, wherever its blocks end and whichever are packed."""
 
+import tracemalloc
 from random import Random
 
 import pytest
 
+from respkv.commands.list_items import lrange
+from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.list import List, load
-from respkv.steps import finish
+from respkv.keyspace.packed import AS_THEY_ARE
+from respkv.keyspace.shared_texts import SharedTexts
+from respkv.keyspace.text_hashes import TextHashes
+from respkv.wire.long_reply import LongReply
 
 
 def some_items(chance: Random, count: int, kinds: int) -> list[bytes]:
@@ -68,7 +74,7 @@ def test_it_is_a_list(seed: int, kinds: int) -> None:
         part = list_.part(start, end)
         assert list_.between(start, end) == plain[start:end]
         assert part.payload_bytes == sum(map(len, plain[start:end]))
-        assert finish(part.emptying([])) == plain[start:end]
+        assert [item for some in iter(part.pop_part, []) for item in some] == plain[start:end]
         assert part.memory_bytes() == List().memory_bytes()
         left, skip, limit = chance.random() < 0.5, chance.randrange(3), chance.randrange(3)
         found = positions_of(plain, plain[index], left, end)[skip:][: limit or None]
@@ -82,3 +88,35 @@ def test_short_items_take_little_more_than_their_bytes_also_when_most_are_remove
     assert list_.memory_bytes() < 1.5 * list_.payload_bytes
     list_.remove(b"removed", True, 0)
     assert list_.memory_bytes() < 2 * list_.payload_bytes
+
+
+@pytest.mark.parametrize("longest", [0, 100, 513, 5_000])
+def test_a_dump_and_a_digest_do_not_tell_which_items_are_packed(longest: int) -> None:
+    items = [b"%d" % number for number in range(10_000)]
+    items[5_000:5_020] = [b"x" * longest] * 20
+    list_ = List(items)
+    for packer in (AS_THEY_ARE, TextHashes()):
+        assert list_.dump(packer)[4:] == packer.pack(items)
+    texts = SharedTexts()
+    dumped = list_.dump(texts)
+    assert dumped[4:] == SharedTexts().pack(items)
+    assert load(dumped, [bytes(text) for text in texts.take_new()]).all() == items
+
+
+@pytest.mark.parametrize("work", ["dump", "load", "LRANGE"])
+def test_work_on_all_items_makes_no_object_for_each_at_once(work: str) -> None:
+    count = 200_000
+    list_ = List([b"%d" % number for number in range(count)])
+    keyspace, dumped = Keyspace(), list_.dump()
+    keyspace.set(b"l", list_)
+    tracemalloc.start()
+    try:
+        if work == "LRANGE":
+            reply = LongReply(lrange(keyspace, b"LRANGE l 0 -1".split()), 2)
+            assert sum(part.count(b"$") for part in iter(reply.next_part, None)) == count
+        else:
+            assert list_.dump() == dumped if work == "dump" else len(load(dumped)) == count
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak < 33 * count  # the least that a bytes object takes

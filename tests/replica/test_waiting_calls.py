@@ -32,7 +32,7 @@ def test_a_snapshot_goes_on_serving_who_waits() -> None:
         assert not keyspace.waiters.by_id
     assert loaded.digest() == original.digest()
     original.select(0)
-    assert list(original.lookup(b"k").items) == [b"d"]
+    assert original.lookup(b"k").all() == [b"d"]
 
 
 def test_a_new_term_drops_who_waited_before_anything_is_pushed() -> None:
@@ -44,7 +44,7 @@ def test_a_new_term_drops_who_waited_before_anything_is_pushed() -> None:
         assert [waiter_id for waiter_id, _ in answered] == [(1, 0), (1, 1)]
         assert all("Unblocked" in reply for _, reply in answered)
         assert not each.waiters.by_id
-        assert list(each.lookup(b"k").items) == [b"x"]
+        assert each.lookup(b"k").all() == [b"x"]
     assert loaded.digest() == keyspace.digest()
 
 
