@@ -25,12 +25,13 @@ OTHERS = {
         *("election_timer", "read_rounds", "ready"),
     ),
     "keyspace/": (
-        *("dump", "hash", "limits", "list", "list_block", "order", "set", "slots", "stream", "values", "waiters", "zset"),
+        *("dump", "hash", "limits", "list", "list_block", "order", "set", "slots", "stream"),
+        *("values", "waiters", "zset"),
     ),
     "log/": ("direct", "partition", "records", "segment", "wal"),
     "network/": (
-        *("gate", "outlet", "peer_link", "peer_network", "peer_protocol", "peer_queue", "publications"),
-        "tls_transport",
+        *("gate", "outlet", "peer_link", "peer_network", "peer_protocol", "peer_queue"),
+        *("publications", "tls_transport"),
     ),
     "node/": (
         *("asker", "gathering", "lanes", "node", "partitions", "peers", "router", "sync_helper"),
@@ -39,7 +40,8 @@ OTHERS = {
     "node/commands/": ("session",),
     "replica/": (
         *("forwarding", "handing_on", "log_clock", "log_writer", "peer_codec", "replica"),
-        *("author", "fatal_entries", "refusals", "runtime", "transaction", "waiting_reads", "waits"),
+        *("author", "fatal_entries", "refusals", "runtime", "transaction", "waiting_reads"),
+        "waits",
     ),
     "wire/": ("frames", "inline", "long_reply"),
 }

@@ -93,8 +93,8 @@ def ltrim(keyspace: Keyspace, argv: Argv) -> str:
     elif kept < len(list_) - kept:  # the larger part is freed later, in slices
         keyspace.set(key, list_.part(start, end), keeps_deadline=True)
     else:
-        list_.pop_some(len(list_) - end, left=False)
-        list_.pop_some(start, left=True)
+        list_.drop(len(list_) - end, left=False)
+        list_.drop(start, left=True)
         keyspace.modified(key)
     return OK
 

@@ -1,12 +1,15 @@
 """Lists at their ends: pushed, popped, counted."""
 
+from functools import partial
+
 from respkv.commands.arguments import parse_natural
 from respkv.commands.table import DENYOOM, FAST, READONLY, WRITE, Argv, command
 from respkv.errors import WrongArity, WrongType
 from respkv.keyspace.events import LIST
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.list import List
-from respkv.wire.reply import NULL_ARRAY, Reply
+from respkv.wire.long_reply import LONG_ITEMS
+from respkv.wire.reply import NULL_ARRAY, ArrayInParts, Reply
 
 
 @command(arity=-3, flags=WRITE | DENYOOM | FAST, group="list", keys=(1, 1, 1), access="RW insert")
@@ -102,6 +105,13 @@ def _pop_many(keyspace: Keyspace, argv: Argv, left: bool) -> Reply:
         return NULL_ARRAY
     if count == 0:
         return []
-    popped = list_.pop_some(count, left)
+    count = min(count, list_.count)
+    popped: Reply
+    if count < LONG_ITEMS:
+        popped = list_.pop_some(count, left)
+    else:
+        start = 0 if left else list_.count - count
+        popped = ArrayInParts(count, partial(list_.part(start, start + count).pop_part, left))
+        list_.drop(count, left)
     shrunk(keyspace, argv[1], list_, left)
     return popped

@@ -75,7 +75,7 @@ class ScanOptions:
         """Do the same for members with values, which `text` turns into bytes."""
         cursor, start, end = members.scan(self.cursor, self.count)
         visited = members.items[start:end]
-        theirs = list(values[start:end])
+        theirs: Any = values[start:end]  # scores stay in an array: a million floats take 40 ms
         visited.reverse()
         theirs.reverse()
         return self.shown_with_values(cursor, visited, theirs, text)

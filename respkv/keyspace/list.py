@@ -94,6 +94,21 @@ class List(Container):
         self.payload_bytes -= sum(len(item) for item in popped)
         return popped
 
+    def drop(self, count: int, left: bool) -> None:
+        """Remove what `pop_some` would; whole blocks are not unpacked."""
+        blocks = self._blocks
+        whole = 0
+        while whole < len(blocks) and blocks[whole if left else -1 - whole].count <= count:
+            block = blocks[whole if left else -1 - whole]
+            count -= block.count
+            self._count_block(block, -1)
+            whole += 1
+        if left:
+            del blocks[:whole]
+        else:
+            del blocks[len(blocks) - whole :]
+        self.pop_some(count, left)
+
     # --- by position -------------------------------------------------------------------------
 
     def get(self, index: int) -> bytes:
@@ -164,9 +179,7 @@ class List(Container):
         last, place = self._locate(end - 1)
         for block in self._blocks[first : last + 1]:
             other._blocks.append(block.copy())
-            other.count += block.count
-            other.payload_bytes += block.payload_bytes()
-            other._packed_items += block.count if block.packed else 0
+            other._count_block(block, 1)
         other.pop_some(self._blocks[last].count - place - 1, left=False)
         other.pop_some(before, left=True)
         return other
@@ -176,9 +189,9 @@ class List(Container):
         for start in range(0, self.count, PART_ITEMS):
             yield self.between(start, min(start + PART_ITEMS, self.count))
 
-    def pop_part(self) -> list[bytes]:
-        """Remove and return the first of these parts; it is empty if the list is."""
-        return self.pop_some(PART_ITEMS, left=True)
+    def pop_part(self, left: bool = True) -> list[bytes]:
+        """Do `pop_some` with as many as a part has."""
+        return self.pop_some(PART_ITEMS, left)
 
     # --- by value ----------------------------------------------------------------------------
 
@@ -216,7 +229,7 @@ class List(Container):
         for step in range(len(blocks)):
             at = step if left else len(blocks) - 1 - step
             block = blocks[at]
-            if not (block.may_hold(item) and item in block.read()):
+            if not block.may_hold(item):
                 continue
             block.items = _without(self._loose(block), item, left, wanted - removed)
             removed += block.count - len(block.items)
@@ -251,6 +264,12 @@ class List(Container):
                 at -= 1
                 start -= blocks[at].count
         return at, index - start
+
+    def _count_block(self, block: Block, sign: int) -> None:
+        self.count += sign * block.count
+        self.payload_bytes += sign * block.payload_bytes()
+        if block.packed:
+            self._packed_items += sign * block.count
 
     def _loose(self, block: Block) -> list[bytes]:
         """Return a block's items, to change them."""
@@ -303,7 +322,9 @@ class List(Container):
         return head + packer.pack_parts(self.parts(), longest)
 
     def free_some(self, items: int) -> int:
-        return len(self.pop_some(items, left=False))
+        freed = min(items, self.count)
+        self.drop(freed, left=False)
+        return freed
 
 
 def _without(items: list[bytes], item: bytes, left: bool, limit: int) -> list[bytes]:

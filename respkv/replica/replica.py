@@ -23,7 +23,7 @@ from respkv.replica.transaction import execute
 
 APPLY_COMMANDS_PER_TURN: Final = 5_000  # about 10 ms of work, then the loop serves others
 LEFT_OUT: Final = b"ERR this has ended the process of every node that ran it, and is left out"
-SWEEP_KEYS: Final = 500  # expired keys one entry removes: under 1 ms to apply
+SWEEP_KEYS: Final = 500  # expired keys one entry removes: a millisecond or two to apply
 
 
 class Replica(HandingOn):

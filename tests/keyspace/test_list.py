@@ -39,7 +39,10 @@ def change(chance: Random, kinds: int, list_: List, plain: list[bytes]) -> None:
         assert list_.pop(left) == plain.pop(0 if left else -1)
     elif way == "pop_some":
         popped = [plain.pop(0 if left else -1) for _ in range(min(count, len(plain)))]
-        assert list_.pop_some(count, left) == popped
+        if chance.random() < 0.5:
+            assert list_.pop_some(count, left) == popped
+        else:
+            list_.drop(count, left)
     elif way == "set":
         index = chance.randrange(-len(plain), len(plain))
         list_.set(index, item)
