@@ -239,11 +239,11 @@ def test_a_leader_that_hands_over_finishes_what_it_has_begun(tmp_path: Path) -> 
 def test_long_pops_are_those_of_redis(
     both: tuple[Served, Reference], pop: bytes, count: bytes
 ) -> None:
-    popping = [pop, b"copy", count]
-    script = [b"EVAL", b"return redis.call(ARGV[1], KEYS[1], ARGV[2])", b"1", b"copy", pop, count]
+    popping = [pop, b"queue", count]
+    script = [b"EVAL", b"return redis.call(ARGV[1], KEYS[1], ARGV[2])", b"1", b"queue", pop, count]
     calls: list[Argv] = []
-    for way in ([popping], [script], [[b"MULTI"], popping, b"RPUSH copy x".split(), [b"EXEC"]]):
-        calls += [b"COPY l copy".split(), *way, b"LRANGE copy 0 -1".split(), [b"DEL", b"copy"]]
+    for way in ([popping], [script], [[b"MULTI"], popping, b"RPUSH queue x".split(), [b"EXEC"]]):
+        calls += [b"COPY l queue".split(), *way, b"LRANGE queue 0 -1".split(), [b"DEL", b"queue"]]
     ours, theirs = both
     for argv in calls:
         assert ours.call(argv) == theirs.call(argv), argv
