@@ -23,11 +23,24 @@ from respkv.replica.snapshot_keeper import (
     due_snapshots,
 )
 from respkv.system import system
+from respkv.system.portable import ONLY_WHEN_IDLE
 
 logger = logging.getLogger("respkv")
 
 AFTER_FAILURE_SECONDS: Final = 5  # until the next one begins by itself
-NICENESS: Final = 19  # of the process that builds them, unless room for the log runs out meanwhile
+NICENESS: Final = 19  # of the process that builds them; see `niceness_of`
+LONG_LOG_BYTES: Final = 100 << 20  # replaying so much takes seconds
+
+
+def niceness_of(log_bytes: int, is_awaited: bool, is_cramped: bool) -> int:
+    """Return how far a snapshot gives way: not if room for the log may run out meanwhile.
+
+    A long one that nobody waits for takes only idle cores. At any niceness a system would rather
+    leave it a core of its own, and let the server share one with a client.
+    """
+    if is_cramped:
+        return 0
+    return ONLY_WHEN_IDLE if log_bytes >= LONG_LOG_BYTES and not is_awaited else NICENESS
 
 
 class Snapshots:
@@ -66,7 +79,7 @@ class Snapshots:
         keepers = self._keepers()
         for keeper in keepers:
             keeper.leader_begun = 0  # a snapshot there would be older
-        self._start(keepers, then)
+        self._start(keepers, then, True)
 
     def start_due(self) -> None:
         """Start the snapshots that the log has grown long enough for."""
@@ -75,20 +88,22 @@ class Snapshots:
         between, is_cluster = self._config["snapshot-log-bytes"], self._config["cluster-enabled"]
         due = due_snapshots(self._keepers(), self._runtime.wal, between, oldest_only=is_cluster)
         if due:
-            self._start(due, None)
+            self._start(due, None, any([keeper.is_wanted for keeper in due]))
 
-    def _start(self, keepers: list[SnapshotKeeper], then: Callable[[bool], None] | None) -> None:
+    def _start(
+        self, keepers: list[SnapshotKeeper], then: Callable[[bool], None] | None, is_awaited: bool
+    ) -> None:
         if not self.running:
             self.running = True
-            self._spawn(self._run(keepers, then))
+            self._spawn(self._run(keepers, then, is_awaited))
 
     async def _run(
-        self, keepers: list[SnapshotKeeper], then: Callable[[bool], None] | None
+        self, keepers: list[SnapshotKeeper], then: Callable[[bool], None] | None, is_awaited: bool
     ) -> None:
         ok = False
         began = self.began = time.time()
         try:
-            ok = await self._build(keepers)
+            ok = await self._build(keepers, is_awaited)
             self.last_ok = ok
             self.last_seconds = int(time.time() - began)
             if ok:
@@ -99,7 +114,7 @@ class Snapshots:
             if then is not None:
                 then(ok)
 
-    async def _build(self, keepers: list[SnapshotKeeper]) -> bool:
+    async def _build(self, keepers: list[SnapshotKeeper], is_awaited: bool) -> bool:
         """Bring the partitions' snapshots up to date; return whether all are durable."""
         runtime, loop = self._runtime, asyncio.get_running_loop()
         begun: asyncio.Future[list[SnapshotJob] | None] = loop.create_future()
@@ -118,7 +133,7 @@ class Snapshots:
             str(os.getpid()),
             self._directory,
             str(self._config["databases"]),
-            str(0 if runtime.wal.is_cramped() else NICENESS),
+            str(niceness_of(runtime.wal.bytes_held(), is_awaited, runtime.wal.is_cramped())),
             ",".join([f"{job.partition}:{job.index}:{job.term}" for job in jobs]),
             *jobs[0].segments,
         ]

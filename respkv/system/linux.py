@@ -8,9 +8,11 @@ import signal
 import sys
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from respkv.system.portable import ONLY_WHEN_IDLE
 from respkv.system.posix import Posix
 
 _PR_SET_PDEATHSIG: Final = 1
@@ -40,6 +42,12 @@ class Linux(Posix):
 
     def end_with_parent(self) -> None:
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+
+    def lower_priority(self, niceness: int) -> None:
+        super().lower_priority(niceness)
+        if niceness >= ONLY_WHEN_IDLE:
+            with suppress(OSError):  # a sandbox may refuse it
+                os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
 
     def use_ascii_letters(self) -> None:
         if locale.getencoding() != "UTF-8":

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
 
 SELECTED_FILES_MAX: Final = 500  # `select` takes 512 on Windows
+ONLY_WHEN_IDLE: Final = 20  # a niceness: only cores that nobody else wants, where the system can
 
 
 class System(ABC):
