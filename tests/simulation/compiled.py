@@ -18,12 +18,8 @@ ROOT = Path(__file__).resolve().parent.parent.parent
 # The simulator has others in place of classes that these hold, or that they name.
 INTERPRETED = ("respkv/network/", "respkv/node/runtime.py", "respkv/replica/recover.py")
 BUSY_AS_WELL = (  # here, where a second brings few commands and many turns
-    "respkv/keyspace/dump.py",
-    *[f"respkv/log/{name}.py" for name in ("recovery", "segment", "snapshot")],
-    *[
-        f"respkv/node/{name}.py"
-        for name in ("cluster", "leader_calls", "moving", "node_users", "waiting")
-    ],
+    *[f"respkv/log/{name}.py" for name in ("recovery", "snapshot")],
+    *[f"respkv/node/{name}.py" for name in ("cluster", "leader_calls", "moving", "node_users")],
     *[f"respkv/replica/{name}.py" for name in ("snapshot_builder", "snapshot_keeper")],
     *[
         f"respkv/simulation/{name}.py"
