@@ -9,6 +9,7 @@ import argparse
 import asyncio
 import itertools
 import random
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -116,9 +117,11 @@ def main() -> int:
     parser.add_argument("--writers", type=int, default=16)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 16))
     options = parser.parse_args()
-    print(f"seed {options.seed}\n{Round.HEAD}")
-    with tempfile.TemporaryDirectory() as directory:
-        done = run(Path(directory), options.rounds, options.seed, options.writers, show=True)
+    directory = Path(tempfile.mkdtemp(prefix="respkv-growth-"))
+    print(f"seed {options.seed}; if a round fails, the logs stay in {directory}\n{Round.HEAD}")
+    done = run(directory, options.rounds, options.seed, options.writers, show=True)
+    if not done[-1].errors:
+        shutil.rmtree(directory)
     for round_ in done:
         for error in round_.errors:
             print(error)
