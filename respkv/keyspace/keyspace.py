@@ -616,7 +616,7 @@ class Keyspace:
         return _crc32(key, self._counter_seed) & COUNTER_MASK
 
     def _count_change(self, key: bytes) -> None:
-        number = _crc32(key, self._counter_seed) & COUNTER_MASK
+        number = self.counter_number(key)
         self.counters[number] = self.counters[number] + 1
 
     def _count_keys_of(self, *dbs: int) -> None:

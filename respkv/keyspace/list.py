@@ -206,8 +206,7 @@ class List(Container):
             block = self._blocks[at if left else -1 - at]
             if passed >= within:
                 break
-            if block.may_hold(item) and item in block.read():
-                candidates = block.read()
+            if block.may_hold(item) and item in (candidates := block.read()):
                 for step in range(min(block.count, within - passed)):
                     if candidates[step if left else -1 - step] != item:
                         continue

@@ -15,7 +15,7 @@ MAGIC: Final = b"rK"
 FRAME_VERSION: Final = 1  # of this layout; the messages inside have a version of their own
 _HEAD: Final = struct.Struct("<2sBBBI")  # magic, version, type, flags, bytes of the body
 _pack_head: Final = _HEAD.pack
-_HEAD_BYTES: Final = 9
+_HEAD_BYTES: Final[int] = _HEAD.size
 HEADER_BYTES: Final = _HEAD_BYTES + 4  # with the checksum
 BODY_BYTES_MAX: Final = 256 << 10
 

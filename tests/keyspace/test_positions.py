@@ -4,7 +4,13 @@ from random import Random
 
 import pytest
 
-from respkv.keyspace.positions import IN_DICT, Positions
+from respkv.keyspace.positions import IN_DICT, RECORD_BYTES, Positions
+
+
+def noted(positions: Positions) -> int:
+    """Return how many keys the index knows: a removed one must leave nothing behind."""
+    buckets = [bucket for tier in positions._tiers for bucket in tier.buckets if bucket]
+    return len(positions._first) + sum(map(len, buckets)) // RECORD_BYTES
 
 
 class Colliding(bytes):
@@ -31,4 +37,5 @@ def test_the_last_key_takes_the_position_of_a_removed_one(kind: type[bytes]) -> 
                 plain[at] = plain[-1]
                 plain.pop()
         assert positions.keys == plain
+        assert noted(positions) == len(plain)
         assert list(map(positions.position, plain)) == list(range(len(plain)))

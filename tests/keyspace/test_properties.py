@@ -5,6 +5,7 @@ from hypothesis import strategies as st
 
 from respkv.keyspace.keyspace import Keyspace
 from tests.keyspace.boxes import Box
+from tests.keyspace.test_positions import noted
 
 KEYS = [b"key%d" % number for number in range(12)]
 DATABASES = 3
@@ -59,6 +60,7 @@ def apply(keyspace: Keyspace, step: tuple[str, bytes, int]) -> object:
 def check(keyspace: Keyspace) -> None:
     """The three views of a database agree."""
     for database in keyspace.databases:
+        assert len(database.keys) == noted(database.positions)
         assert set(database.keys) == set(database.values)
         assert all(database.positions.position(key) == at for at, key in enumerate(database.keys))
         deadlines = database.deadlines
