@@ -46,8 +46,8 @@ class Guard:
         if not _is_address_or_local(request.url.hostname or ""):
             # Else a page could name its own host here, once that resolves to this machine.
             raise Problem(403, "Ask by an IP address or localhost, or set a password (requirepass)")
-        client = request.client
-        if self._protected and client is not None and not _is_loopback(client.host):
+        client = request.client  # None: it has reset the connection already
+        if self._protected and (client is None or not _is_loopback(client.host)):
             raise Problem(
                 403,
                 "Protected mode: without a password only this machine is served. Set requirepass, "

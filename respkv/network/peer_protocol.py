@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from respkv import __version__
 from respkv.errors import FrameError, PeerCodecError
+from respkv.network.ends import other_end
 from respkv.network.peer_auth import REASONS, Identity, Malformed, Refused, WrongVersion
 from respkv.wire.frames import FrameSplitter, pack_frame
 
@@ -95,9 +96,8 @@ class PeerProtocol:
         """Set the socket up; the other side now has a bounded time to say who it is."""
         self.transport = transport
         self.since_ms = int(time.time() * 1000)
-        peer = transport.get_extra_info("peername")
         if not self.address:
-            self.address = str(peer[0]) if peer else "?"
+            self.address = other_end(transport)[0]
         connected = transport.get_extra_info("socket")
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

@@ -11,6 +11,7 @@ import ssl
 from collections.abc import Callable
 from typing import Any, Final
 
+from respkv.network.ends import other_end
 from respkv.network.handshakes import Handshakes
 
 HANDSHAKE_SECONDS: Final = 10.0
@@ -206,8 +207,7 @@ class TlsTransport:
     def _report(self, error: OSError) -> None:
         if not self._has_failed:
             self._has_failed = True
-            peer = self.socket_transport.get_extra_info("peername")
-            self._on_failure(str(peer[0]) if peer else "?", error)
+            self._on_failure(other_end(self.socket_transport)[0], error)
 
     def _too_late(self) -> None:
         self._deadline = None

@@ -9,6 +9,7 @@ from typing import Any, Final
 from respkv.cluster.redirect import Entrance
 from respkv.config import BufferLimit
 from respkv.errors import CommandError
+from respkv.network.ends import is_from_this_machine, other_end, own_end
 from respkv.network.outlet import Outlet
 from respkv.node.backlog import CHUNK_BYTES, Backlog
 from respkv.node.dispatch import Dispatcher
@@ -71,11 +72,11 @@ class Connection(Dispatcher):
         """A client has connected: admit it, or say why not."""
         self._transport = transport
         self._outlet = Outlet(transport)
-        peer = transport.get_extra_info("peername")
-        local = transport.get_extra_info("sockname")
-        is_unix = self.is_unix = not isinstance(peer, tuple)
-        self.peer = f"{local}:0" if is_unix else f"{peer[0]}:{peer[1]}"
-        self.local = f"{local}:0" if is_unix else f"{local[0]}:{local[1]}"
+        path = transport.get_extra_info("sockname")
+        is_unix = self.is_unix = isinstance(path, (str, bytes))
+        peer, local = other_end(transport), own_end(transport)
+        self.peer = f"{path}:0" if is_unix else f"{peer[0]}:{peer[1]}"
+        self.local = f"{path}:0" if is_unix else f"{local[0]}:{local[1]}"
         self.is_tls = transport.get_extra_info("ssl_object") is not None
         connected = transport.get_extra_info("socket")
         if not is_unix and connected is not None:
@@ -85,7 +86,7 @@ class Connection(Dispatcher):
                 idle = min(seconds, KEEPALIVE_SECONDS_MAX)
                 if hasattr(socket, "TCP_KEEPIDLE"):  # not on macOS, where the system's time counts
                     connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, idle)
-        self.is_local = is_unix or peer[0] in ("127.0.0.1", "::1")
+        self.is_local = is_unix or is_from_this_machine(peer[0])
         refusal = self.node.admit(self, self.is_local)
         if refusal:
             transport.write(b"-" + refusal + b"\r\n")

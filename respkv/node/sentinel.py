@@ -11,6 +11,7 @@ from respkv.cluster.view import announced_node
 from respkv.commands.glob import Matcher, matcher
 from respkv.commands.table import unknown_command
 from respkv.errors import CommandError, WrongArity
+from respkv.network.ends import is_from_this_machine, other_end, own_end
 from respkv.network.listening import ListeningPorts
 from respkv.node.info import REDIS_VERSION
 from respkv.node.node import PROTECTED_TEXT, Node
@@ -198,9 +199,9 @@ class SentinelSession:
     def connection_made(self, transport: Any) -> None:
         """Take the client, unless protected mode keeps it out."""
         self._transport = transport
-        self._entrance = self._sentinel.entrance(transport.get_extra_info("sockname")[0])
+        self._entrance = self._sentinel.entrance(own_end(transport)[0])
         node = self._sentinel.node
-        is_local = transport.get_extra_info("peername")[0] in ("127.0.0.1", "::1")
+        is_local = is_from_this_machine(other_end(transport)[0])
         if not is_local and node.config["protected-mode"] and not node.users.asks_password:
             transport.write(encode(CommandError(PROTECTED_TEXT), 2))
             transport.close()
