@@ -1,4 +1,4 @@
-"""Reads replies of other servers with hiredis, and refuses malformed and endless ones."""
+"""Asks other servers: reads their replies with hiredis, and refuses malformed and endless ones."""
 
 import re
 from typing import TYPE_CHECKING, Any, Final
@@ -62,6 +62,17 @@ class ReplyReader:
         elif self._held > self._bytes_max:
             raise ValueError("a reply without an end")
         return reply
+
+
+def send_request(stream: "asyncio.StreamWriter", request: bytes) -> None:
+    """Write to a stream.
+
+    Raises:
+        ConnectionResetError: it has ended; uvloop itself would raise a RuntimeError.
+    """
+    if stream.is_closing():
+        raise ConnectionResetError("closed")
+    stream.write(request)
 
 
 async def read_reply(stream: "asyncio.StreamReader", replies: ReplyReader) -> Any:

@@ -12,7 +12,7 @@ from respkv.cluster.forming import FormingNode
 from respkv.cluster.joining import Answer
 from respkv.network.names import NameResolver
 from respkv.network.peer_tls import PeerTls
-from respkv.network.replies import ReplyReader, read_reply
+from respkv.network.replies import ReplyReader, read_reply, send_request
 from respkv.wire.run import encode_command
 
 logger = logging.getLogger("respkv")
@@ -63,7 +63,7 @@ async def _ask(peer: tuple[str, int], names: NameResolver, asked: bytes, tls: Pe
     try:
         reader, writer = await asyncio.wait_for(_connect(peer, names, tls), ANSWER_SECONDS)
         try:
-            writer.write(asked)
+            send_request(writer, asked)
             reply = read_reply(reader, ReplyReader(REPLY_BYTES_MAX))
             return _understood(await asyncio.wait_for(reply, ANSWER_SECONDS))
         finally:

@@ -74,6 +74,8 @@ async def _join_and_leave(
         await asyncio.to_thread(scene.trio.wait_ready)
     finally:
         newcomer.kill()
+        if "Traceback" in newcomer.log_text():  # then it has left the move standing
+            raise RuntimeError(f"the newcomer has failed:\n{newcomer.log_text()}")
 
 
 async def nobody_dies(scene: Scene) -> None:

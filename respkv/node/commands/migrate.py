@@ -18,7 +18,7 @@ from respkv.commands.keys import del_
 from respkv.commands.table import CONNECTION, TABLE, VARIES, WRITE, command
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.keyspace import Keyspace, Watched
-from respkv.network.replies import ReplyReader, read_reply
+from respkv.network.replies import ReplyReader, read_reply, send_request
 from respkv.node.asker import Asker
 from respkv.node.connection import Connection
 from respkv.node.dispatch import LATER
@@ -214,9 +214,9 @@ class Errand:
         doing = b"writing to"
         try:
             for greeting in greetings:
-                writer.write(encode_command(greeting))
+                send_request(writer, encode_command(greeting))
             for parcel in parcels:
-                writer.write(encode_command(self._restore(parcel)))
+                send_request(writer, encode_command(self._restore(parcel)))
                 async with asyncio.timeout(seconds):
                     await writer.drain()
             doing = b"reading from"
