@@ -420,6 +420,7 @@ class Wal:
         fs.sync_directory(directory)
         if self._segments:
             self.sync_file.close()
+            self._segments[-1].end = self._offset
         self.sync_file = file
         self._segments.append(segment)
         self._salt, self._offset, self._file_bytes = segment.salt, FIRST_BATCH_AT, size
@@ -495,6 +496,10 @@ class Wal:
     def bytes_held(self) -> int:
         """Return how many bytes all segments hold, without spares."""
         return sum(segment.size for segment in self._segments[:-1]) + self._offset
+
+    def bytes_used(self) -> int:
+        """Return how many of those are written: a snapshot closes a segment however empty it is."""
+        return sum(segment.end for segment in self._segments[:-1]) + self._offset
 
     @property
     def full(self) -> bool:

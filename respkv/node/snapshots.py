@@ -133,7 +133,7 @@ class Snapshots:
             str(os.getpid()),
             self._directory,
             str(self._config["databases"]),
-            str(niceness_of(runtime.wal.bytes_held(), is_awaited, runtime.wal.is_cramped())),
+            str(niceness_of(runtime.wal.bytes_used(), is_awaited, runtime.wal.is_cramped())),
             ",".join([f"{job.partition}:{job.index}:{job.term}" for job in jobs]),
             *jobs[0].segments,
         ]

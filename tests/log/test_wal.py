@@ -175,6 +175,19 @@ def test_a_restarted_node_knows_what_its_segments_are_needed_for() -> None:
     assert open_wal(disk.after_kill()).recovered[1].entries == [entry(1), entry(2)]
 
 
+def test_closed_segments_hold_their_whole_size_and_use_what_was_written() -> None:
+    disk = FaultyDisk(SeededChance(1))
+    wal = open_wal(disk)
+    for index in (1, 2, 3):
+        wal.add_entries(0, [entry(index)])
+        wal.write()
+        assert wal.roll()
+    wal.sync()
+    used = wal.bytes_used()
+    assert 3 * len(entry(1).payload) < used < 3 * SEGMENT_BYTES < wal.bytes_held()
+    assert open_wal(disk.after_kill()).bytes_used() == used
+
+
 def test_a_write_that_found_the_disk_full_can_be_tried_again_with_room() -> None:
     """Durability rule 9: nothing was written, so nothing is lost but time."""
     disk = FaultyDisk(SeededChance(1), capacity=SEGMENT_BYTES + 200)
