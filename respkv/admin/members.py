@@ -65,7 +65,9 @@ def watch(target: Target, deadline: float, show: Callable[[str], None]) -> dict[
         if line != shown:
             shown = line
             show(line)
-        wait(deadline, f"{line}; it goes on by itself")
+        down = ", ".join(each["address"] for each in seen["members"] if not each["up"])
+        advice = f". Not reached: {down}; respkv cluster check says what to do" if down else ""
+        wait(deadline, f"{line}; it goes on by itself{advice}")
 
 
 class Progress:

@@ -10,7 +10,7 @@ from pathlib import Path
 import hiredis
 import redis
 
-from tests.cluster.test_forming import wait_for_log
+from tests.cluster.test_forming import wait_for_log, wait_for_register
 from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import Trio, TrioProcess
@@ -70,6 +70,22 @@ def test_a_node_joins_and_another_one_leaves_under_load(tmp_path: Path) -> None:
         assert first.process.wait(30) != 0
         assert "was replaced or removed" in first.log_text()
         assert trio.faults_logged() == []
+
+
+def test_a_join_that_stands_still_names_the_node_that_is_down(tmp_path: Path) -> None:
+    with Trio(tmp_path) as trio:
+        wait_for_register(trio)
+        first = trio.nodes[0]
+        newcomer = TrioProcess(tmp_path / "new", "--cluster-join", address(first))
+        trio.nodes.append(newcomer)
+        newcomer.launch()
+        wait_for_log(newcomer, "respkv cluster add")
+        newcomer.kill()
+        standing = order(first, "add", address(newcomer), "--timeout", "3")
+        assert f"Not reached: {address(newcomer)}; respkv cluster check" in standing.stderr
+        newcomer.launch()
+        added = order(first, "add", address(newcomer))
+        assert added.returncode == 0, added.stderr
 
 
 def test_a_server_with_clients_becomes_the_first_of_three(tmp_path: Path) -> None:
