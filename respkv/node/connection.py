@@ -49,7 +49,6 @@ class Connection(Dispatcher):
         self.muted = False  # CLIENT REPLY OFF
         self.mute_next = 0  # CLIENT REPLY SKIP
         self._parser = RequestParser(node.config["proto-max-bulk-len"])
-        self._parser.authenticated = self.authenticated
         self._transport: Any = None
         self._outlet: Outlet | None = None
         self._reads_slowly = False  # too much waits in the transport
@@ -87,6 +86,7 @@ class Connection(Dispatcher):
                 if hasattr(socket, "TCP_KEEPIDLE"):  # not on macOS, where the system's time counts
                     connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, idle)
         self.is_local = is_unix or is_from_this_machine(peer[0])
+        self._forget_login()  # only now: a password may have been set during a handshake of TLS
         refusal = self.node.admit(self, self.is_local)
         if refusal:
             transport.write(b"-" + refusal + b"\r\n")
@@ -525,6 +525,9 @@ class Connection(Dispatcher):
         self.authenticated = True
         self._parser.authenticated = True
 
+    def _forget_login(self) -> None:
+        self.authenticated = self._parser.authenticated = not self.node.users.asks_password
+
     def reset(self) -> None:
         """RESET: as if newly connected."""
         self.end_transaction()
@@ -538,6 +541,5 @@ class Connection(Dispatcher):
         self.db = 0
         self.name = b""
         self.muted = False
-        self.authenticated = not self.node.users.asks_password
+        self._forget_login()
         self.node.users.begin(self)
-        self._parser.authenticated = self.authenticated

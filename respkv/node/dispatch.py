@@ -74,7 +74,6 @@ class Dispatcher(Session):
     def __init__(self, node: Node) -> None:
         super().__init__(node.next_client_id(), node.turn_time)
         self.node = node
-        self.authenticated = not node.users.asks_password
         # In a transaction, tracking, subscribed, or with limited rights: every command takes the
         # longer way.
         self._special = False

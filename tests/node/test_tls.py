@@ -13,7 +13,7 @@ import redis
 from tests.certificates import Authority, openssl
 from tests.conftest import ServerProcess
 from tests.node.tls import AT_ONCE, TlsServer
-from tests.patience import wait_until
+from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.ports import listening_port
 
 
@@ -164,6 +164,21 @@ def test_a_key_may_have_a_password(authority: Authority, tmp_path: Path) -> None
     assert "tls-key-file-pass is not its password" in log
     assert "sesame" not in log
     assert "barley" not in log
+
+
+def test_a_password_that_is_set_during_a_handshake_is_asked_for(
+    authority: Authority, tmp_path: Path
+) -> None:
+    """Protected mode lets another machine in once there is a password."""
+    context = ssl.create_default_context(cafile=authority.cert)
+    with TlsServer(tmp_path / "data", authority=authority, own=authority.issue("server")) as server:
+        context.load_cert_chain(server.client.cert, server.client.key)
+        address = ("127.0.0.1", server.tls_port)
+        with socket.create_connection(address, PATIENCE_SECONDS, ("127.0.0.5", 0)) as early:
+            assert server.ask(b"CONFIG SET requirepass secret", PATIENCE_SECONDS) == b"+OK\r\n"
+            with context.wrap_socket(early, server_hostname="localhost") as stranger:
+                stranger.sendall(b"SET k v\r\n")
+                assert stranger.recv(100).startswith(b"-NOAUTH")
 
 
 def test_a_directory_of_authorities(authority: Authority, tmp_path: Path) -> None:
