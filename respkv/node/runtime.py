@@ -59,7 +59,7 @@ class NodeRuntime(Runtime):
         self.seals = False  # the log is open: an empty batch seals it when it is idle
         self._seal_requested = False
         self._closed = False
-        syncer.attach(loop, self._synced)
+        syncer.attach(loop, self._synced, self.fail)
 
     def close(self) -> None:
         """Write nothing any more: the log is about to be closed."""

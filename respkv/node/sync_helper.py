@@ -14,13 +14,18 @@ import struct
 import time
 from collections.abc import Callable
 
+from respkv.errors import LogFailed
 from respkv.log.direct import BLOCK, STAGED_BYTES_MAX, write_blocks
 from respkv.log.files import File
-from respkv.node.syncing import OnSynced, Syncer
+from respkv.node.syncing import Fail, OnSynced, Syncer
 
 _REQUEST = struct.Struct("<QQ")  # LSN, where to write the staged blocks that follow, if any
 _FD = struct.Struct("@i")
 _ANSWER = struct.Struct("<Q?Id")  # LSN, whether it is written, errno (0: durable), seconds it took
+_ENDED = (
+    "the process that syncs the log has ended, perhaps killed for lack of memory, so the server "
+    "stops: start it again"
+)
 
 
 class SyncHelper(Syncer):
@@ -41,10 +46,10 @@ class SyncHelper(Syncer):
         self._socket = parent
         self._shared: File | None = None
 
-    def attach(self, loop: asyncio.AbstractEventLoop, on_synced: OnSynced) -> None:
-        """Have `on_synced(lsn, written, errno, seconds)` called for each sync, in the order asked."""
+    def attach(self, loop: asyncio.AbstractEventLoop, on_synced: OnSynced, fail: Fail) -> None:
+        """Listen for the process's answers, and for its end."""
         self._on_synced = on_synced
-        loop.add_reader(self._socket.fileno(), self._readable)
+        loop.add_reader(self._socket.fileno(), self._readable, loop, fail)
 
     def sync(self, file: File, lsn: int) -> None:
         """Ask for what is staged to be written, and for an fdatasync of `file`."""
@@ -63,10 +68,15 @@ class SyncHelper(Syncer):
         self._socket.close()
         os.waitpid(self.process_id, 0)
 
-    def _readable(self) -> None:
-        answer = self._socket.recv(_ANSWER.size)
+    def _readable(self, loop: asyncio.AbstractEventLoop, fail: Fail) -> None:
+        try:
+            answer = self._socket.recv(_ANSWER.size)
+        except ConnectionResetError:  # it has left a request unread
+            answer = b""
         if not answer:
-            raise ConnectionResetError("the process that syncs the log has ended")
+            loop.remove_reader(self._socket.fileno())
+            fail(LogFailed(_ENDED))
+            return
         lsn, written, error, seconds = _ANSWER.unpack(answer)
         if written and self._shared is not None:
             self._shared.staged_written()

@@ -10,6 +10,7 @@ from concurrent import futures
 from respkv.log.files import File
 
 OnSynced = Callable[[int, bool, int, float], None]
+Fail = Callable[[BaseException], None]
 
 
 class Syncer:
@@ -20,8 +21,11 @@ class Syncer:
         self._datasync = datasync
         self._on_synced: OnSynced = lambda lsn, written, error, seconds: None
 
-    def attach(self, loop: asyncio.AbstractEventLoop, on_synced: OnSynced) -> None:
-        """Have `on_synced(lsn, written, errno, seconds)` called for each sync, in the order asked."""
+    def attach(self, loop: asyncio.AbstractEventLoop, on_synced: OnSynced, fail: Fail) -> None:
+        """Have `on_synced(lsn, written, errno, seconds)` called for each sync, in the order asked.
+
+        `fail` is called if nothing can be synced any more.
+        """
         self._loop = loop
         self._on_synced = on_synced
         self._thread = futures.ThreadPoolExecutor(1)

@@ -11,6 +11,7 @@ from respkv.log import filesystem
 from respkv.log.files import DirectoryLocked
 from respkv.log.filesystem import RealFileSystem
 from tests.conftest import ServerProcess
+from tests.patience import PATIENCE_SECONDS
 from tests.processes.failing_sync import failing_sync_flag
 
 SYNCED_IN_THE_HELPER_FIRST = 200  # more than it takes until small batches are synced in the loop
@@ -68,6 +69,24 @@ def test_the_server_stops_and_never_acknowledges(
         with redis.Redis(port=server.port) as again:
             found = int(again.get("key") or 0)
         assert found in (acknowledged, acknowledged + 1)  # the last one's outcome is unknown
+
+
+@pytest.mark.parametrize("is_asked", [False, True])
+def test_the_server_stops_when_the_process_that_syncs_is_killed(
+    tmp_path: Path, is_asked: bool
+) -> None:
+    with ServerProcess(tmp_path / "data") as server:
+        assert server.ask(b"SET before 1") == b"+OK\r\n"
+        helper = helper_of(server)
+        if is_asked:
+            os.kill(helper, signal.SIGSTOP)
+            assert server.ask(b"SET unknown 1", seconds=0.2) == b""
+        os.kill(helper, signal.SIGKILL)
+        assert server.process.wait(PATIENCE_SECONDS) == 1
+        assert "the process that syncs the log has ended" in server.log.read_text()
+        assert "Traceback" not in server.log.read_text()
+        server.start()
+        assert server.ask(b"GET before") == b"$1\r\n1\r\n"
 
 
 def test_nobody_opens_a_directory_that_a_killed_server_still_writes_to(
