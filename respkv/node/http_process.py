@@ -52,19 +52,19 @@ class HttpProcess:
                 await self._changed.wait()
                 continue
             began = time.monotonic()
-            await self._run_once()
+            what = await self._run_once()
             if self._changed.is_set():
                 continue
             if time.monotonic() - began > LONG_ENOUGH_SECONDS:
                 pause = RESTART_SECONDS
-            logger.warning("the HTTP process has ended; it is started again in %.0f s", pause)
+            logger.warning("the HTTP process %s; it is started again in %.0f s", what, pause)
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._changed.wait(), pause)
             pause = min(2 * pause, RESTART_SECONDS_MAX)
 
-    async def _run_once(self) -> None:
+    def _start(self) -> "subprocess.Popen[bytes]":
         arguments, password = self._started_with
-        process = subprocess.Popen(
+        return subprocess.Popen(
             [*run_module("respkv"), "http", *arguments],
             stdin=subprocess.PIPE,
             env={  # every user can read arguments
@@ -74,7 +74,13 @@ class HttpProcess:
                 "RESPKV_HTTPS_KEY_PASS": self._config["tls-key-file-pass"],
             },
         )
-        self._process = process
+
+    async def _run_once(self) -> str:
+        """Run a process until it ends or the options change; return what has become of it."""
+        try:
+            process = self._process = self._start()
+        except (OSError, ValueError) as error:  # the second: a zero byte in a password
+            return f"cannot be started: {error}"
         ended = asyncio.create_task(asyncio.to_thread(process.wait))
         told = asyncio.create_task(self._changed.wait())
         try:
@@ -89,6 +95,7 @@ class HttpProcess:
             if not ended.done():
                 process.kill()
                 await ended
+        return "has ended"
 
     def _wanted(self) -> tuple[list[str], str]:
         """Return the process's arguments, or none if it should not run, and the password."""

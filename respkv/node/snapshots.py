@@ -127,24 +127,13 @@ class Snapshots:
             return True
         if self.comparing is not None:
             self.comparing.begun(jobs)
-        lock = self._fs.lock_descriptor(self._directory)
-        command = [
-            *run_module(self._child),
-            str(os.getpid()),
-            self._directory,
-            str(self._config["databases"]),
-            str(niceness_of(runtime.wal.bytes_used(), is_awaited, runtime.wal.is_cramped())),
-            ",".join([f"{job.partition}:{job.index}:{job.term}" for job in jobs]),
-            *jobs[0].segments,
-        ]
-        # Not by the event loop: uvloop forks, which takes the longer the more data there is, and the
-        # loop for Windows starts no processes.
-        process = subprocess.Popen(
-            command,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            pass_fds=system.inherited(lock),
-        )
+        try:
+            process = self._start_process(jobs, is_awaited)
+        except OSError as error:
+            logger.error("the snapshot process cannot be started: %s", error)
+            for keeper in keepers:
+                keeper.ended(False, lambda: None)
+            return False
         try:
             output, _ = await asyncio.to_thread(process.communicate)
         except asyncio.CancelledError:
@@ -181,3 +170,26 @@ class Snapshots:
             logger.error("the snapshot process ended with status %d", process.returncode)
             warn_of_snapshot(self._fs, self._directory)
         return not has_failed
+
+    def _start_process(
+        self, jobs: list[SnapshotJob], is_awaited: bool
+    ) -> "subprocess.Popen[bytes]":
+        wal = self._runtime.wal
+        lock = self._fs.lock_descriptor(self._directory)
+        command = [
+            *run_module(self._child),
+            str(os.getpid()),
+            self._directory,
+            str(self._config["databases"]),
+            str(niceness_of(wal.bytes_used(), is_awaited, wal.is_cramped())),
+            ",".join([f"{job.partition}:{job.index}:{job.term}" for job in jobs]),
+            *jobs[0].segments,
+        ]
+        # Not by the event loop: uvloop forks, which takes the longer the more data there is, and the
+        # loop for Windows starts no processes.
+        return subprocess.Popen(
+            command,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            pass_fds=system.inherited(lock),
+        )

@@ -55,6 +55,18 @@ def test_http_is_served_beside_the_server_and_ends_with_it(tmp_path):
         assert "secret" not in server.log.read_text()
 
 
+def test_the_server_goes_on_while_its_http_process_cannot_be_started(tmp_path):
+    port = listening_port()
+    with (
+        ServerProcess(tmp_path / "data", "--http-port", str(port)) as server,
+        redis.Redis(port=server.port) as client,
+    ):
+        client.config_set("requirepass", "no environment takes\0this")
+        wait_until(lambda: "cannot be started" in server.log.read_text(), server.log.read_text)
+        client.config_set("requirepass", "secret")
+        wait_until(lambda: answers(port, password="secret") == 200, server.log.read_text)
+
+
 def test_more_connections_than_the_limit_of_open_files_allows_at_first(server):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     low = len(os.listdir("/proc/self/fd")) + 100  # this process has to start the other with it

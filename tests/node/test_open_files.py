@@ -1,6 +1,8 @@
 """However many connect, files are left for the log and its snapshots (`node/open_files.py`)."""
 
 import contextlib
+import os
+import resource
 import socket
 import sys
 from collections.abc import Iterator
@@ -9,6 +11,7 @@ from pathlib import Path
 import pytest
 import redis
 
+from respkv.log.spares import SPARES_KEPT
 from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS, wait_until
 
@@ -58,6 +61,22 @@ def test_connections_use_no_file_that_the_log_needs(tmp_path: Path, by_path: boo
             assert idle[0].recv(100) == b"+PONG\r\n"
         wait_until(lambda: client.info("clients")["connected_clients"] == 1)
         assert server.ask(b"PING") == b"+PONG\r\n"
+
+
+def test_a_snapshot_whose_process_cannot_be_started_fails_alone(tmp_path: Path) -> None:
+    with ServerProcess(tmp_path / "data") as server, redis.Redis(port=server.port) as client:
+        assert client.set("key", "kept")
+        pid = server.process.pid
+        wait_until(lambda: len(list(server.directory.glob("spare-*"))) == SPARES_KEPT)
+        limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+        few = len(os.listdir(f"/proc/{pid}/fd")) + 3  # enough for the log, and not for two pipes
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (few, limits[1]))
+        with pytest.raises(redis.ResponseError, match="could not be written"):
+            client.save()
+        assert "Too many open files" in server.log.read_text()
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+        assert client.save()
+        assert client.get("key") == b"kept"
 
 
 def test_a_low_soft_limit_is_raised(tmp_path: Path) -> None:
