@@ -4,6 +4,7 @@ import base64
 import binascii
 import hmac
 import ipaddress
+import re
 from typing import Final
 
 from starlette.requests import Request
@@ -13,6 +14,7 @@ from respkv.http.problems import Problem, refuse
 
 OPEN_TO_ALL: Final = ("/health/",)  # for load balancers and kubelets, which know no password
 SAFE_METHODS: Final = frozenset(("GET", "HEAD", "OPTIONS"))
+_PORT: Final = re.compile(r":[0-9]*$")
 
 
 class Guard:
@@ -43,7 +45,8 @@ class Guard:
                     {"WWW-Authenticate": 'Basic realm="respkv", charset="UTF-8"'},
                 )
             return
-        if not _is_address_or_local(request.url.hostname or ""):
+        # Not `request.url`, which has this server's address in place of a name that it cannot read.
+        if not _is_address_or_local(request.headers.get("host", "localhost")):
             # Else a page could name its own host here, once that resolves to this machine.
             raise Problem(403, "Ask by an IP address or localhost, or set a password (requirepass)")
         client = request.client  # None: it has reset the connection already
@@ -90,11 +93,12 @@ def _is_loopback(host: str) -> bool:
         return False
 
 
-def _is_address_or_local(host: str) -> bool:
+def _is_address_or_local(host_header: str) -> bool:
+    host = _PORT.sub("", host_header.lower())
     if host == "localhost" or host.endswith(".localhost"):
         return True
     try:
-        ipaddress.ip_address(host)
+        ipaddress.ip_address(host.strip("[]"))
     except ValueError:
         return False
     return True
