@@ -291,8 +291,12 @@ class NodeUsers:
     def password_changed(self) -> None:
         """CONFIG SET has changed requirepass."""
         for client in list(self._clients.values()):
-            if client.name == HTTP_CLIENT and self._is_shut_out(client):
-                self._close(client)
+            self.close_outdated_http(client)
+
+    def close_outdated_http(self, client: Session) -> None:
+        """Close a connection of HTTP that could not log in any more; it says its name after that."""
+        if client.name == HTTP_CLIENT and self._is_shut_out(client):
+            self._close(client)
 
     def may_stay(self, client: Session) -> bool:
         """Return whether a client's user exists, and may hear all that it has subscribed to."""

@@ -1,5 +1,6 @@
 """A user with all commands gets at the keys of others by none of them."""
 
+import socket
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
@@ -13,6 +14,7 @@ from respkv.commands.table import CONNECTION, INTERNAL, TABLE
 from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.ports import listening_port
+from tests.processes.trio import replies_of
 from tests.users.talking import Talk
 
 LIBRARY = (
@@ -149,3 +151,18 @@ def test_http_loses_its_way_in_when_default_does(tmp_path: Path) -> None:
         assert status() == 403
         assert admin("ACL SETUSER default allkeys >sesame") == b"OK"
         assert status() == 503
+
+
+@pytest.mark.parametrize("change", ["CONFIG SET requirepass sesame", "ACL SETUSER default >sesame"])
+@pytest.mark.parametrize("naming", [b"CLIENT SETNAME", b"HELLO 2 SETNAME"])
+def test_so_does_a_connection_of_http_that_has_not_said_its_name_yet(
+    tmp_path: Path, change: str, naming: bytes
+) -> None:
+    with (
+        ServerProcess(tmp_path / "data") as server,
+        socket.create_connection(("127.0.0.1", server.port), PATIENCE_SECONDS) as early,
+        Talk(server) as admin,
+    ):
+        assert admin(change) == b"OK"
+        early.sendall(naming + b" respkv-http\r\n")
+        assert replies_of(early, 2)[-1] == "closed"

@@ -30,6 +30,7 @@ def client_id(session: Connection, argv: Argv) -> Reply:
 def client_setname(session: Connection, argv: Argv) -> Reply:
     """Name this connection, for CLIENT LIST."""
     session.name = checked_name(argv[2])
+    session.node.users.close_outdated_http(session)
     return OK
 
 

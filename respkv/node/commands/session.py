@@ -106,6 +106,7 @@ def hello(session: Connection, argv: Argv) -> Reply:
             b"HELLO AUTH <user> <pass> option can be used to authenticate the client and "
             b"select the RESP protocol version at the same time"
         )
+    session.node.users.close_outdated_http(session)
     session.resp = version
     return {
         b"server": b"redis",
