@@ -337,7 +337,7 @@ class Supervisor:
                 asked = json.loads(lines.readline())
             try:
                 answer = self._obey(asked["verb"], asked["node"])
-            except DevError as error:
+            except (DevError, OSError) as error:
                 answer = {"error": str(error)}
             connection.sendall(json.dumps(answer).encode() + b"\n")
         except (OSError, ValueError, KeyError, TypeError):

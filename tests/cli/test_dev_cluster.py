@@ -208,6 +208,14 @@ def test_orders_that_make_no_sense_say_what_does() -> None:
         assert f"stop --port {port}" in refusal("--port", port, "--ephemeral")
 
 
+def test_a_node_that_cannot_be_started_again_says_why(tmp_path: Path) -> None:
+    with DevCluster("--dir", str(tmp_path)) as cluster:
+        cluster.order("kill", "1")
+        (tmp_path / "node-1.log").unlink()
+        (tmp_path / "node-1.log").mkdir()
+        assert "Is a directory" in refusal("start", "1", "--port", str(cluster.port))
+
+
 def test_without_a_cluster_orders_say_how_to_start_one(tmp_path: Path) -> None:
     port = str(free_ports(3))
     assert f"start one with respkv dev-cluster --port {port}" in refusal("stop", "--port", port)
