@@ -64,7 +64,10 @@ FROM_BROWSERS: Final = frozenset((b"POST", b"HOST:"))
 LOOKS_AT_KEYS: Final = frozenset((b"DEBUG", b"CLUSTER|COUNTKEYSINSLOT", b"CLUSTER|GETKEYSINSLOT"))
 AHEAD_SECONDS: Final = 0.001  # until they look again
 # Others answer them.
-NOT_QUEUED: Final = frozenset(b"ACL|DELUSER ACL|LOAD ACL|SAVE ACL|SETUSER MIGRATE".split())
+NOT_QUEUED: Final = frozenset(
+    b"ACL|DELUSER ACL|LOAD ACL|SAVE ACL|SETUSER MIGRATE CLUSTER|FORGET CLUSTER|MEET RESPKV.MEMBERS "
+    b"RESPKV.REPLACE".split()
+)
 LATER: Final = object()  # returned by a handler that answers later, and then calls `go_on`
 
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import socket
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,7 +12,7 @@ import pytest
 from tests.cluster.test_forming import wait_for_log
 from tests.cluster.test_growing import address, order
 from tests.patience import PATIENCE_SECONDS, wait_until
-from tests.processes.trio import Trio, TrioProcess
+from tests.processes.trio import Trio, TrioProcess, replies_of
 
 VALUE = bytes(range(256)) * 4096
 
@@ -93,6 +94,22 @@ def test_a_copy_moves_no_faster_than_allowed_and_comes_back(four: Trio) -> None:
     done(first, "rebalance")
     assert members(first) == before
     assert four.at_leader(b"GET", b"key:7") == b"7" + VALUE
+
+
+def test_orders_are_refused_in_transactions_and_scripts(four: Trio) -> None:
+    first, other, *_ = four.nodes
+    for words in (
+        ("RESPKV.MEMBERS", "DRAIN", address(other)),
+        ("RESPKV.REPLACE", address(other), "new"),
+        ("CLUSTER", "FORGET", address(other)),
+        ("CLUSTER", "MEET", "127.0.0.1", str(other.port)),
+    ):
+        with socket.create_connection(("127.0.0.1", first.port), PATIENCE_SECONDS) as client:
+            client.sendall(f"MULTI\r\n{' '.join(words)}\r\nEXEC\r\n".encode())
+            assert str(replies_of(client, 3)[1]) == "ERR Command not allowed inside a transaction"
+        called = first.call("EVAL", "return redis.call(unpack(ARGV))", "0", *words)
+        assert "from script" in str(called)
+    assert "nothing is wrong: 4 nodes" in done(first, "check")
 
 
 def test_redis_cli_adds_and_removes_a_node_and_moves_no_slot(tmp_path: Path) -> None:
