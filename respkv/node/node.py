@@ -194,13 +194,17 @@ class Node:
         if len(self.clients) >= self.config["maxclients"]:
             self.connections_rejected += 1
             return b"ERR max number of clients reached"
-        if not (is_local or self.users.asks_password or not self.config["protected-mode"]):
+        if self.keeps_out(is_local):
             self.connections_rejected += 1
             return PROTECTED_TEXT
         client.reads_followers = self.config["replica-reads"]
         self.clients[client.id] = client
         self.users.begin(client)  # from now on it is told of changes
         return b""
+
+    def keeps_out(self, is_local: bool) -> bool:
+        """Return whether protected mode refuses a client, at whichever port."""
+        return not (is_local or self.users.asks_password or not self.config["protected-mode"])
 
     def warn_of_browser(self, client: Session) -> None:
         """Log that a client was closed for speaking HTTP, once in a while."""

@@ -200,9 +200,7 @@ class SentinelSession:
         """Take the client, unless protected mode keeps it out."""
         self._transport = transport
         self._entrance = self._sentinel.entrance(own_end(transport)[0])
-        node = self._sentinel.node
-        is_local = is_from_this_machine(other_end(transport)[0])
-        if not is_local and node.config["protected-mode"] and not node.users.asks_password:
+        if self._sentinel.node.keeps_out(is_from_this_machine(other_end(transport)[0])):
             transport.write(encode(CommandError(PROTECTED_TEXT), 2))
             transport.close()
             return

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import select
 import socket
-import struct
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -16,7 +15,7 @@ import redis.asyncio
 
 from respkv.wire.run import encode_command
 from tests.patience import wait_until
-from tests.processes.trio import Trio, TrioProcess
+from tests.processes.trio import Trio, TrioProcess, reset
 
 PATIENCE_SECONDS = 20
 
@@ -177,9 +176,7 @@ def test_who_leaves_before_its_transaction_subscribes_is_no_subscriber(tmp_path:
                     leaving.send(*words)
                 for _ in range(3):
                     leaving.hear()
-                at_once = struct.pack("ii", 1, 0)  # half closed, it would still be answered
-                leaving.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, at_once)
-                leaving.connection.close()
+                reset(leaving.connection)  # half closed, it would still be answered
                 wait_until(lambda: b"id=%d " % number not in leader.call("CLIENT", "LIST"))
             finally:
                 for node in others:

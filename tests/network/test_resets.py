@@ -3,7 +3,6 @@
 import asyncio
 import signal
 import socket
-import struct
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -21,13 +20,9 @@ from tests.conftest import ServerProcess
 from tests.http.serving import HttpServer
 from tests.patience import PATIENCE_SECONDS
 from tests.processes.ports import listening_port
+from tests.processes.trio import reset
 
 ELSEWHERE = "127.0.0.5"  # to a node; `respkv http` takes all of 127.0.0.0/8 for this machine
-
-
-def reset(connection: socket.socket) -> None:
-    connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-    connection.close()
 
 
 @contextmanager

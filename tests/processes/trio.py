@@ -6,6 +6,7 @@ import json
 import os
 import signal
 import socket
+import struct
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -109,6 +110,12 @@ def replies_of(connection: socket.socket, count: int) -> list[Any]:
             return [*replies, "closed"]
         reader.feed(data)
     return replies
+
+
+def reset(connection: socket.socket) -> None:
+    """Close it by a reset, as a process does that is killed with bytes unread."""
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    connection.close()
 
 
 def first_leaders(directory: Path) -> list[tuple[int, Member]]:
