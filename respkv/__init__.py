@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from respkv.compiled import use_compiled_modules
 
 __all__ = ["Cluster", "Error", "Node", "Server", "__version__"]
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 
 is_compiled = use_compiled_modules()
 

@@ -69,8 +69,8 @@ async def network(size: int, per_turn: int, turns: int) -> None:
         if one.links[2].up and two.links[1].up:
             up.set()
 
-    one = PeerNetwork(1, "one", "cluster", b"secret", on_reply, came_up, QUEUE_BYTES)
-    two = PeerNetwork(2, "two", "cluster", b"secret", on_append, came_up, QUEUE_BYTES)
+    one = PeerNetwork(1, "one", "cluster", b"secret", on_reply, came_up, QUEUE_BYTES, lambda: 1)
+    two = PeerNetwork(2, "two", "cluster", b"secret", on_append, came_up, QUEUE_BYTES, lambda: 1)
     ports = one.listen(HOST, 0), two.listen(HOST, 0)
     one.set_peer(2, "two", HOST, ports[1])
     two.set_peer(1, "one", HOST, ports[0])

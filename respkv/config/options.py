@@ -273,6 +273,13 @@ _OPTIONS: Final = (
     ),
     Option("cluster-zone", "", str, False, "where this node is; copies go to several zones"),
     Option(
+        "cluster-election-timeout-ms",
+        "600",
+        texts.number(600, 60_000),
+        True,
+        "milliseconds without a leader's heartbeat before an election; raise it on slow disks or links",
+    ),
+    Option(
         "cluster-hold-ms",
         "1500",
         texts.number(0, 3_600_000),

@@ -9,7 +9,7 @@ from typing import Final
 
 from respkv.clock import Chance
 from respkv.consensus.configuration import Configuration, ConfigurationHistory
-from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS, ElectionTimer
+from respkv.consensus.election_timer import ElectionTimer
 from respkv.consensus.entry_log import EntryLog
 from respkv.consensus.followers import Followers
 from respkv.consensus.messages import (
@@ -134,6 +134,10 @@ class Raft:
 
     # --- what the owner calls ----------------------------------------------------------------
 
+    def set_election_timeout(self, ticks: int) -> None:
+        """Set this member's election timeout; members of a group may use different ones."""
+        self._timer.set_timeout(ticks)
+
     def tick(self) -> bool:
         """Count one heartbeat interval; return whether `ready` has something new."""
         self._timer.tick()
@@ -146,7 +150,7 @@ class Raft:
         if self.role != LEADER:
             return True
         self._transfer_ticks += 1
-        if self._transfer_ticks >= ELECTION_TIMEOUT_TICKS:
+        if self._transfer_ticks >= self._timer.timeout_ticks:
             self._transfer_to = 0
             self.is_handing_over = False
         busy = self._transfer_to != 0
@@ -592,7 +596,7 @@ class Raft:
     def start_pre_vote(self) -> None:
         """Ask whether an election could be won; asking deposes no live leader (thesis 9.6)."""
         self.leader_id = 0
-        self._timer.draw()
+        self._timer.draw(leaderless=True)
         if not self._votes_here:
             return
         self.role = PRE_CANDIDATE

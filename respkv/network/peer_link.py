@@ -29,10 +29,14 @@ from respkv.replica.peer_codec import PeerMessage
 RECONNECT_SECONDS_MIN: Final = 0.01
 RECONNECT_SECONDS_MAX: Final = 0.5
 CONNECT_SECONDS: Final = 1.0
-DOWN_AFTER_SECONDS: Final = 0.1  # a lost link that is not open again by then counts as down
 WRITE_BYTES_MAX: Final = 512 << 10  # one write
 # While the link is down the queue is short: most messages are out of date when it is up again.
 DOWN_QUEUE_BYTES_MAX: Final = 256 << 10
+
+
+def link_grace_ms(election_timeout_ms: int) -> int:
+    """Return how long a lost link may take to reopen before its peer counts as down."""
+    return election_timeout_ms // 6
 
 
 class DialingProtocol(PeerProtocol):
@@ -92,7 +96,7 @@ class DialingProtocol(PeerProtocol):
 
 
 class PeerLink:
-    """Dials until `close`. A lost link stays `up` until dialing fails, or for at most 100 ms.
+    """Dials until `close`. A lost link stays `up` until dialing fails, or for `grace_seconds()`.
 
     For a new link `up` is None for as long. So a peer that has never been reached is reported as
     down, too.
@@ -108,6 +112,7 @@ class PeerLink:
         names: NameResolver,
         announcement: Callable[[], bytes],
         tls: PeerTls,
+        grace_seconds: Callable[[], float],
     ) -> None:
         self.identity = identity
         self.refusals = refusals
@@ -119,6 +124,7 @@ class PeerLink:
         self._on_state = on_state
         self._names = names
         self._tls = tls
+        self._grace_seconds = grace_seconds
         self.announcement = announcement
         self._loop = asyncio.get_running_loop()
         # Node id, hosts, port, and if it wants TLS.
@@ -152,7 +158,7 @@ class PeerLink:
                 self.hang_up()
             self._target = target
         if self._task is None:
-            self._down_timer = self._loop.call_later(DOWN_AFTER_SECONDS, self._down)
+            self._down_timer = self._loop.call_later(self._grace_seconds(), self._down)
             self._task = self._loop.create_task(self._keep_dialing())
             self._task.add_done_callback(_report_failure)
         self.dial_soon()
@@ -261,7 +267,7 @@ class PeerLink:
         self.publications.clear()
         self.queue.bytes_max = DOWN_QUEUE_BYTES_MAX
         if not self._closing and self._down_timer is None:
-            self._down_timer = self._loop.call_later(DOWN_AFTER_SECONDS, self._down)
+            self._down_timer = self._loop.call_later(self._grace_seconds(), self._down)
 
     def _down(self) -> None:
         self._down_timer = None
@@ -307,7 +313,7 @@ class PeerLink:
     async def _connect(self, host: str, address: str) -> DialingProtocol | None:
         node_id, _, port, wants_tls = self._target
         with contextlib.suppress(OSError, TimeoutError):
-            async with asyncio.timeout(CONNECT_SECONDS):
+            async with asyncio.timeout(max(CONNECT_SECONDS, self._grace_seconds())):
                 _, made = await self._loop.create_connection(
                     lambda: self._tls.dialed(self._dialing(host, port, node_id), wants_tls),
                     address,

@@ -135,7 +135,8 @@ class PeerNetwork:
 
     `on_message(partition, message)`, `on_state(number, up)`, `on_announcement(body)` and
     `on_publication(channel, message)` are called from the event loop and must not raise. `secret` is
-    never logged. `resolve` is asked for names.
+    never logged. `resolve` is asked for names, and `grace_seconds` for how long a lost link may
+    take to reopen before `on_state` reports it down.
     """
 
     def __init__(
@@ -147,6 +148,7 @@ class PeerNetwork:
         on_message: Callable[[int, PeerMessage], None],
         on_state: Callable[[int, bool], None],
         queue_bytes_max: int,
+        grace_seconds: Callable[[], float],
         introduction: bytes = b"",
         resolve: Resolve = socket.getaddrinfo,
         tls: PeerTls | None = None,
@@ -169,6 +171,7 @@ class PeerNetwork:
         self.links: dict[int, PeerLink] = {}  # by the peer's number
         self._on_state = on_state
         self._queue_bytes_max = queue_bytes_max
+        self._grace_seconds = grace_seconds
         self._unflushed: set[PeerLink] = set()
         self._closing = False
         self._ports = ListeningPorts(
@@ -211,6 +214,7 @@ class PeerNetwork:
                 self._names,
                 lambda: self.announcement,
                 self._tls,
+                self._grace_seconds,
             )
             self.links[number] = link
         hosts = dict.fromkeys([known for known in (host, *others) if known])

@@ -28,6 +28,7 @@ from respkv.log.damage import ForeignDirectory
 from respkv.log.files import FileSystem
 from respkv.log.snapshot import remove_strays
 from respkv.network.peer_auth import CopiedNode, Malformed
+from respkv.network.peer_link import link_grace_ms
 from respkv.network.peer_network import PeerNetwork
 from respkv.node.cluster_service import Follower, Link, Publications
 from respkv.node.forming import form
@@ -200,6 +201,7 @@ class Cluster:
             self.partitions.take_message,
             self.partitions.peer_state,
             self.node.config["cluster-peer-queue-bytes"],
+            lambda: link_grace_ms(self.node.config["cluster-election-timeout-ms"]) / 1000,
             introduction,
             tls=self.node.certificates.links,
         )

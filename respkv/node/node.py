@@ -14,6 +14,7 @@ from respkv.commands.table import (
     resolve_logged,
 )
 from respkv.config import BufferLimit, Config
+from respkv.consensus.election_timer import TICK_MS
 from respkv.errors import CommandError
 from respkv.keyspace.accesses import Accesses
 from respkv.keyspace.keyspace import Change
@@ -339,9 +340,15 @@ class Node:
         self.tracking.forget_surplus()
         self._follow_memory()
         for replica in self.replicas():
-            replica.hold_ms = config["cluster-hold-ms"]
-            replica.busy_after_ms = config["busy-reply-threshold"]
+            self._configure(replica)
         self.on_config_changed()
+
+    def _configure(self, replica: Replica) -> None:
+        """Apply the options that CONFIG SET may change to a replica."""
+        config = self.config
+        replica.hold_ms = config["cluster-hold-ms"]
+        replica.busy_after_ms = config["busy-reply-threshold"]
+        replica.raft.set_election_timeout(-(-config["cluster-election-timeout-ms"] // TICK_MS))
 
     def _follow_memory(self) -> None:
         config = self.config
@@ -361,8 +368,7 @@ class Node:
     def adopt(self, replica: Replica) -> None:
         """Give a new replica this node's options and statistics."""
         replica.sweeps = self.sweeps
-        replica.hold_ms = self.config["cluster-hold-ms"]
-        replica.busy_after_ms = self.config["busy-reply-threshold"]
+        self._configure(replica)
         replica.keyspace.limits = self.limits
         replica.keyspace.usage = self.usage
         replica.keyspace.follow_accesses(self.accesses)

@@ -5,7 +5,7 @@ from functools import partial
 from typing import Final
 
 from respkv.commands.table import Command
-from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
+from respkv.consensus.election_timer import PROMISE_TICKS, TICK_MS
 from respkv.errors import CommandError, LogTimeBehind, NotLeader, NotReady, TakesLong, TryAgain
 from respkv.keyspace.keyspace import Watched
 from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, count_commands
@@ -15,10 +15,9 @@ from respkv.replica.waits import Waits
 from respkv.wire.reply import Reply
 
 LONG_ON_FOLLOWER: Final = b"ERR a script that takes long is run by the leader only: send READWRITE"
-TICK_MS: Final = 100
-# A voter counts its election timeout in ticks, and the first of them may come at once. Its clock
+# A voter counts its promise in ticks, and the first of them may come at once. Its clock
 # may also run an eighth faster than this one's.
-LEASE_MS: Final = (ELECTION_TIMEOUT_TICKS - 1) * TICK_MS * 4 // 5
+LEASE_MS: Final = (PROMISE_TICKS - 1) * TICK_MS * 4 // 5
 
 
 class Reading(Waits):

@@ -5,13 +5,13 @@ from functools import partial
 from typing import Generic, TypeVar
 
 from respkv.cluster.joining import Answer
+from respkv.network.peer_link import link_grace_ms
 from respkv.replica.snapshot_transfer import SnapshotChunk
 from respkv.simulation.host import PORT_BASE
 from respkv.simulation.machine import Machine
 from respkv.simulation.peers import Frame
 from respkv.simulation.world import MILLISECOND, Addressed, Network, World
 
-NOT_BACK = 100 * MILLISECOND  # for so long, a lost connection with a peer says nothing
 RESENT = 200 * MILLISECOND  # what TCP takes to repeat a lost packet
 
 Kind = TypeVar("Kind", bound=Machine)
@@ -91,7 +91,6 @@ class Machines(Generic[Kind]):
     def node_died(self, node: Kind, power_loss: bool) -> None:
         """The others notice it, sooner or later."""
         number = node.number
-        delay = NOT_BACK if power_loss else MILLISECOND  # a machine that runs refuses at once
 
         def look(other: Kind) -> None:
             if not (node.booted and node.number == number):
@@ -99,7 +98,9 @@ class Machines(Generic[Kind]):
 
         for other in self.nodes.values():
             if other.booted:
-                other.later(delay, partial(look, other))
+                grace_ms = link_grace_ms(other.config["cluster-election-timeout-ms"])
+                delay_ms = grace_ms if power_loss else 1  # a machine that runs refuses at once
+                other.later(delay_ms * MILLISECOND, partial(look, other))
 
     def restart(self, node: Kind) -> None:
         """Start a node again, unless it runs, or is gone for good."""

@@ -31,7 +31,7 @@ class Names:
 def network(number: int, names: Names, states: list[tuple[int, bool]]) -> PeerNetwork:
     return PeerNetwork(
         number, f"node-{number}", "cluster", b"secret", lambda *_: None,
-        lambda peer, up: states.append((peer, up)), 1 << 20, resolve=names,
+        lambda peer, up: states.append((peer, up)), 1 << 20, lambda: 0.1, resolve=names,
     )  # fmt: skip
 
 

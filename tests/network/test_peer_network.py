@@ -12,7 +12,7 @@ import uvloop
 
 from respkv.consensus.messages import APPEND, HEARTBEAT, Message
 from respkv.entry import SEMANTICS, Entry
-from respkv.network import peer_link, peer_protocol
+from respkv.network import peer_protocol
 from respkv.network.peer_auth import NONCE_BYTES, Acceptor, Dialer, Identity
 from respkv.network.peer_network import STRANGERS_MAX, PeerNetwork
 from respkv.network.peer_protocol import CHALLENGE, HELLO, PROOF, REFUSAL, SLICE_BYTES, WELCOME
@@ -84,6 +84,7 @@ class Node:
         self.network = PeerNetwork(
             number, f"node-{number}", cluster_id, secret, self._message, self._state,
             queue_bytes_max,
+            lambda: PATIENCE_SECONDS,  # down only when dialing fails, not when this process stalls
         )  # fmt: skip
 
     def _message(self, partition: int, message: PeerMessage) -> None:
@@ -139,9 +140,7 @@ class Cluster:
 
 
 @pytest.fixture
-async def cluster(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Cluster]:
-    # A link is down only when dialing fails, not when this process stands still during a handshake.
-    monkeypatch.setattr(peer_link, "DOWN_AFTER_SECONDS", PATIENCE_SECONDS)
+async def cluster() -> AsyncIterator[Cluster]:
     cluster = Cluster()
     logger = logging.getLogger("respkv")
     logger.addHandler(cluster.happenings)

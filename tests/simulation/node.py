@@ -49,7 +49,10 @@ class SimulatedNode(Machine):
 
     def __init__(self, cluster: "Cluster", number: int) -> None:
         self.simulation = cluster
+        timeouts_ms = cluster.troubles.election_timeouts_ms
+        timeout_ms = timeouts_ms[(cluster.world.seed + number) % len(timeouts_ms)]
         options = {
+            "cluster-election-timeout-ms": f"{timeout_ms}",
             "cluster-peers" if number <= cluster.size else "cluster-join": addresses_of(
                 cluster.size
             ),

@@ -18,7 +18,7 @@ from pathlib import Path
 from respkv.replica import transaction
 from respkv.simulation.faulty_disk import SimulatedCrash
 from tests.reports import commit, write_report
-from tests.simulation.cluster import Cluster
+from tests.simulation.cluster import HEAL_SECONDS, Cluster
 from tests.simulation.report import Totals
 from tests.simulation.troubles import profile_of
 
@@ -59,12 +59,19 @@ def run_seed(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> R
     return Result(seed, cluster.world.counts, cluster.world.trace, failure)
 
 
+def _run_length(text: str) -> int:
+    """Parse --seconds. A run without time to heal would report violations that are none."""
+    if int(text) <= HEAL_SECONDS:
+        raise argparse.ArgumentTypeError(f"use more than {HEAL_SECONDS}: healing takes that long")
+    return int(text)
+
+
 def parser_of(name: str, seconds: int) -> argparse.ArgumentParser:
     """Return the options that every simulation has."""
     parser = argparse.ArgumentParser(prog=f"python -m {name}")
     parser.add_argument("--seed", type=int)
     parser.add_argument("--seeds", default="1..20", help="A..B, both included")
-    parser.add_argument("--seconds", type=int, default=seconds, help="virtual ones, for each seed")
+    parser.add_argument("--seconds", type=_run_length, default=seconds, help="virtual, per seed")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
     parser.add_argument("--minutes", type=float, default=0, help="begin no seed later; 0: run all")
     parser.add_argument("--failures", type=int, default=0, help="stop at so many; 0: run all seeds")

@@ -68,6 +68,9 @@ class Troubles:
             self.limits.entry_bytes, self.limits.read_looks = 150, 2
             self.cuts_after_runs = 10
         self.leases = self.world.seed // len(PROFILES) % 2 == 1  # reads trust the leader's lease
+        # Node by node, in turn. Leases must be safe for any mix.
+        is_mixed = self.world.seed // (2 * len(PROFILES)) % 3 == 2
+        self.election_timeouts_ms = (600, 2000, 600, 1000) if is_mixed else (600,)
         self._isolated: list[set[tuple[int, int]]] = []
         self.profile = profile_of(self.world.seed)
         PROFILES[self.profile](self)
