@@ -10,8 +10,6 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import closing, suppress
-from importlib import import_module
-from itertools import chain
 from pathlib import Path
 from typing import Final
 
@@ -20,7 +18,8 @@ import hiredis
 import respkv.node.commands  # noqa: F401  (declares the commands of connections as well)
 from respkv.commands.table import INTERNAL, TABLE, resolve
 from respkv.errors import CommandError
-from tests.commands.comparing import COMPARED, comparable
+from tests.commands.cases import command_cases, session_scripts
+from tests.commands.comparing import comparable
 from tests.commands.reference import Argv, RawConnection, Server, split
 from tests.commands.sessions import replies
 from tests.conftest import ServerProcess
@@ -30,9 +29,6 @@ from tests.patience import PATIENCE_SECONDS
 from tests.processes.trio import Trio
 
 Compared = Iterator[tuple[Argv, object, object]]  # a call, and the reply of each build
-
-TESTS: Final = Path(__file__).resolve().parent
-SESSIONS: Final = ("test_sessions_against_reference", "test_pubsub")
 
 OPTIONS: Final = """
 appendfsync no
@@ -154,9 +150,7 @@ class Build:
 
 def calls_of_the_data(one: Server, other: Server) -> Compared:
     """Call what the tests of the data's commands call, by turns in RESP2 and RESP3."""
-    for path in TESTS.glob("commands/test_*.py"):
-        import_module(f"tests.commands.{path.stem}")
-    for number, lines in enumerate(chain(*[cases.values() for cases in COMPARED])):
+    for number, (_, lines) in enumerate(command_cases()):
         resp = 2 + number % 2
         one.clear()
         other.clear()
@@ -171,8 +165,7 @@ def calls_of_the_data(one: Server, other: Server) -> Compared:
 
 def sessions(one: Server, other: Server) -> Compared:
     """Play what several connections say in turn."""
-    modules = [import_module(f"tests.commands.{name}") for name in SESSIONS]
-    for number, script in enumerate(chain(*[module.SCRIPTS.values() for module in modules])):
+    for number, (_, script) in enumerate(session_scripts()):
         one.clear()
         other.clear()
         for line, (reply, others) in replies(script, 2 + number % 2, one, other):

@@ -20,7 +20,7 @@ from respkv.keyspace.dump import Digest
 from respkv.keyspace.keyspace import Keyspace
 from tests.commands.reference import Ours
 from tests.commands_search import LARGE_BYTES, Search
-from tests.released import is_here, unpack
+from tests.released import unpack
 
 HEAD: Final = Struct("<QQBHI")  # of an entry, as the program reads it: index, time, kind, ...
 REPLAY: Final = r"""
@@ -97,9 +97,6 @@ def main() -> int:
     parser.add_argument("--semantics", type=int, required=True)
     parser.add_argument("--seeds", default="1..400", help="A..B, both included")
     arguments = parser.parse_args()
-    if not is_here(arguments.released):
-        print(f"not here: this clone lacks commit {arguments.released}")
-        return 0
     logging.disable(logging.CRITICAL)
     Ours.semantics = arguments.semantics
     first, _, last = arguments.seeds.partition("..")

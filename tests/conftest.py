@@ -14,23 +14,26 @@ from hypothesis import HealthCheck, settings
 
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.ports import listening_port
-from tests.processes.redis_programs import prefer_unpacked
+from tests.processes.redis_programs import prefer_unpacked, reference_server
 
-pytest_plugins = ["pytester"]
+pytest_plugins = ["pytester", "tests.tiers.plugin"]
 pytest.register_assert_rewrite("tests.commands.comparing")
 prefer_unpacked()
+# Every run tries the same examples. `--hypothesis-profile search` draws new ones.
 settings.register_profile(
-    "patient", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow]
+    "search", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=False
 )
-settings.load_profile("patient")
+settings.register_profile("fixed", settings.get_profile("search"), derandomize=True, database=None)
+settings.load_profile("fixed")
 # Without bytecode a server takes four times as long to start, and tests start hundreds.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 
 
 def pytest_xdist_auto_num_workers() -> int:
-    """Have `-n auto` run more tests than there are cores: half the time they wait for servers."""
-    cores = os.cpu_count() or 1
-    return cores + (cores + 1) // 2
+    """Have `-n auto` start one worker for each core that this process may use."""
+    if hasattr(os, "sched_getaffinity"):
+        return len(os.sched_getaffinity(0))
+    return os.cpu_count() or 1
 
 
 class ServerProcess:
@@ -120,6 +123,12 @@ class ServerProcess:
                 self.stop()
         if self.process.poll() is None:
             self.kill()
+
+
+@pytest.fixture(scope="session")
+def redis_programs() -> None:
+    """redis-server and its tools are on the PATH. Using this fixture makes a `reference` test."""
+    reference_server()
 
 
 @pytest.fixture(scope="session")

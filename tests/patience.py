@@ -9,6 +9,10 @@ PATIENCE_SECONDS: Final = 60.0  # far more than anything takes, on a busy machin
 _PAUSE_SECONDS: Final = 0.005  # the processes that are waited for need the cores more
 
 
+class TimedOut(AssertionError):
+    """A condition did not hold in time. CI retries a test of real processes that fails with it."""
+
+
 def wait_until(
     condition: Callable[[], object],
     explain: Callable[[], str] | None = None,
@@ -17,12 +21,12 @@ def wait_until(
     """Return once the condition holds.
 
     Raises:
-        AssertionError: it does not in these seconds; with what `explain` says then.
+        TimedOut: it does not in these seconds; with what `explain` says then.
     """
     deadline = time.monotonic() + seconds
     while not condition():
         if time.monotonic() > deadline:
-            raise AssertionError(_complaint(explain, seconds))
+            raise TimedOut(_complaint(explain, seconds))
         time.sleep(_PAUSE_SECONDS)
 
 
@@ -31,7 +35,7 @@ async def until(condition: Callable[[], object], explain: Callable[[], str] | No
     deadline = time.monotonic() + PATIENCE_SECONDS
     while not condition():
         if time.monotonic() > deadline:
-            raise AssertionError(_complaint(explain, PATIENCE_SECONDS))
+            raise TimedOut(_complaint(explain, PATIENCE_SECONDS))
         await asyncio.sleep(_PAUSE_SECONDS)
 
 

@@ -17,9 +17,7 @@ from bench.script_long_read import long_read
 from bench.script_readers import gets_beside_writes
 from bench.scripts import call_cpu
 
-pytestmark = pytest.mark.skipif(
-    shutil.which("redis-benchmark") is None, reason="redis-benchmark is not installed"
-)
+pytestmark = pytest.mark.reference
 
 
 @pytest.fixture

@@ -25,6 +25,8 @@ from tests.patience import PATIENCE_SECONDS, until, wait_until
 from tests.processes.full_disk import full_flag, make_full
 from tests.processes.ports import listening_port
 
+pytestmark = pytest.mark.system
+
 ROOT = Path(__file__).resolve().parent.parent
 WRITES_MAX = 200  # of a megabyte: several segments of the log
 

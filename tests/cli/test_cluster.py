@@ -11,6 +11,8 @@ from tests.cli.dev import DevCluster, respkv
 from tests.conftest import ServerProcess
 from tests.patience import wait_until
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[DevCluster]:

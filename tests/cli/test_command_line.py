@@ -11,6 +11,8 @@ from respkv.config import ConfigError
 from tests.cli.dev import environment
 from tests.conftest import ServerProcess
 
+pytestmark = pytest.mark.system
+
 
 @pytest.mark.parametrize(
     ("line", "shown"),

@@ -1,7 +1,6 @@
 """`respkv dev-cluster`: real processes, orders from another terminal, and nothing left behind."""
 
 import json
-import shutil
 import signal
 import socket
 import subprocess
@@ -18,9 +17,7 @@ from redis.retry import Retry
 from tests.cli.dev import DevCluster, free_ports, is_alive, respkv
 from tests.patience import PATIENCE_SECONDS, wait_until
 
-needs_redis_cli = pytest.mark.skipif(
-    shutil.which("redis-cli") is None, reason="redis-cli is not installed"
-)
+pytestmark = pytest.mark.system
 
 
 def redis_cli(port: int, *command: str) -> str:
@@ -64,7 +61,7 @@ def test_it_prints_a_line_for_each_node_and_ready(tmp_path: Path) -> None:
         assert status(cluster) == {1: "running", 2: "running", 3: "running"}
 
 
-@needs_redis_cli
+@pytest.mark.reference
 def test_redis_cli_finds_what_was_acknowledged_after_its_leader_was_killed() -> None:
     with DevCluster("--ephemeral") as cluster:
         cluster.wait_balanced()
@@ -76,7 +73,7 @@ def test_redis_cli_finds_what_was_acknowledged_after_its_leader_was_killed() -> 
         assert redis_cli(leader, "GET", "balance") == "100\n"
 
 
-@needs_redis_cli
+@pytest.mark.reference
 def test_when_the_first_node_is_killed_the_others_are_named() -> None:
     """A client that names no other port starts there: the README's demo would end here."""
     with DevCluster("--ephemeral") as cluster:

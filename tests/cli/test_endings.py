@@ -13,6 +13,8 @@ from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS
 from tests.processes.ports import listening_port
 
+pytestmark = pytest.mark.system
+
 
 @pytest.mark.parametrize(
     "verb",

@@ -9,6 +9,8 @@ import pytest
 
 from tests.processes.ports import listening_port
 
+pytestmark = pytest.mark.system
+
 
 def respkv(*arguments: str) -> tuple[int, str]:
     """Run the command; return its exit code and all that it says."""

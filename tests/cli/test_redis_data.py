@@ -12,7 +12,10 @@ from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS
 from tests.processes.ports import listening_port
 
+pytestmark = pytest.mark.system
 
+
+@pytest.mark.reference
 @pytest.mark.parametrize("password", ["", "of mine"])
 def test_the_data_of_a_redis_server_come_over_as_the_refusal_says(
     tmp_path: Path, password: str

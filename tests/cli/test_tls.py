@@ -15,6 +15,8 @@ from tests.cli.dev import DevCluster, free_ports
 from tests.conftest import ServerProcess
 from tests.node.tls import TlsServer
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[TlsServer]:

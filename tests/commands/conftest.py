@@ -8,7 +8,7 @@ from tests.commands.reference import Ours, Reference, Served
 
 
 @pytest.fixture(scope="session")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Reference]:
+def server(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[Reference]:
     """A redis-server 7.0.15 for the whole session."""
     reference = Reference(tmp_path_factory.mktemp("redis"))
     yield reference

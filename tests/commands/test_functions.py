@@ -237,7 +237,7 @@ def test_dumps_go_both_ways(reference: Reference, ours: Ours | Served) -> None:
             server.call([b"FUNCTION", b"FLUSH"])
 
 
-@pytest.mark.parametrize("name", ["reference", "served"])
+@pytest.mark.parametrize("name", [pytest.param("reference", marks=pytest.mark.reference), "served"])
 def test_a_library_that_does_not_end_is_not_loaded(
     name: str, request: pytest.FixtureRequest
 ) -> None:

@@ -39,6 +39,7 @@ def test_replies_of_the_node(line: str, resp: int, reference: Reference, served:
     assert served.call(split(line), resp) == reference.call(split(line), resp)
 
 
+@pytest.mark.reference
 def test_the_doctor_of_an_empty_server(tmp_path: Path, served: Served) -> None:
     """Of a redis-server of its own: the other one remembers what other tests have put into it."""
     with contextlib.closing(Reference(tmp_path)) as empty:

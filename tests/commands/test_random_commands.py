@@ -1,8 +1,10 @@
 """Random command sequences: same replies and same final state as redis-server.
 
-More of them: `RESPKV_EXAMPLES=5000 pytest tests/commands/test_random_commands.py`; another seed:
-`--hypothesis-seed=N`.
+More of them, and new ones:
+`RESPKV_EXAMPLES=5000 pytest --hypothesis-profile search tests/commands/test_random_commands.py`
 """
+
+import tracemalloc
 
 import pytest
 from hypothesis import given
@@ -10,7 +12,7 @@ from hypothesis import strategies as st
 
 from respkv.commands import long_double
 from respkv.commands.glob import matcher
-from respkv.errors import CommandError
+from respkv.errors import NotAFloat
 from tests.commands.comparing import call, shared
 from tests.commands.reference import Argv, Ours, Reference, Served
 
@@ -148,9 +150,23 @@ def test_float_sums_are_those_of_a_long_double(
     assert ours.call(argv) == reference.call(argv)
 
 
-def test_a_float_text_costs_no_more_than_its_length() -> None:
-    for text in (b"1e" + b"9" * 5_000, b"0x1p" + b"9" * 5_000, b"0." + b"0" * 5_000 + b"1"):
-        try:
+@pytest.mark.parametrize(
+    ("start", "digit", "count"),
+    [
+        (b"1e", b"9", 5_000),
+        (b"0x1p", b"9", 5_000),
+        (b"1e", b"9", 6),  # computed, this power would take megabytes
+        (b"0x1p", b"9", 8),
+        (b"0.", b"0", 5_000),
+    ],
+)
+def test_a_float_text_costs_no_more_than_its_length(start: bytes, digit: bytes, count: int) -> None:
+    text = start + digit * count + b"1"
+    tracemalloc.start()
+    try:
+        with pytest.raises(NotAFloat):
             long_double.parse(text)
-        except CommandError:
-            continue
+        _, peak_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak_bytes < 20_000 + 20 * len(text)

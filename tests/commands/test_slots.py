@@ -23,7 +23,9 @@ TAGGED = [
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterReference]:
+def cluster(
+    tmp_path_factory: pytest.TempPathFactory, redis_programs: None
+) -> Iterator[ClusterReference]:
     """A redis-server in cluster mode that serves every slot."""
     server = ClusterReference(tmp_path_factory.mktemp("redis-cluster"))
     try:

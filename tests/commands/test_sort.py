@@ -217,7 +217,9 @@ def _unordered(argv: Argv) -> bool:
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterReference]:
+def cluster(
+    tmp_path_factory: pytest.TempPathFactory, redis_programs: None
+) -> Iterator[ClusterReference]:
     """A redis-server in cluster mode that answers for every slot."""
     reference = ClusterReference(tmp_path_factory.mktemp("cluster"))
     reference.call([b"CLUSTER", b"ADDSLOTSRANGE", b"0", b"16383"])

@@ -24,6 +24,7 @@ def refusal(tmp_path: Path, content: bytes) -> str:
     return str(refused.value)
 
 
+@pytest.mark.reference
 def test_made_up_lines_mean_what_they_mean_to_redis() -> None:
     """`python -m tests.config_search` looks at more."""
     assert search(2_000, 7) is None

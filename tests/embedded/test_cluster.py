@@ -9,6 +9,8 @@ import redis
 
 import respkv
 
+pytestmark = pytest.mark.system
+
 HOLD_MS = 30_000  # a busy machine may elect at any time
 
 

@@ -9,6 +9,8 @@ import pytest
 from tests.pages import examples
 from tests.patience import wait_until
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture
 def run(pytester, left_behind, monkeypatch):

@@ -15,6 +15,8 @@ import respkv.testing
 from tests.pages import examples
 from tests.patience import wait_until
 
+pytestmark = pytest.mark.system
+
 
 def test_the_examples_of_the_manual_run_and_leave_only_their_data(tmp_path, left_behind):
     program = [sys.executable, "-Werror::ResourceWarning", "-c", examples("embedding.md")]

@@ -2,9 +2,13 @@
 
 import asyncio
 
+import pytest
+
 from bench.http_many_clients import offer
 from bench.http_tabs import open_tabs
 from tests.http.serving import HttpServer
+
+pytestmark = pytest.mark.system
 
 
 def test_each_request_of_many_connections_is_answered(http_of_one: HttpServer) -> None:

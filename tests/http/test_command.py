@@ -1,7 +1,6 @@
 """/command and /upstash, on one node and on three."""
 
 import json
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -12,6 +11,8 @@ import upstash_redis
 from respkv.commands.table import BLOCKING, TABLE
 from respkv.http.any_command import _REFUSED
 from tests.http.serving import HttpServer
+
+pytestmark = pytest.mark.system
 
 NODE_CLIENT = Path(__file__).parent.parent / "node_client"
 
@@ -84,10 +85,7 @@ def test_upstash_for_python_runs_unchanged(http, served):
             client.execute(["GET"])
 
 
-@pytest.mark.skipif(
-    shutil.which("node") is None or not (NODE_CLIENT / "node_modules").is_dir(),
-    reason="npm ci --prefix tests/node_client has not been run",
-)
+@pytest.mark.ecosystem
 def test_upstash_for_node_runs_unchanged(http, served):
     command = ["node", str(NODE_CLIENT / "upstash.mjs"), f"{served.address}/upstash"]
     run = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)

@@ -1,4 +1,4 @@
-"""The dashboard in Debian's chromium: `apt-get install chromium`."""
+"""The dashboard in Chromium."""
 
 import json
 import re
@@ -12,6 +12,8 @@ from playwright.sync_api import Browser, ConsoleMessage, Page, expect, sync_play
 from tests.cli.dev import DevCluster
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import TrioProcess
+
+pytestmark = pytest.mark.ecosystem
 
 PAGES = ("Overview", "Nodes", "Data", "Diagnose")
 HTML = "<img src=x onerror=window.hacked=1>"

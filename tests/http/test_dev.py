@@ -1,9 +1,13 @@
 """Killing nodes of a dev-cluster over HTTP, beside a writer that loses nothing."""
 
+import pytest
+
 from respkv.admin.dev_state import control_path
 from tests.cli.dev import DevCluster
 from tests.http.serving import HttpServer
 from tests.patience import wait_until
+
+pytestmark = pytest.mark.system
 
 
 def test_a_node_is_killed_paused_and_started_and_no_write_is_lost() -> None:

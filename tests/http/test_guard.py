@@ -5,6 +5,8 @@ import pytest
 
 from tests.http.serving import HttpServer
 
+pytestmark = pytest.mark.system
+
 
 def status(server: HttpServer, headers: dict[str, str]) -> int:
     with httpx.Client(trust_env=False) as client:

@@ -4,7 +4,11 @@ import re
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from tests.http.serving import HttpServer
+
+pytestmark = pytest.mark.system
 
 PAGE = Path(__file__).parents[2] / "docs" / "http.md"
 

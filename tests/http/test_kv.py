@@ -14,6 +14,8 @@ from respkv.http.values import merged, shown, stored_form
 from tests.http.serving import value_of
 from tests.patience import wait_until
 
+pytestmark = pytest.mark.system
+
 RAW = {"Accept": "application/octet-stream"}
 ANY_JSON = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False)

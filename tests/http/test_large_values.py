@@ -12,6 +12,8 @@ import redis
 from tests.conftest import ServerProcess
 from tests.http.serving import HttpServer, value_of
 
+pytestmark = pytest.mark.system
+
 ROWS = [{"id": number, "name": f"Ada {number}", "tags": ["a", None]} for number in range(150_000)]
 FIELDS = {f"field {number}": str(number) for number in range(150_000)}
 

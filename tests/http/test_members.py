@@ -10,6 +10,8 @@ from tests.http.serving import HttpServer
 from tests.patience import wait_until
 from tests.processes.trio import TrioProcess
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture
 def newcomer(tmp_path: Path, http_of_three: HttpServer):  # type: ignore[no-untyped-def]

@@ -16,6 +16,8 @@ from tests.cluster.tls import TlsTrio
 from tests.conftest import ServerProcess
 from tests.http.serving import HttpServer
 
+pytestmark = pytest.mark.system
+
 MONITORING = Path(__file__).parents[2] / "docs" / "monitoring"
 SERIES = re.compile(r"\b(?:redis|respkv)_\w+")
 

@@ -4,9 +4,13 @@ import re
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from respkv.admin.dev_state import control_path
 from tests.cli.dev import DevCluster
 from tests.http.serving import HttpServer
+
+pytestmark = pytest.mark.system
 
 PAGE = Path(__file__).parents[2] / "docs" / "monitoring.md"
 REFUSED = ("/cluster/nodes",)  # nothing is lost here, and OLD_NODE_ID is nobody's

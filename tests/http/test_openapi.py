@@ -2,12 +2,15 @@
 
 import os
 
+import pytest
 import schemathesis
 from hypothesis import HealthCheck, settings
 from schemathesis.specs.openapi.checks import allow_header_conformance, positive_data_acceptance
 
 from respkv.http.app import create_app
 from tests.http.serving import HttpServer
+
+pytestmark = pytest.mark.system
 
 EXAMPLES = int(os.environ.get("RESPKV_OPENAPI_EXAMPLES", "5"))  # of each route
 

@@ -9,11 +9,15 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from respkv.keyspace.slots import slot_of
 from tests.conftest import ServerProcess
 from tests.http.serving import HttpServer
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import Trio
+
+pytestmark = pytest.mark.system
 
 
 @contextlib.contextmanager

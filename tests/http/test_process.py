@@ -8,12 +8,15 @@ import resource
 import urllib.error
 import urllib.request
 
+import pytest
 import redis
 
 from tests.conftest import ServerProcess
 from tests.http.serving import HttpServer
 from tests.patience import wait_until
 from tests.processes.ports import listening_port
+
+pytestmark = pytest.mark.system
 
 
 def answers(port, path="/openapi.json", password=""):

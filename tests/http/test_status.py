@@ -12,6 +12,8 @@ from tests.http.serving import HttpServer
 from tests.patience import wait_until
 from tests.processes.trio import Trio
 
+pytestmark = pytest.mark.system
+
 
 def test_health_asks_for_no_password_and_the_rest_does(tmp_path: Path) -> None:
     with (

@@ -15,6 +15,8 @@ from tests.node.tls import TlsServer
 from tests.patience import wait_until
 from tests.processes.ports import listening_port
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture(scope="module")
 def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
@@ -35,6 +37,7 @@ def answers(client: httpx.Client, address: str) -> bool:
         return False
 
 
+@pytest.mark.reference
 def test_a_server_with_tls_alone_serves_https_beside_it(
     authority: Authority, asked: httpx.Client, tmp_path: Path
 ) -> None:

@@ -5,6 +5,8 @@ import sys
 
 import pytest
 
+pytestmark = pytest.mark.system
+
 # Kind, elements of a value, elements in all: so many that what Python had free before does not count.
 CASES = ["string 64 100000", "deadline 64 100000"]
 for kind in ("hash", "list", "set", "zset", "stream"):

@@ -8,6 +8,8 @@ import pytest
 from respkv.network.certificates import ends_of
 from tests.certificates import Authority
 
+pytestmark = pytest.mark.system
+
 DAY = 86_400
 
 

@@ -14,10 +14,14 @@ from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.ports import listening_port
 
+pytestmark = pytest.mark.system
+
 HERE, ALSO_HERE, NOBODY = "127.0.0.1", "127.0.0.2", "192.0.2.1"
 
 
-@pytest.fixture(scope="module", params=["redis-server", "respkv"])
+@pytest.fixture(
+    scope="module", params=[pytest.param("redis-server", marks=pytest.mark.reference), "respkv"]
+)
 def server(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Server]:

@@ -3,8 +3,12 @@
 import socket
 from typing import Any
 
+import pytest
+
 from respkv.network.peer_network import PeerNetwork
 from tests.patience import until
+
+pytestmark = pytest.mark.system
 
 HOST = "127.0.0.1"
 

@@ -25,7 +25,10 @@ HOST = "127.0.0.1"
 SECRET = b"open sesame"
 PATIENCE_SECONDS = 20
 
-pytestmark = pytest.mark.filterwarnings("ignore:Overriding the .event_loop_policy")
+pytestmark = [
+    pytest.mark.system,
+    pytest.mark.filterwarnings("ignore:Overriding the .event_loop_policy"),
+]
 
 
 @pytest.fixture(params=[uvloop.EventLoopPolicy, asyncio.DefaultEventLoopPolicy])

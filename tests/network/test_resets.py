@@ -22,6 +22,8 @@ from tests.patience import PATIENCE_SECONDS
 from tests.processes.ports import listening_port
 from tests.processes.trio import reset
 
+pytestmark = pytest.mark.system
+
 ELSEWHERE = "127.0.0.5"  # to a node; `respkv http` takes all of 127.0.0.0/8 for this machine
 
 

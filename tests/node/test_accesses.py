@@ -7,6 +7,8 @@ import pytest
 from tests.commands.reference import RawConnection, Reference
 from tests.conftest import ServerProcess
 
+pytestmark = pytest.mark.system
+
 Pair = tuple[RawConnection, RawConnection]
 OF_A_KEY = {
     "SET k 10": (
@@ -26,7 +28,7 @@ OF_A_KEY = {
 
 
 @pytest.fixture(scope="module")
-def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
+def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[Pair]:
     """Connections to a reference and to our server."""
     directory = tmp_path_factory.mktemp("pair")
     policy = ("--maxmemory-policy", "allkeys-lru")

@@ -11,6 +11,8 @@ import redis
 from tests.commands.reference import RawConnection, Reference, split
 from tests.conftest import ServerProcess
 
+pytestmark = pytest.mark.system
+
 Sockets = tuple[Path, Path]
 SCRIPTS = [
     script
@@ -20,7 +22,7 @@ SCRIPTS = [
 
 
 @pytest.fixture(scope="module")
-def sockets(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sockets]:
+def sockets(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[Sockets]:
     """The Unix sockets of a reference and of our server."""
     directory = tmp_path_factory.mktemp("pair")
     reference = Reference(directory)

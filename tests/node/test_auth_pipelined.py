@@ -3,9 +3,13 @@
 import socket
 from pathlib import Path
 
+import pytest
+
 from respkv.wire.reply import encode
 from respkv.wire.run import encode_command
 from tests.conftest import ServerProcess
+
+pytestmark = pytest.mark.system
 
 
 def test_a_command_behind_auth_is_read_by_the_limits_of_who_is_authenticated(

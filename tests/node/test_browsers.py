@@ -10,6 +10,8 @@ from tests.conftest import ServerProcess
 from tests.node.test_against_redis import Sockets, sockets
 from tests.patience import PATIENCE_SECONDS
 
+pytestmark = pytest.mark.system
+
 __all__ = ["sockets"]
 
 REQUEST = b"POST / HTTP/1.1|Host: 127.0.0.1|Content-Type: text/plain||SET k page|"

@@ -1,7 +1,6 @@
 """What real clients see of a real server process."""
 
 import asyncio
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -11,6 +10,8 @@ import redis.asyncio
 
 from tests.conftest import ServerProcess
 from tests.patience import wait_until
+
+pytestmark = pytest.mark.system
 
 
 @pytest.fixture(params=[2, 3], ids=["RESP2", "RESP3"])
@@ -149,7 +150,7 @@ async def test_asyncio_client_with_its_default_protocol(server: ServerProcess) -
     await client.aclose()
 
 
-@pytest.mark.skipif(shutil.which("redis-cli") is None, reason="redis-cli is not installed")
+@pytest.mark.reference
 def test_redis_cli_and_redis_benchmark(server: ServerProcess) -> None:
     def run(*arguments: str) -> str:
         return subprocess.run(

@@ -16,6 +16,8 @@ from respkv.wire.reply import encode
 from tests.commands.reference import RawConnection, Reference
 from tests.conftest import ServerProcess
 
+pytestmark = pytest.mark.system
+
 TEXTS = (
     b"x", b"", b"-1", b"0", b"1", b"01", b"-0", b"+1", b"2", b"63", b"100", b"101", b"1000",
     b"1001", b"65535", b"65536", b"2147483647", b"2147483648", b"4294967296", b"-2147483649",
@@ -41,7 +43,7 @@ Pair = tuple[RawConnection, RawConnection]
 
 
 @pytest.fixture(scope="module")
-def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
+def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[Pair]:
     """Connections to a reference and to our server."""
     directory = tmp_path_factory.mktemp("pair")
     reference = Reference(directory)

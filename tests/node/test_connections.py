@@ -12,6 +12,8 @@ from tests.conftest import ServerProcess
 from tests.node.test_against_redis import Sockets, sockets
 from tests.patience import PATIENCE_SECONDS, wait_until
 
+pytestmark = pytest.mark.system
+
 __all__ = ["sockets"]
 
 
@@ -208,6 +210,7 @@ def test_save_waits_for_the_snapshot_while_others_are_served(sockets: Sockets) -
             assert client.info("persistence")["rdb_bgsave_in_progress"] == 0
 
 
+@pytest.mark.reference
 def test_the_reference_is_the_one_we_follow(tmp_path: Path) -> None:
     reference = Reference(tmp_path)
     assert b"redis_version:7.0.15" in reference.call([b"INFO", b"server"])

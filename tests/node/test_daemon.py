@@ -12,6 +12,8 @@ import pytest
 from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS, wait_until
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture
 def log(tmp_path: Path) -> Path:

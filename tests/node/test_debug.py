@@ -10,11 +10,13 @@ from tests.commands.reference import RawConnection, Reference, split
 from tests.conftest import ServerProcess
 from tests.patience import wait_until
 
+pytestmark = pytest.mark.system
+
 Pair = tuple[Path, Path]
 
 
 @pytest.fixture(scope="module")
-def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
+def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[Pair]:
     """The sockets of a reference and of our server."""
     directory = tmp_path_factory.mktemp("pair")
     reference = Reference(directory)

@@ -9,6 +9,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from respkv.entry import Entry
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.script_mark import IN_SERVER, IN_SNAPSHOT, read_mark
@@ -16,6 +18,8 @@ from respkv.log.wal import Wal
 from respkv.wire.run import encode_command
 from tests.conftest import ServerProcess
 from tests.patience import wait_until
+
+pytestmark = pytest.mark.system
 
 # The limit of those versions counts instructions, and each of these takes long.
 FOR_EVER = b"local t = {} for i = 1, 1e5 do t[i] = {} end while true do collectgarbage() end"

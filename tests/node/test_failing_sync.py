@@ -14,6 +14,8 @@ from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS
 from tests.processes.failing_sync import failing_sync_flag
 
+pytestmark = pytest.mark.system
+
 SYNCED_IN_THE_HELPER_FIRST = 200  # more than it takes until small batches are synced in the loop
 LARGE = 100_000
 WRITES_MAX = 5_000

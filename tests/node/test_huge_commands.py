@@ -8,6 +8,8 @@ import pytest
 from tests.commands.reference import Argv, Served
 from tests.processes.trio import Trio
 
+pytestmark = pytest.mark.system
+
 COUNT = 21_000
 ITEMS = [b"%05d" % number for number in range(COUNT)]
 REFUSED = b"this would keep other clients waiting, and refuse-huge-commands is on"

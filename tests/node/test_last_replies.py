@@ -6,10 +6,14 @@ import socket
 import ssl
 from contextlib import ExitStack, suppress
 
+import pytest
+
 from tests.certificates import Authority
 from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS
 from tests.processes.ports import listening_port
+
+pytestmark = pytest.mark.system
 
 
 def test_clients_whose_request_and_end_come_together_are_answered(tmp_path):

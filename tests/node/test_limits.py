@@ -15,6 +15,8 @@ import redis
 from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS, wait_until
 
+pytestmark = pytest.mark.system
+
 MEGABYTE = b"x" * (1 << 20)
 
 

@@ -11,6 +11,8 @@ from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS
 from tests.processes.slow_disk import slow_flag
 
+pytestmark = pytest.mark.system
+
 KEYS = 200_000  # loading them takes many turns
 
 

@@ -15,6 +15,8 @@ from tests.commands.comparing import comparable
 from tests.commands.reference import Argv, RawConnection, Reference, Served
 from tests.processes.trio import Trio, replies_of
 
+pytestmark = pytest.mark.system
+
 COUNT = 21_000
 ITEMS = [b"%d" % (number * 7_919 % COUNT * 1_000_003) for number in range(COUNT)]
 PAIRS = [part for number in range(COUNT) for part in (b"%d.5" % (number % 9_000), ITEMS[number])]
@@ -109,7 +111,9 @@ COMMANDS = [line.split() for line in READS.encode().split(b"\n") if line.strip()
 
 
 @pytest.fixture(scope="module")
-def both(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Served, Reference]]:
+def both(
+    tmp_path_factory: pytest.TempPathFactory, redis_programs: None
+) -> Iterator[tuple[Served, Reference]]:
     served = Served(tmp_path_factory.mktemp("respkv"))
     reference = Reference(tmp_path_factory.mktemp("redis"))
     assert served.call_all(FILLED + LARGE) == reference.call_all(FILLED + LARGE)

@@ -10,13 +10,15 @@ from tests.commands.comparing import parse
 from tests.commands.reference import RawConnection, Reference, Served, Server
 from tests.patience import wait_until
 
+pytestmark = pytest.mark.system
+
 FOR_EVER = b"while true do end"
 BUSY = (
     b"-BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.\r\n"
 )
 
 
-@pytest.fixture(params=["redis-server", "respkv"])
+@pytest.fixture(params=[pytest.param("redis-server", marks=pytest.mark.reference), "respkv"])
 def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Server]:
     """Both pass the same tests."""
     kind = Reference if request.param == "redis-server" else Served

@@ -11,6 +11,8 @@ from tests.commands.reference import RawConnection, Reference, split
 from tests.conftest import ServerProcess
 from tests.patience import wait_until
 
+pytestmark = pytest.mark.system
+
 VALUE = b"x" * 1_000
 KEYS = 2_000
 LIMIT_BYTES = 1_500_000  # for about 1,100 of them
@@ -91,6 +93,7 @@ SCRIPT = """
 """
 
 
+@pytest.mark.reference
 def test_what_is_refused_beyond_the_limit_is_what_redis_refuses(tmp_path: Path) -> None:
     replies = []
     reference = Reference(tmp_path)

@@ -17,6 +17,8 @@ from tests.commands.reference import Reference, split
 from tests.conftest import ServerProcess
 from tests.processes.ports import listening_port
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture(scope="module")
 def source(tmp_path_factory: pytest.TempPathFactory) -> Iterator[redis.Redis]:
@@ -31,7 +33,9 @@ def target(tmp_path_factory: pytest.TempPathFactory) -> Iterator[redis.Redis]:
 
 
 @pytest.fixture(scope="module")
-def redis_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Reference]:
+def redis_server(
+    tmp_path_factory: pytest.TempPathFactory, redis_programs: None
+) -> Iterator[Reference]:
     server = Reference(tmp_path_factory.mktemp("redis"), port=listening_port())
     yield server
     server.close()

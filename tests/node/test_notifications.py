@@ -11,11 +11,13 @@ from tests.conftest import ServerProcess
 from tests.patience import wait_until
 from tests.processes.trio import Trio
 
+pytestmark = pytest.mark.system
+
 COMMANDS = (Path(__file__).parent / "notified.txt").read_text().strip().splitlines()
 
 
 @pytest.fixture(scope="module")
-def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Path]]:
+def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[list[Path]]:
     """The sockets of redis-server and of ours."""
     directory = tmp_path_factory.mktemp("pair")
     reference = Reference(directory)

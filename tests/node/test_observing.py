@@ -12,6 +12,8 @@ from tests.commands.reference import RawConnection, Reference, split
 from tests.conftest import ServerProcess
 from tests.patience import wait_until
 
+pytestmark = pytest.mark.system
+
 SHOWN = r"""
 SET key 1
 SET "a\x00b é\"" "x\ny\t\\z"
@@ -49,7 +51,7 @@ UNSUBSCRIBE channel
 
 
 @pytest.fixture(scope="module")
-def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Path]]:
+def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[list[Path]]:
     """The sockets of redis-server and of ours."""
     directory = tmp_path_factory.mktemp("pair")
     reference = Reference(directory)

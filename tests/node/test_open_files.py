@@ -15,6 +15,8 @@ from respkv.log.spares import SPARES_KEPT
 from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS, wait_until
 
+pytestmark = pytest.mark.system
+
 REFUSAL = b"-ERR max number of clients reached\r\n"
 
 

@@ -15,6 +15,8 @@ from tests.commands.reference import RawConnection
 from tests.conftest import ServerProcess
 from tests.node.test_against_redis import Sockets, sockets
 
+pytestmark = pytest.mark.system
+
 __all__ = ["sockets"]
 
 PATIENCE_SECONDS = 20

@@ -12,6 +12,8 @@ from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.slow_disk import slow_flag
 from tests.processes.trio import Trio
 
+pytestmark = pytest.mark.system
+
 SLOW = ("tests.processes.faulty_server",)
 
 

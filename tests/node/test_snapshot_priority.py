@@ -8,6 +8,8 @@ import pytest
 
 from respkv.node.snapshots import niceness_of
 
+pytestmark = pytest.mark.system
+
 PROGRAM = """
 import os, sys
 from respkv.system import system

@@ -14,6 +14,8 @@ from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS
 from tests.processes.ports import listening_port
 
+pytestmark = pytest.mark.system
+
 
 def test_the_ready_line_names_address_directory_and_index(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:

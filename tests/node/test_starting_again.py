@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import pytest
 import redis
 
 from respkv.entry import Entry
@@ -9,6 +10,8 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.replay import apply_entry
 from respkv.wire.run import encode_command
 from tests.conftest import ServerProcess
+
+pytestmark = pytest.mark.system
 
 LONGER_THAN_BY_DEFAULT = (512 << 20) + 1  # proto-max-bulk-len
 

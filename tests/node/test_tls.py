@@ -16,6 +16,8 @@ from tests.node.tls import AT_ONCE, TlsServer
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.ports import listening_port
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture(scope="module")
 def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
@@ -44,6 +46,7 @@ def handshake(server: TlsServer, **wanted: Any) -> tuple[str, str]:
         return str(connection.version()), cipher[0]
 
 
+@pytest.mark.reference
 def test_redis_cli_and_redis_py_come_in_by_tls(shared: TlsServer) -> None:
     assert shared.cli("SET", "greeting", "hello") == "OK"
     with shared.connect() as client:
@@ -131,6 +134,7 @@ def test_protocols_and_ciphers_are_those_of_the_options(shared: TlsServer) -> No
             admin.config_set(name, "")
 
 
+@pytest.mark.reference
 @pytest.mark.parametrize(
     ("name", "text"),
     [
@@ -150,6 +154,7 @@ def test_what_cannot_be_obeyed_is_refused_and_changes_nothing(
     assert shared.cli("PING") == "PONG"
 
 
+@pytest.mark.reference
 def test_a_key_may_have_a_password(authority: Authority, tmp_path: Path) -> None:
     own = authority.issue("protected", password="open sesame")
     options = ("--tls-key-file-pass", "open sesame")
@@ -181,6 +186,7 @@ def test_a_password_that_is_set_during_a_handshake_is_asked_for(
                 assert stranger.recv(100).startswith(b"-NOAUTH")
 
 
+@pytest.mark.reference
 def test_a_directory_of_authorities(authority: Authority, tmp_path: Path) -> None:
     (tmp_path / "ca").mkdir()
     (tmp_path / "ca" / "ca.pem").write_text(Path(authority.cert).read_text())
@@ -218,6 +224,7 @@ def test_a_server_without_a_usable_certificate_does_not_start(
         assert why in server.log.read_text()
 
 
+@pytest.mark.reference
 def test_tls_port_can_be_opened_and_closed_while_the_server_runs(
     authority: Authority, tmp_path: Path
 ) -> None:
@@ -276,6 +283,7 @@ def test_config_set_changes_the_certificate(authority: Authority, tmp_path: Path
         assert "second" in shown()
 
 
+@pytest.mark.reference
 def test_new_certificates_are_used_after_sighup(authority: Authority, tmp_path: Path) -> None:
     own, new = authority.issue("old"), Authority(tmp_path, "new").issue("new")
     with (

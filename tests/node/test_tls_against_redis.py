@@ -14,6 +14,8 @@ from tests.certificates import Authority, Issued
 from tests.node.tls import TlsServer
 from tests.processes.redis_programs import reference_server
 
+pytestmark = pytest.mark.reference
+
 STEPS = [
     *(("tls-protocols", text) for text in ("TLSv1.2", "TLSv1.3 tlsv1.2", "TLSv1 TLSv1.3")),
     *(("tls-protocols", text) for text in (" ", "TLSv1.2  TLSv1.3", "TLSv1.4", "TLSv1", "")),

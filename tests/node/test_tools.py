@@ -10,6 +10,8 @@ from tests.processes.one_server import OneServer
 from tests.processes.trio import Trio
 from tests.users.talking import Talk
 
+pytestmark = pytest.mark.system
+
 EXPORTER = """
 PING; CLIENT SETNAME redis_exporter; INFO ALL; CONFIG GET *; CLIENT LIST; SLOWLOG LEN; SLOWLOG GET 1;
 LATENCY LATEST; LATENCY HISTOGRAM

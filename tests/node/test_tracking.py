@@ -13,6 +13,8 @@ from tests.conftest import ServerProcess
 from tests.node.test_against_redis import Sockets, sockets
 from tests.patience import wait_until
 
+pytestmark = pytest.mark.system
+
 __all__ = ["sockets"]
 
 

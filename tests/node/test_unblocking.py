@@ -10,6 +10,8 @@ from tests.commands.reference import RawConnection, split
 from tests.node.test_against_redis import Sockets, sockets
 from tests.patience import wait_until
 
+pytestmark = pytest.mark.system
+
 __all__ = ["sockets"]
 
 NULL = b"*-1\r\n"

@@ -5,7 +5,11 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.conftest import ServerProcess
+
+pytestmark = pytest.mark.system
 
 
 def started_in(directory: Path, server: ServerProcess) -> subprocess.Popen[bytes]:

@@ -7,11 +7,14 @@ import threading
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
 import redis
 
-from tests.node_client.test_node_client import HERE, needs_npm
+from tests.node_client.test_node_client import HERE
 from tests.patience import PATIENCE_SECONDS
 from tests.processes.trio import Trio
+
+pytestmark = pytest.mark.ecosystem
 
 Lines = queue.Queue[str]
 
@@ -50,7 +53,6 @@ def consume(port: int, key: str, lines: Lines) -> None:
             lines.put(f"{key} {item}")
 
 
-@needs_npm
 def test_a_rolling_restart_shows_no_error_to_who_waits(tmp_path: Path) -> None:
     lines: Lines = queue.Queue()
     with Trio(tmp_path, "--cluster-partitions", "8") as trio, contextlib.ExitStack() as consumers:

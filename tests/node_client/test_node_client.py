@@ -1,6 +1,5 @@
-"""node-redis and ioredis, unchanged, against a server: `npm ci --prefix tests/node_client` installs it."""
+"""node-redis and ioredis, unchanged, against a server."""
 
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -12,20 +11,16 @@ from tests.node.tls import TlsServer
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import Trio
 
+pytestmark = pytest.mark.ecosystem
+
 HERE = Path(__file__).parent
-needs_npm = pytest.mark.skipif(
-    shutil.which("node") is None or not (HERE / "node_modules").is_dir(),
-    reason="npm ci --prefix tests/node_client has not been run",
-)
 
 
-@needs_npm
 @pytest.mark.parametrize("resp", [2, 3])
 def test_what_an_application_does_through_node_redis(server: ServerProcess, resp: int) -> None:
     run_client("client.mjs", server.port, resp)
 
 
-@needs_npm
 @pytest.mark.parametrize("resp", [2, 3])
 def test_what_an_application_does_through_its_cluster_client(tmp_path: Path, resp: int) -> None:
     with Trio(tmp_path) as trio:
@@ -33,14 +28,12 @@ def test_what_an_application_does_through_its_cluster_client(tmp_path: Path, res
         assert trio.faults_logged() == []
 
 
-@needs_npm
 def test_what_an_application_does_through_ioredis_cluster(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         run_client("ioredis_cluster.mjs", trio.nodes[0].port)
         assert trio.faults_logged() == []
 
 
-@needs_npm
 def test_ioredis_comes_in_by_tls_as_a_user(tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     own, user = authority.issue("server"), ("--user", "app on >pw ~app:* +@all")
@@ -48,19 +41,16 @@ def test_ioredis_comes_in_by_tls_as_a_user(tmp_path: Path) -> None:
         run_client("ioredis_tls.mjs", server.tls_port, authority.cert, *server.client)
 
 
-@needs_npm
 def test_messages_through_ioredis(server: ServerProcess) -> None:
     run_client("ioredis_pubsub.mjs", "server", server.port)
 
 
-@needs_npm
 def test_messages_through_ioredis_cluster(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         run_client("ioredis_pubsub.mjs", "cluster", trio.nodes[0].port)
         assert trio.faults_logged() == []
 
 
-@needs_npm
 @pytest.mark.parametrize("client", ["ioredis", "node-redis"])
 def test_cluster_clients_follow_leaders_that_move_and_outlive_one(
     tmp_path: Path, client: str

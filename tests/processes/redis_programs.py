@@ -35,6 +35,16 @@ def reference_server() -> str:
     return "redis-server"
 
 
+def unpack_reference() -> None:
+    """Download redis-server, unless the right version is here; the script says why it cannot."""
+    prefer_unpacked()
+    try:
+        reference_server()
+    except RuntimeError:
+        if subprocess.run([UNPACK], stdout=subprocess.DEVNULL).returncode:
+            raise SystemExit(f"put redis-server {VERSION} on the PATH, and try again") from None
+
+
 def other_server(name: str) -> str:
     """Return the program of `valkey` or `etcd`, to be started by way of the PATH.
 

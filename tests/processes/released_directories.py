@@ -3,8 +3,9 @@
 python -m tests.processes.released_directories FOLDER
 
 The folder holds `fill.py HOST PORT check [--cluster]`, which compares what a server has with the
-JSON on its input, and for each version `one.tar.xz` and `three.tar.xz`: a server's directory and
-that of a `respkv dev-cluster`, each with what must be read back (`one.json`, `three.json`).
+JSON on its input, and the archives that `REQUIRED` lists. `one.tar.xz` is a server's directory and
+`three.tar.xz` that of a `respkv dev-cluster`, each with what must be read back (`one.json`,
+`three.json`).
 """
 
 import contextlib
@@ -20,9 +21,17 @@ from pathlib import Path
 from respkv.cluster.view import BUS_PORT_OFFSET
 from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS, wait_until
+from tests.processes.one_server import OneServer
 from tests.processes.trio import Trio, TrioProcess
 
 WHOLE = "whole"
+REQUIRED = (
+    "fb1184d/one.tar.xz",
+    "fb1184d/three.tar.xz",
+    "403b70d/one.tar.xz",
+    "403b70d/three.tar.xz",
+    "403b70d/one-server/three.tar.xz",
+)
 
 
 def check(fill: Path, expected: Path, port: int, *options: str) -> str:
@@ -51,25 +60,30 @@ def check_three(fill: Path, folder: Path) -> str:
     directory = folder / "three"
     kept = json.loads((directory / "dev-cluster.json").read_text())
     ports = [node["port"] for node in kept["nodes"]]
+    is_replicated = kept.get("one_server", False)
+    client_mode = () if is_replicated else ("--cluster",)
+    node_mode = () if is_replicated else ("--cluster-enabled", "yes")
     log = folder / "dev-cluster.log"
     wait_until(
         lambda: all(map(_is_free, ports)), lambda: f"{ports} are in use", 2 * PATIENCE_SECONDS
     )
     words = [sys.executable, "-m", "respkv", "dev-cluster", "--dir", str(directory)]
+    if is_replicated:
+        words.append("--one-server")
     with log.open("wb") as out:
         process = subprocess.Popen([*words, "--port", str(ports[0])], stdout=out, stderr=out)
     try:
-        trio = Trio(folder, count=len(ports))
+        trio = (OneServer if is_replicated else Trio)(folder, count=len(ports))
         for node, port in zip(trio.nodes, ports, strict=True):
             node.port, node.process = port, process
         wait_until(lambda: all(map(_answers, trio.nodes)), log.read_text)
         trio.wait_ready()
-        said = check(fill, folder / "three.json", ports[0], "--cluster")
+        said = check(fill, folder / "three.json", ports[0], *client_mode)
         if said != WHOLE:
             return said
         _order(ports[0], "upgrade")
-        with _one_more(folder, ports[0], "--cluster-enabled", "yes") as newcomer:
-            return check(fill, folder / "three.json", newcomer.port, "--cluster")
+        with _one_more(folder, ports[0], *node_mode) as newcomer:
+            return check(fill, folder / "three.json", newcomer.port, *client_mode)
     finally:
         process.terminate()
         process.wait(PATIENCE_SECONDS)
@@ -115,18 +129,21 @@ def _answers(node: TrioProcess) -> bool:
 
 
 def main() -> int:
-    """Print a line for each archive; 1 when one does not open whole."""
+    """Print a line for each archive; 1 when one is missing or does not open whole."""
     source = Path(sys.argv[1])
-    archives = sorted(source.glob("*/*.tar.xz"))
-    wrong = not archives
-    for archive in archives:
+    missing = [name for name in ("fill.py", *REQUIRED) if not (source / name).is_file()]
+    if missing:
+        print(f"missing in {source}: {', '.join(missing)}")
+        return 1
+    wrong = False
+    for archive in sorted(source.rglob("*.tar.xz")):
         with tempfile.TemporaryDirectory() as scratch:
             folder = Path(scratch)
             with tarfile.open(archive) as packed:
                 packed.extractall(folder, filter="data")
             kind = check_one if archive.name.startswith("one") else check_three
             said = kind(source / "fill.py", folder)
-        print(f"{archive.parent.name} {archive.name}: {said}", flush=True)
+        print(f"{archive.relative_to(source)}: {said}", flush=True)
         wrong = wrong or said != WHOLE
     return int(wrong)
 

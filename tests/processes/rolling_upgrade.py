@@ -1,6 +1,6 @@
 """Three nodes of a released version are upgraded one after the other under load, go back, and forth.
 
-python -m tests.processes.rolling_upgrade --released fb1184d [--writers 2]
+python -m tests.processes.rolling_upgrade --released COMMIT [--writers 2]
 
 redis-py's cluster clients write all the time, with their default settings. Whenever a node has changed
 its version, commands of every type run, and all nodes must hold the same data. In the end
@@ -37,7 +37,7 @@ from tests.processes.rolling import (
     stop,
 )
 from tests.processes.trio import Trio, replies_of
-from tests.released import is_here, unpack
+from tests.released import unpack
 
 TAGS: Final = (b"{a}", b"{b}", b"{c}", b"{d}")
 CALLS: Final = 100  # for each tag, whenever a node has changed its version
@@ -49,6 +49,7 @@ LARGE: Final = """
     SORT {}ids BY nosort GET {}text STORE {}texts
     SETRANGE {}long 2000000 end
 """
+FUNCTIONS_SEMANTICS: Final = 4
 LIBRARY: Final = "#!lua name=lib\nredis.register_function('f', function() return 1 end)"
 OPTIONS: Final = ("--cluster-partitions", "8", "--enable-debug-command", "local")
 
@@ -126,6 +127,7 @@ def upgrade(directory: Path, released: Path, writers: int) -> Rolled:
     with Trio(directory, *OPTIONS, source=released) as trio:
         shares = shares_of(trio)
         varied = Varied(trio)
+        released_semantics = _semantics_of(released)
         with Writers(trio, writers, rolled):
             time.sleep(BEFORE_SECONDS)
             for name, source in (("forth", None), ("back", released), ("again", None)):
@@ -136,14 +138,15 @@ def upgrade(directory: Path, released: Path, writers: int) -> Rolled:
                     node.source = source
                     during(rolled, f"{name} {number}", lambda node=node: start(trio, node, shares))
                     varied.check()
-                    if name == "forth" and number == 1:
+                    if name == "forth" and number == 1 and released_semantics < SEMANTICS:
                         code, said = cluster_tool(trio, "upgrade")
                         assert code == 1, said
                         assert f"{trio.nodes[1].port} runs" in said, said
-            assert status_of(trio)["semantics"] < SEMANTICS, "switched on by nobody"
-            for node in trio.nodes:
-                assert "respkv cluster upgrade" in str(node.call("FUNCTION", "LOAD", LIBRARY))
-                assert node.call("FUNCTION", "LIST") == []
+            assert status_of(trio)["semantics"] == released_semantics, "switched on by nobody"
+            if released_semantics < FUNCTIONS_SEMANTICS:
+                for node in trio.nodes:
+                    assert "respkv cluster upgrade" in str(node.call("FUNCTION", "LOAD", LIBRARY))
+                    assert node.call("FUNCTION", "LIST") == []
             during(rolled, "switch on", lambda: _switch_on(trio))
             for node in trio.nodes:
                 assert node.call("FUNCTION", "LOAD", LIBRARY) == b"lib"
@@ -152,6 +155,12 @@ def upgrade(directory: Path, released: Path, writers: int) -> Rolled:
         read_back(trio, rolled)
         rolled.errors += trio.faults_logged()
     return rolled
+
+
+def _semantics_of(source: Path) -> int:
+    """Return the highest semantics that a release knows."""
+    program = "from respkv.entry import SEMANTICS; print(SEMANTICS)"
+    return int(subprocess.check_output([sys.executable, "-c", program], cwd=source))
 
 
 def _switch_on(trio: Trio) -> None:
@@ -168,9 +177,6 @@ def main() -> int:
     parser.add_argument("--released", required=True, metavar="COMMIT")
     parser.add_argument("--writers", type=int, default=2)
     arguments = parser.parse_args()
-    if not is_here(arguments.released):
-        print(f"not here: this clone lacks commit {arguments.released}")
-        return 0
     with tempfile.TemporaryDirectory() as directory:
         released = unpack(arguments.released, Path(directory) / "released")
         rolled = upgrade(Path(directory), released, arguments.writers)

@@ -14,6 +14,8 @@ from tests.processes.ports import listening_port
 from tests.processes.trio import Trio
 from tests.users.talking import Talk, insist
 
+pytestmark = pytest.mark.system
+
 ADMIN = "user admin on >sesame ~* &* +@all\n"
 CLOSED = f"user default off\n{ADMIN}"
 FILES = [
@@ -34,6 +36,7 @@ def others_after_restart(server: ServerProcess) -> list[bytes]:
     return [name for name in as_admin(server, "ACL USERS") if name not in (b"admin", b"default")]
 
 
+@pytest.mark.reference
 def test_files_are_loaded_and_saved_as_by_redis(tmp_path: Path) -> None:
     file = tmp_path / "users.acl"
     file.touch()

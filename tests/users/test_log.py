@@ -5,11 +5,15 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.commands.reference import Reference
 from tests.conftest import ServerProcess
 from tests.processes.ports import listening_port
 from tests.users.talking import Talk
 from tests.users.test_rules import rule
+
+pytestmark = pytest.mark.system
 
 CALLS = (
     *("GET a1", "GET a1", "SET b 1", "MGET a1 b", "COPY ac b", "PUBLISH a1 x", "CONFIG GET x"),
@@ -28,6 +32,7 @@ def seen(server: ServerProcess | Reference, rules: str) -> list[Any]:
         return replies + [entry[:10] for entry in admin("ACL LOG 100")]  # without age and client
 
 
+@pytest.mark.reference
 def test_refusals_and_their_log_are_alike(tmp_path: Path) -> None:
     chance = random.Random(1)
     with (

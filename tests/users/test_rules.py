@@ -13,6 +13,8 @@ from respkv.users.selector import BadRule, all_names, categories
 from respkv.users.user import Unmatched, User, joined_selectors, user_of
 from tests.commands.reference import RawConnection, Reference, split
 
+pytestmark = pytest.mark.system
+
 OURS_ALONE = {b"CLIENT|NO-TOUCH", b"CLIENT|SETINFO"}
 PATTERNS = ["a*", "b", "*", "x?", "[ab]c", "key:*", ""]
 ODD = [
@@ -88,6 +90,7 @@ def may(user: User, argv: list[bytes]) -> bytes:
     return b"OK" if refusal is None else TEXTS[refusal.kind] % refusal.thing
 
 
+@pytest.mark.reference
 def test_generated_users_may_do_the_same(tmp_path: Path) -> None:
     reference = Reference(tmp_path)
     redis = RawConnection(tmp_path / "redis.sock")

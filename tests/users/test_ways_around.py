@@ -17,6 +17,8 @@ from tests.processes.ports import listening_port
 from tests.processes.trio import replies_of
 from tests.users.talking import Talk
 
+pytestmark = pytest.mark.system
+
 LIBRARY = (
     "#!lua name=l\\nredis.register_function('get', function() return redis.call('GET', 'x') end)"
     "\\nredis.register_function('spin', function() while true do end end)"

@@ -68,12 +68,16 @@ def serve(directory: Path, *options: str) -> Iterator[RedisServer]:
 
 
 @pytest.fixture(scope="module")
-def redis_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RedisServer]:
+def redis_server(
+    tmp_path_factory: pytest.TempPathFactory, redis_programs: None
+) -> Iterator[RedisServer]:
     yield from serve(tmp_path_factory.mktemp("redis"))
 
 
 @pytest.fixture(scope="module")
-def locked_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RedisServer]:
+def locked_server(
+    tmp_path_factory: pytest.TempPathFactory, redis_programs: None
+) -> Iterator[RedisServer]:
     yield from serve(tmp_path_factory.mktemp("redis"), "--requirepass", "secret")
 
 

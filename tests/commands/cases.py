@@ -1,0 +1,23 @@
+"""Collects the command cases and session scripts that the test modules here declare."""
+
+from importlib import import_module
+from pathlib import Path
+
+from tests.commands.comparing import COMPARED
+
+SESSION_MODULES = ("test_sessions_against_reference", "test_pubsub")
+NOT_SEARCHED = "test_recorded_replies"  # it uses this module
+
+
+def command_cases() -> list[tuple[str, str]]:
+    """Return name and lines of every case of `replies_test`, in a fixed order."""
+    for path in Path(__file__).parent.glob("test_*.py"):
+        if path.stem != NOT_SEARCHED:
+            import_module(f"tests.commands.{path.stem}")
+    return sorted({case for cases in COMPARED for case in cases.items()})
+
+
+def session_scripts() -> list[tuple[str, str]]:
+    """Return name and lines of every script for several connections."""
+    modules = [import_module(f"tests.commands.{name}") for name in SESSION_MODULES]
+    return [script for module in modules for script in module.SCRIPTS.items()]

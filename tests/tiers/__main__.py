@@ -1,0 +1,55 @@
+"""Runs test tiers, after fetching what they need.
+
+python -m tests.tiers reference system ecosystem [OPTIONS OF PYTEST]
+
+With CI=true, a `system` or `ecosystem` test that timed out is run once more, alone.
+"""
+
+import argparse
+import json
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from tests.tiers.needs import fetch_for
+from tests.tiers.plugin import RETRIED_TIERS, TIERS, in_ci
+
+PYTEST = (sys.executable, "-m", "pytest", "-q")
+
+
+def run_tier(tier: str, options: list[str]) -> bool:
+    """Return whether the tier passed, on the second try for tests that timed out in CI."""
+    # The tests of a file share their servers, so they go to one worker.
+    workers = ("-n", "auto", "--dist", "loadfile" if tier in RETRIED_TIERS else "load")
+    with tempfile.TemporaryDirectory() as scratch:
+        listed = Path(scratch) / "timed-out.json"
+        command = [*PYTEST, f"--tier={tier}", *workers, f"--timed-out={listed}", *options]
+        if subprocess.run(command, check=False).returncode == 0:
+            return True
+        if not (in_ci() and listed.exists()):
+            return False
+        timed_out = json.loads(listed.read_text())
+    for test in timed_out:
+        print(f"\nRETRY after a timeout: {test}", flush=True)
+        if subprocess.run([*PYTEST, test], check=False).returncode:
+            return False
+    return True
+
+
+def main() -> int:
+    """Run the tiers in turn; 1 at the first that fails."""
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.tiers", epilog="Options after the tiers are passed to pytest."
+    )
+    parser.add_argument("tiers", nargs="+", choices=("default", *TIERS))
+    arguments, options = parser.parse_known_args()
+    for tier in arguments.tiers:
+        fetch_for(tier)
+        if not run_tier(tier, options):
+            return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,46 @@
+"""Fetches the programs that a tier needs and pip does not install."""
+
+import os
+import shutil
+import subprocess
+
+from tests.generated import ROOT
+from tests.processes.redis_programs import unpack_reference
+
+DEBIAN_PACKAGES = {  # by tier: program, and the package that has it
+    "reference": {"openssl": "openssl"},
+    "system": {"openssl": "openssl", "ip": "iproute2"},
+    "ecosystem": {"openssl": "openssl", "node": "nodejs", "npm": "npm", "chromium": "chromium"},
+}
+
+
+def fetch_for(tier: str) -> None:
+    """Install what is missing.
+
+    Raises:
+        SystemExit: something cannot be installed; the text says what to do.
+    """
+    path = os.pathsep.join([os.environ["PATH"], "/usr/sbin", "/sbin"])
+    needed = DEBIAN_PACKAGES.get(tier, {})
+    missing = [package for name, package in needed.items() if not shutil.which(name, path=path)]
+    if missing:
+        _install(missing)
+    if tier in ("reference", "ecosystem"):
+        unpack_reference()
+    if tier == "ecosystem":
+        _run("npm", "ci", "--prefix", str(ROOT / "tests/node_client"), "--no-audit", "--no-fund")
+
+
+def _install(packages: list[str]) -> None:
+    sudo = () if os.geteuid() == 0 else ("sudo",)
+    if not all(map(shutil.which, (*sudo, "apt-get"))):
+        raise SystemExit(f"this tier needs {', '.join(packages)}: install that, and run it again")
+    apt = (*sudo, "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-qq")
+    _run(*apt, "update")
+    _run(*apt, "install", "--yes", *packages)
+
+
+def _run(*command: str) -> None:
+    print(" ".join(command), flush=True)
+    if subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode:
+        raise SystemExit("that command failed, so no test was run")

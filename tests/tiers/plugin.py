@@ -1,0 +1,143 @@
+"""Assigns each test to one tier, fails unlisted skips in CI, and reports tests that timed out."""
+
+import json
+import os
+import subprocess
+from collections.abc import Generator
+from pathlib import Path
+
+import httpx
+import pytest
+import redis
+
+from tests.patience import TimedOut
+
+# By precedence: a test with several markers belongs to the first. One without any is `default`.
+TIERS = {
+    "ecosystem": "other people's applications, Node clients, the browser",
+    "reference": "needs redis-server or its tools",
+    "system": "real processes: signals, sockets, disks, TLS, the CLI",
+}
+RETRIED_TIERS = ("system", "ecosystem")
+REFERENCE_FIXTURE = "redis_programs"  # whoever uses it, also through others, is in `reference`
+
+# The only skips that CI accepts. Each depends on the kernel or the container, not on a package.
+ALLOWED_SKIPS = {
+    "tests/log/test_direct.py": "this file system takes no direct writes",
+    "tests/node/test_limits.py": "mounting a file system is not allowed here",
+    "tests/cluster/test_two_networks.py": "network namespaces are not allowed here, or ip (iproute2) is missing",
+}
+TIMEOUTS = (
+    TimedOut,
+    TimeoutError,
+    subprocess.TimeoutExpired,
+    redis.TimeoutError,
+    httpx.TimeoutException,
+)
+
+
+def in_ci() -> bool:
+    return os.environ.get("CI", "").lower() not in ("", "0", "false")
+
+
+def tier_of(item: pytest.Item) -> str:
+    markers = {marker.name for marker in item.iter_markers()}
+    if REFERENCE_FIXTURE in getattr(item, "fixturenames", ()):
+        markers.add("reference")
+    return next((tier for tier in TIERS if tier in markers), "default")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--tier",
+        choices=("default", *TIERS, "all"),
+        help="run one tier; without it, `default`, or every test of the files that are named",
+    )
+    parser.addoption(
+        "--timed-out",
+        type=Path,
+        metavar="FILE",
+        help="if all failures are timeouts that may be retried, list these tests in FILE, as JSON",
+    )
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    for tier, text in TIERS.items():
+        config.addinivalue_line("markers", f"{tier}: {text}")
+    if config.option.timed_out and not hasattr(config, "workerinput"):
+        config.pluginmanager.register(TimeoutList(config.option.timed_out))
+
+
+def _selected_tier(config: pytest.Config) -> str:
+    if config.option.tier:
+        return config.option.tier
+    whole_suite = (config.rootpath, config.rootpath / "tests")
+    names_files = any(Path(name).resolve() not in whole_suite for name in config.args)
+    return "all" if names_files or config.option.markexpr else "default"
+
+
+@pytest.hookimpl(tryfirst=True)  # before `-m` looks at the markers
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    wanted = _selected_tier(config)
+    selected, others = [], []
+    for item in items:
+        tier = tier_of(item)
+        if tier != "default":
+            item.add_marker(tier)
+        (selected if wanted in (tier, "all") else others).append(item)
+    config.hook.pytest_deselected(items=others)
+    items[:] = selected
+
+
+def _fail_unlisted_skip(report: pytest.TestReport | pytest.CollectReport) -> None:
+    if not (report.skipped and in_ci()):
+        return
+    reason = report.longrepr[2] if isinstance(report.longrepr, tuple) else "expected to fail"
+    allowed = ALLOWED_SKIPS.get(report.nodeid.partition("::")[0])
+    if reason.removeprefix("Skipped: ") != allowed:
+        report.outcome = "failed"
+        report.longrepr = f"{reason}\nCI accepts only ALLOWED_SKIPS of tests/tiers/plugin.py"
+        vars(report).pop("wasxfail", None)  # or pytest would not count the failure
+
+
+def _is_timeout(error: BaseException) -> bool:
+    if isinstance(error, pytest.fail.Exception):
+        return str(error).startswith("Timeout")  # of pytest-timeout
+    return isinstance(error, TIMEOUTS) or type(error).__name__ == "TimeoutError"  # of playwright
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport(
+    item: pytest.Item, call: pytest.CallInfo[None]
+) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    report = yield
+    _fail_unlisted_skip(report)
+    timed_out = call.excinfo is not None and _is_timeout(call.excinfo.value)
+    report.may_retry = timed_out and tier_of(item) in RETRIED_TIERS
+    return report
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report() -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+    report = yield
+    _fail_unlisted_skip(report)
+    return report
+
+
+class TimeoutList:
+    """Writes the file of --timed-out. Any other failure leaves it unwritten: nothing is retried."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._failures: list[pytest.TestReport | pytest.CollectReport] = []
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport | pytest.CollectReport) -> None:
+        if report.failed:
+            self._failures.append(report)
+
+    pytest_collectreport = pytest_runtest_logreport
+
+    def pytest_sessionfinish(self, exitstatus: int) -> None:
+        only_timeouts = all(getattr(report, "may_retry", False) for report in self._failures)
+        if exitstatus == pytest.ExitCode.TESTS_FAILED and self._failures and only_timeouts:
+            self._path.write_text(json.dumps(sorted({each.nodeid for each in self._failures})))
