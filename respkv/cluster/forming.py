@@ -236,7 +236,7 @@ class FormingNode:
         if semantics == UNTOLD_SEMANTICS:  # that release has as many from the start
             copies = min(copies, len(members))
         if databases:  # every node holds everything
-            return Genesis(cluster_id, 1, copies, members, semantics, databases)
+            return Genesis(cluster_id, 1, max(copies, len(members)), members, semantics, databases)
         partitions = self._config["cluster-partitions"] or partitions_for(len(members))
         return Genesis(cluster_id, partitions, copies, members, semantics)
 

@@ -9,7 +9,6 @@ from typing import Final
 
 from respkv.config import Config
 from respkv.entry import SEMANTICS
-from respkv.errors import InvariantViolation
 from respkv.keyspace.slots import SLOTS
 
 BUS_PORT_OFFSET: Final = 10_000
@@ -109,21 +108,13 @@ class ClusterView:
     def set_leader(self, partition: int, leader: int, term: int) -> bool:
         """Learn who leads a partition in a term (0: nobody known); return whether that was new.
 
-        News of an earlier term is ignored. Within one term the leader may become known and may be
-        lost again, but it never changes to another node.
-
-        Raises:
-            InvariantViolation: two leaders in one term.
+        News of an earlier term is ignored. Within one term the leader may change: a voter presumes
+        that the target of a leadership transfer wins, and another node may win instead.
         """
         if term < self.terms[partition]:
             return False
         if (leader, term) == (self.leaders[partition], self.terms[partition]):
             return False
-        known = self.leaders[partition]
-        if known and leader and known != leader and term == self.terms[partition]:
-            raise InvariantViolation(
-                f"nodes {known} and {leader} both lead partition {partition} in term {term}"
-            )
         self.leaders[partition] = leader
         self.terms[partition] = term
         if leader:

@@ -65,7 +65,8 @@ class Raft:
         self.term = term
         self.vote = vote
         self.role = FOLLOWER
-        self.leader_id = 0
+        self.leader_id = 0  # whom clients are sent to: the leader, or the target of a transfer
+        self._confirmed_leader = (0, 0)  # the last term and node that were heard leading
         self.log = EntryLog(snapshot_index, snapshot_term, entries)
         self.commit_index = snapshot_index
         self.log_time_ms = max((entry.time_ms for entry in entries), default=0)
@@ -662,7 +663,7 @@ class Raft:
         if granted:
             self._timer.restart()
             if message.context:
-                # The candidate is as good as elected: requests for the leader may wait there.
+                # The candidate will probably win, so requests for the leader may wait there.
                 self.leader_id = message.sender
         self._send(VOTE_REPLY, message.sender, reject=not granted, after_sync=True)
 
@@ -761,6 +762,11 @@ class Raft:
         """Accept the sender as leader of the current term."""
         if self.role == LEADER:
             raise InvariantViolation(f"two leaders in term {self.term}")
+        term, confirmed = self._confirmed_leader
+        if term != self.term:
+            self._confirmed_leader = (self.term, leader_id)
+        elif confirmed != leader_id:
+            raise InvariantViolation(f"nodes {confirmed} and {leader_id} both lead in term {term}")
         if self.role != FOLLOWER or self.leader_id != leader_id:
             self._become_follower(self.term, leader_id)
         self._timer.restart()

@@ -86,6 +86,13 @@ class Libraries(Everywhere):
         """Return the function of that name, in any case."""
         return self.functions.get(name) or self.functions.get(name.lower())
 
+    def copy(self) -> "Libraries":
+        """Return a copy that later changes do not affect."""
+        copy = Libraries()
+        copy.version, copy.bytes = self.version, self.bytes
+        copy.by_name, copy.functions = dict(self.by_name), dict(self.functions)
+        return copy
+
     def _take(self, action: bytes, items: list[bytes]) -> None:
         libraries = self.by_name
         if action == DROP:

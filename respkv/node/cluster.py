@@ -51,6 +51,11 @@ from respkv.steps import Steps
 
 logger = logging.getLogger("respkv")
 
+NO_REPLICA = (
+    "this node holds no replica, so it cannot serve: run `respkv cluster remove {node_id}` at a "
+    "running node, then start this one with an empty directory and --cluster-join"
+)
+
 
 class Cluster:
     """What `node.cluster` is on a node with others; see `ClusterService` for what commands ask."""
@@ -345,6 +350,8 @@ class Cluster:
         for partition, place in self.register.places.items():
             if place.holds(self.view.own_number) or partition in recovered:
                 yield from self.moving.recovering(partition)
+        if not (self.node.in_cluster_mode or self.partitions.replicas):
+            raise ForeignDirectory(NO_REPLICA.format(node_id=self.membership.node_id))
 
     def start(self) -> ClusterRouter | Replica:
         """Take part: stand for elections, or wait to hear who leads. Return what serves clients."""

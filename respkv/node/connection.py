@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from respkv.cluster.redirect import Entrance
 from respkv.config import BufferLimit
-from respkv.errors import CommandError
+from respkv.errors import CommandError, TryAgain
 from respkv.network.ends import is_from_this_machine, other_end, own_end
 from respkv.network.outlet import Outlet
 from respkv.node.backlog import CHUNK_BYTES, Backlog
@@ -54,6 +54,7 @@ class Connection(Dispatcher):
         self._reads_slowly = False  # too much waits in the transport
         self._long: LongReply | None = None  # being sent
         self._has_long = False  # one is being sent, or in `replies`
+        self._keyspaces_replaced = 0  # the node's count when the first of them was computed
         self._waits_for_long = False  # the next requests wait for a long reply
         self._long_is_due = False  # the long reply goes on once the client has read more
         self._over_soft_since = 0.0  # when more than the soft limit began to wait; 0: it does not
@@ -338,6 +339,8 @@ class Connection(Dispatcher):
     def _append(self, reply: Encoded) -> None:
         self.replies.append(reply)
         if type(reply) is not bytes:
+            if not self._has_long:
+                self._keyspaces_replaced = self.node.keyspaces_replaced()
             self._has_long = True
             if self._waiting is None:  # further replies would pile up behind it
                 self.wait()
@@ -396,6 +399,8 @@ class Connection(Dispatcher):
             return False
         if not long.is_made and self.node.is_ahead():
             return True
+        if long.looks_up and not long.is_made and self._reads_old_keyspace():
+            long.end_with(TryAgain())
         parts: list[bytes] = []
         part: bytes | None = b""
         while part is not None and self.node.long_replies.has_time():
@@ -415,6 +420,10 @@ class Connection(Dispatcher):
         elif self._reads_slowly:
             self._long_is_due = True
         return part is not None and not self._reads_slowly
+
+    def _reads_old_keyspace(self) -> bool:
+        """A replaced keyspace may hold uncommitted writes, and is being freed."""
+        return self._keyspaces_replaced != self.node.keyspaces_replaced()
 
     def _long_sent(self) -> None:
         self._long = None

@@ -377,9 +377,13 @@ class Node:
         """Return whether a keyspace here holds what is not committed."""
         return any([replica.is_ahead for replica in self.replicas()])
 
+    def keyspaces_replaced(self) -> int:
+        """Return a number that changes whenever a replica here replaces its keyspace."""
+        return sum([replica.keyspaces_replaced for replica in self.replicas()])
+
     def libraries(self) -> Libraries:
         """Return the newest libraries of functions here; all partitions get the same."""
-        found = [replica.keyspace.libraries for replica in self.replicas()]
+        found = [replica.committed_libraries for replica in self.replicas()]
         return max(found, key=lambda libraries: libraries.version, default=Libraries())
 
     def running_scripts(self) -> list[Run[Any]]:

@@ -76,7 +76,7 @@ class Reading(Waits):
         db, author = client.db, client.author
 
         def read(_: object, argv: Argv) -> Reply:
-            if self._run is not None or self.lost_state:
+            if self.is_ahead:
                 return TryAgain()  # this state may never be committed
             self.keyspace.applying = False
             self.keyspace.leader_ms = self.keyspace.now_ms
@@ -137,7 +137,7 @@ class Reading(Waits):
             self._sole_voter
             and client.batch_serial <= self._done_serial
             and self.serving
-            and self._run is None
+            and not self.is_ahead
         ):
             self._read_now(client, handler, argvs, client.db, awaited)
         else:
@@ -189,7 +189,7 @@ class Reading(Waits):
         from_ms = self.raft.read_rounds.lease_from_ms
         if (
             not self.serving
-            or self._run is not None
+            or self.is_ahead
             or not self.is_idle(client)
             or self._runtime.monotonic_ms() >= from_ms + LEASE_MS
         ):
@@ -246,7 +246,7 @@ class Reading(Waits):
         self._waiting_reads.round_began(number)
 
     def _serve_reads(self) -> None:
-        while self._run is None:
+        while not self.is_ahead:
             round_ = self._waiting_reads.take_served(self.applied_index, self._done_serial)
             if round_ is None:
                 return

@@ -120,6 +120,7 @@ class Replica(HandingOn):
             keyspace.changed = [None]  # None: any key may have changed
         keyspace.take_over(self.keyspace)
         self.keyspace = keyspace
+        self.keyspaces_replaced += 1
         self._tell_changed(None)
         self.applied_index, self.applied_term = index, term
         self.fatal.moved_to(index)
@@ -182,7 +183,7 @@ class Replica(HandingOn):
             and (self._batch.items or self._has_unproposed)
         ):
             self._propose_batch()  # what came while too many were under way
-        self._reads_at_once = self._sole_voter and self.serving and self._run is None
+        self._reads_at_once = self._sole_voter and self.serving and not self.is_ahead
         self._time_read = False
 
     def _tell_leader(self) -> None:

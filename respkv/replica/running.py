@@ -93,6 +93,8 @@ class Running(Writing):
         index = raft.last_index + 1
         self.keyspace.begin_entry(raft.term, index, time_ms, raft.semantics)
         self._reads_at_once = False
+        if self._libraries_before_run.version != self.keyspace.libraries.version:
+            self._libraries_before_run = self.keyspace.libraries.copy()
         raft.is_held = True
         self._run = BatchRun(
             batch,

@@ -8,6 +8,7 @@ from respkv.consensus.raft import Raft
 from respkv.entry import Entry
 from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.libraries import Libraries
 from respkv.keyspace.waiters import WaiterId
 from respkv.replica.batch import Argv, Batch, Handler
 from respkv.replica.batch_run import BatchRun
@@ -73,6 +74,8 @@ class ReplicaState(Writer):
         self.busy_after_ms = 5_000  # clients get BUSY once a script has run so long; 0: never
         self._awaits_record = False  # of a leader's snapshot that this replica goes on from
         self.lost_state = False  # another entry was committed instead: the keyspace is rebuilt
+        self.keyspaces_replaced = 0  # by a snapshot or a rebuild
+        self._libraries_before_run = Libraries()
         self.fatal = FatalEntries(partition, raft)
         self._waiting_reads = WaitingReads()
         self._weighing = Weighing()
@@ -108,6 +111,11 @@ class ReplicaState(Writer):
     def is_ahead(self) -> bool:
         """Whether the keyspace holds uncommitted changes, which no client may see."""
         return self._run is not None or self.lost_state
+
+    @property
+    def committed_libraries(self) -> Libraries:
+        """The function libraries, without changes that are not committed."""
+        return self._libraries_before_run if self.is_ahead else self.keyspace.libraries
 
     @property
     def follows(self) -> bool:

@@ -31,6 +31,7 @@ class LongReply:
     """The unsent rest of one reply; nothing else may refer to the lists of its items."""
 
     def __init__(self, reply: Reply, resp: int) -> None:
+        self.looks_up = isinstance(reply, SteppedReply) and reply.looks_up
         self._resp = resp
         self._steps: Steps[Reply] | None = None
         self._held: list[list[Any]] = []  # the lists that the steps work on

@@ -12,7 +12,6 @@ from respkv.cluster.view import (
     first_slot,
 )
 from respkv.config import read_config
-from respkv.errors import InvariantViolation
 from respkv.keyspace.slots import SLOTS
 
 
@@ -180,11 +179,11 @@ def test_who_is_only_shown_as_the_leader_does_not_make_the_cluster_ok() -> None:
     assert (view.ranges(), view.is_ok(), view.leader_of_slot(0)) == ([(0, 16383, 2)], False, 0)
 
 
-def test_two_leaders_in_one_term_are_never_shown() -> None:
+def test_the_winner_of_a_term_replaces_the_target_of_a_failed_transfer() -> None:
     view = three_nodes()
     view.set_leader(0, 2, 5)
-    with pytest.raises(InvariantViolation):
-        view.set_leader(0, 3, 5)
+    view.set_leader(0, 3, 5)
+    assert view.leader_of_slot(0) == 3
 
 
 def test_a_leader_whose_address_is_not_known_yet_is_not_shown() -> None:

@@ -1,8 +1,11 @@
 """A leader hands over to a follower that has the whole log, without waiting for a timeout."""
 
+import pytest
+
 from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
-from respkv.consensus.messages import TIMEOUT_NOW
+from respkv.consensus.messages import HEARTBEAT, TIMEOUT_NOW, VOTE, Message
 from respkv.consensus.raft import FOLLOWER
+from respkv.errors import InvariantViolation
 from tests.consensus.group import Group
 
 
@@ -79,3 +82,20 @@ def test_an_old_order_to_campaign_is_ignored() -> None:
     group.post(late)
     group.settle()
     assert (group[2].term, group[3].term) == (term, term)
+
+
+def test_a_voter_follows_the_winner_when_the_target_that_it_voted_for_loses() -> None:
+    group = Group(5)
+    group.elect(1)
+    term = group[1].term + 1
+    group[3].step(Message(VOTE, 2, 3, term, index=1, log_term=term - 1, context=1))
+    assert group[3].leader_id == 2
+    group[3].step(Message(HEARTBEAT, 4, 3, term))
+    assert group[3].leader_id == 4
+
+
+def test_a_follower_that_hears_two_leaders_of_one_term_stops() -> None:
+    group = Group(5)
+    group.elect(1)
+    with pytest.raises(InvariantViolation, match="nodes 1 and 4 both lead"):
+        group[3].step(Message(HEARTBEAT, 4, 3, group[1].term))
