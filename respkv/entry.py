@@ -15,7 +15,7 @@ FORWARDED: Final = 4  # commands of a follower's clients; the payload begins wit
 
 # What a logged command does is fixed by this number, and so is what the nodes of a cluster write and
 # say to each other; see "Semantics" in replica/DESIGN.md. This is the newest that we know.
-SEMANTICS: Final = 4
+SEMANTICS: Final = 5
 UNTOLD_SEMANTICS: Final = 3  # what a node knows that does not say so: the release before did not
 
 

@@ -12,6 +12,7 @@ from respkv.commands.arguments import INT64_MAX, int64_or_none
 from respkv.commands.table import BLOCKING, INTERNAL, WRITE, Argv, Command, command
 from respkv.errors import CommandError, NotAFloat, Unblocked
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.waiters import CALLER_SEMANTICS, Waiter
 from respkv.wire.reply import NULL_ARRAY, Reply
 
 # (keyspace, the parked argv, the key that is ready) -> reply. NOT_SERVED: it changed nothing.
@@ -20,6 +21,7 @@ ServerT = TypeVar("ServerT", bound=Server)
 
 NOT_SERVED: Final = object()
 UNBLOCKED: Final = b"UNBLOCKED client unblocked via CLIENT UNBLOCK"
+CLIENT_CLOSED: Final = b"UNBLOCKED not executed, because the client has closed the connection"
 
 # By command name: the type that the command waits for, and the function that serves it.
 SERVERS: Final[dict[bytes, tuple[str, Server]]] = {}
@@ -45,7 +47,12 @@ def park(
 
     A `bound` call ends with an error as soon as a key is gone or holds another type.
     """
-    return Parked(timeout_ms) if keyspace.park(keys, argv, bound) else null
+    if not keyspace.park(keys, argv, bound):
+        return null
+    if timeout_ms and keyspace.semantics >= CALLER_SEMANTICS:
+        waiter = keyspace.waiters.by_id[keyspace.index, keyspace.position]
+        waiter.deadline_ms = keyspace.now_ms + timeout_ms
+    return Parked(timeout_ms)
 
 
 def first_served(keys: list[bytes], serve: Callable[[bytes], Reply]) -> Reply:
@@ -85,6 +92,13 @@ def may_wait(called: Command, argv: Argv) -> bool:
     if not called.flags & BLOCKING:
         return False
     return called.flags & WRITE != 0 or any([word.upper() == b"BLOCK" for word in argv[1:]])
+
+
+def is_blocking(called: Command, argv: Argv) -> bool:
+    """Return whether a call asks to block; unlike `may_wait`, XREADGROUP does only with BLOCK."""
+    if called.name == b"XREADGROUP":
+        return any([word.upper() == b"BLOCK" for word in argv[4:]])
+    return may_wait(called, argv)
 
 
 def parse_timeout(text: bytes) -> int:
@@ -133,14 +147,48 @@ def unpark(keyspace: Keyspace, argv: Argv) -> Reply:
             waiters.answer(parked, Unblocked())
         return None
     waiter = waiters.by_id.get(waiter_id)
-    if waiter is None:
-        return None
-    if argv[3] == b"GONE":
-        waiters.remove(waiter_id)
-    elif argv[3] == b"TIMEOUT":
-        waiters.answer(waiter, NULL_ARRAY)
-    elif argv[3] == b"LOST":
-        waiters.answer(waiter, Unblocked())
-    else:
-        waiters.answer(waiter, Unblocked(UNBLOCKED))
+    if waiter is not None:
+        _end_wait(keyspace, waiter, argv[3])
     return None
+
+
+@command(name="RESPKV.CALLER", arity=3, flags=WRITE | INTERNAL, group="internal")
+def caller(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Give a token to the call that the command before this one has parked, if it has.
+
+    The second argument is what is left of the timeout of a call that is parked again, or 0.
+    """
+    waiter = keyspace.waiters.by_id.get((keyspace.index, keyspace.position - 1))
+    if waiter is not None:
+        keyspace.waiters.name(waiter, argv[1])
+        if left_ms := int(argv[2]):
+            waiter.deadline_ms = keyspace.now_ms + left_ms
+    return None
+
+
+@command(name="RESPKV.CANCEL", arity=3, flags=WRITE | INTERNAL, group="internal")
+def cancel(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Do what RESPKV.UNPARK does, for the call with a token.
+
+    Its node can log this before it has learnt where the call is parked.
+    """
+    waiter = keyspace.waiters.by_token.get(argv[1])
+    if waiter is not None:
+        _end_wait(keyspace, waiter, argv[2])
+    return None
+
+
+def _end_wait(keyspace: Keyspace, waiter: Waiter, reason: bytes) -> None:
+    if reason == b"GONE":
+        keyspace.waiters.remove((waiter.index, waiter.position))
+    else:
+        keyspace.waiters.answer(waiter, reply_for(reason))
+
+
+def reply_for(reason: bytes) -> Reply:
+    """Return the reply to a call whose wait is ended for this reason."""
+    if reason == b"TIMEOUT":
+        return NULL_ARRAY
+    if reason == b"LOST":
+        return Unblocked()
+    return Unblocked(CLIENT_CLOSED if reason == b"GONE" else UNBLOCKED)

@@ -22,11 +22,17 @@ class Progress:
         self.probe_sent = False
         self.needs_snapshot = False
         self.heard_lately = True  # since the last check-quorum
+        self.silent_ticks = 0  # since the follower was last heard
         self.round_acknowledged = 0
         self.stands_before = 0  # an entry that the follower refuses to apply; 0: none
         self._in_flight: list[tuple[int, int]] = []  # (last index, bytes) of each append
         self._in_flight_bytes = 0
         self._ticks_without_ack = 0
+
+    def heard(self) -> None:
+        """Note a sign of life from the follower."""
+        self.heard_lately = True
+        self.silent_ticks = 0
 
     def may_send(self) -> bool:
         """Return whether another append may be sent now."""
@@ -73,6 +79,7 @@ class Progress:
 
     def tick(self) -> bool:
         """Count a tick; return whether unanswered appends now count as lost and are sent again."""
+        self.silent_ticks += 1
         if not self._in_flight and not self.probe_sent:
             return False
         self._ticks_without_ack += 1

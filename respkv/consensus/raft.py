@@ -133,6 +133,14 @@ class Raft:
             for peer, progress in self._followers.progress.items()
         }
 
+    def silent_peers(self) -> list[int]:
+        """Return the followers that this leader has not heard for an election timeout."""
+        return [
+            peer
+            for peer, progress in self._followers.progress.items()
+            if progress.silent_ticks >= self._timer.timeout_ticks
+        ]
+
     # --- what the owner calls ----------------------------------------------------------------
 
     def set_election_timeout(self, ticks: int) -> None:
@@ -822,7 +830,7 @@ class Raft:
         progress = self._followers.progress.get(message.sender)
         if self.role != LEADER or progress is None:
             return
-        progress.heard_lately = True
+        progress.heard()
         if not message.reject:
             if message.index <= self.log.last_index and progress.matched(message.index):
                 if message.index > self.commit_index:
@@ -935,7 +943,7 @@ class Raft:
         """Count a follower as heard from: its node says that it still follows in this term."""
         progress = self._followers.progress.get(peer)
         if progress is not None and term == self.term:
-            progress.heard_lately = True
+            progress.heard()
 
     def leader_lost(self) -> None:
         """Stand for election soon, as the leader's node cannot be reached; each voter in turn.
@@ -953,7 +961,7 @@ class Raft:
         progress = self._followers.progress.get(message.sender)
         if self.role != LEADER or progress is None:
             return
-        progress.heard_lately = True
+        progress.heard()
         progress.stands_before = message.hint_index
         progress.round_acknowledged = max(progress.round_acknowledged, message.context)
         self._confirm_rounds()

@@ -18,6 +18,9 @@ WaiterId = tuple[int, int]  # index of the entry that parked the call, position 
 
 _HEADER: Final = Struct("<sQI")
 _WAITER: Final = Struct("<QIIII?")
+_CALLER: Final = Struct("<QB")  # deadline, bytes of the token
+
+CALLER_SEMANTICS: Final = 5  # from here on, waiters have a deadline and a token
 
 
 class Waiter:
@@ -41,6 +44,8 @@ class Waiter:
         self.keys = keys
         self.argv = argv
         self.bound = bound
+        self.deadline_ms = 0  # log time after which it gets nothing; 0: none
+        self.token = b""  # the name by which its client's node cancels it
         self.node: int = 0  # that the client is connected to, if not to the leader; only it knows
 
 
@@ -54,6 +59,7 @@ class Waiters:
     def __init__(self) -> None:
         self.term: int = 0
         self.by_id: dict[WaiterId, Waiter] = {}
+        self.by_token: dict[bytes, Waiter] = {}
         self.by_key: dict[tuple[int, bytes], dict[WaiterId, Waiter]] = {}
         self.bound_by_key: dict[tuple[int, bytes], dict[WaiterId, Waiter]] = {}
         # With a plain dict, finding the first key would walk over all keys served before it.
@@ -69,6 +75,11 @@ class Waiters:
             self.by_key.setdefault((waiter.db, key), {})[waiter_id] = waiter
             if waiter.bound:
                 self.bound_by_key.setdefault((waiter.db, key), {})[waiter_id] = waiter
+
+    def name(self, waiter: Waiter, token: bytes) -> None:
+        """Give a waiter its token."""
+        waiter.token = token
+        self.by_token[token] = waiter
 
     def parked_by(self, index: int) -> list[Waiter]:
         """Return the calls that an entry has parked and that still wait."""
@@ -117,6 +128,8 @@ class Waiters:
         waiter = self.by_id.pop(waiter_id, None)
         if waiter is None:
             return False
+        if waiter.token:
+            del self.by_token[waiter.token]
         for key in waiter.keys:
             _remove_from(self.by_key, (waiter.db, key), waiter_id)
             if waiter.bound:
@@ -138,6 +151,10 @@ class Waiters:
             numbers = (waiter.index, waiter.position, waiter.db, len(waiter.keys), len(items))
             packed = pack_items(items)
             parts += (_WAITER.pack(*numbers, waiter.bound), pack("<I", len(packed)), packed)
+        # Before `CALLER_SEMANTICS` no waiter has either, and the chunk ends here.
+        if any([waiter.deadline_ms or waiter.token for waiter in self.by_id.values()]):
+            for waiter in self.by_id.values():
+                parts += (_CALLER.pack(waiter.deadline_ms, len(waiter.token)), waiter.token)
         return b"".join(parts)
 
     def load(self, chunk: bytes) -> None:
@@ -151,6 +168,11 @@ class Waiters:
             texts = unpack_items(chunk, at + 4, items)
             at += 4 + size
             self.add(term, Waiter(index, position, db, texts[:keys], texts[keys:], bound))
+        for waiter in self.by_id.values() if at < len(chunk) else ():
+            waiter.deadline_ms, size = _CALLER.unpack_from(chunk, at)
+            at += _CALLER.size + size
+            if size:
+                self.name(waiter, chunk[at - size : at])
 
 
 def _remove_from(

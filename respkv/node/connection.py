@@ -1,7 +1,6 @@
 """One client's connection: bytes in, commands to the replica, replies out once a turn."""
 
 import asyncio
-import socket
 import time
 from collections.abc import Callable
 from typing import Any, Final
@@ -9,7 +8,7 @@ from typing import Any, Final
 from respkv.cluster.redirect import Entrance
 from respkv.config import BufferLimit
 from respkv.errors import CommandError, TryAgain
-from respkv.network.ends import is_from_this_machine, other_end, own_end
+from respkv.network.ends import is_from_this_machine, keep_alive, other_end, own_end
 from respkv.network.outlet import Outlet
 from respkv.node.backlog import CHUNK_BYTES, Backlog
 from respkv.node.dispatch import Dispatcher
@@ -33,7 +32,6 @@ from respkv.wire.reply import (
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, Run, encode_command
 
-KEEPALIVE_SECONDS_MAX: Final = 32_767  # Linux refuses more, and Redis then leaves it as it is
 UNANSWERED_BYTES_MAX: Final = 4 << 20  # of one client's requests; then it is read no further
 # Reasons not to read from a client: its requests wait for answers, or have still to run.
 ANSWERS: Final = "answers"
@@ -78,14 +76,8 @@ class Connection(Dispatcher):
         self.peer = f"{path}:0" if is_unix else f"{peer[0]}:{peer[1]}"
         self.local = f"{path}:0" if is_unix else f"{local[0]}:{local[1]}"
         self.is_tls = transport.get_extra_info("ssl_object") is not None
-        connected = transport.get_extra_info("socket")
-        if not is_unix and connected is not None:
-            seconds = self.node.config["tcp-keepalive"]
-            if seconds:
-                connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-                idle = min(seconds, KEEPALIVE_SECONDS_MAX)
-                if hasattr(socket, "TCP_KEEPIDLE"):  # not on macOS, where the system's time counts
-                    connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, idle)
+        if not is_unix:
+            keep_alive(transport, self.node.config["tcp-keepalive"])
         self.is_local = is_unix or is_from_this_machine(peer[0])
         self._forget_login()  # only now: a password may have been set during a handshake of TLS
         refusal = self.node.admit(self, self.is_local)
@@ -260,6 +252,7 @@ class Connection(Dispatcher):
     def eof_received(self) -> bool:
         """The client has finished sending; what it sent is still answered."""
         self.send_replies()
+        self.node.end_blocking(self)
         if self._holds_end or BACKLOG in self._unread_for:
             self._has_ended = True
             self.last_input = self.node.turn_time
@@ -277,10 +270,9 @@ class Connection(Dispatcher):
         if long is not None:
             self.node.runtime.run_steps(long.giving_up())
         self._has_long = False
-        if self.blocked is not None:
-            self.blocked.end(b"GONE")
-            self.unblocked()
         self.node.forget(self)
+        if self.blocked is not None:
+            self.unblocked()
 
     def pause_writing(self) -> None:
         """The client reads more slowly than it is answered."""
@@ -488,11 +480,13 @@ class Connection(Dispatcher):
         """Send the replies that are there, then close."""
         self.send_replies()
         self.closing = True
+        self.node.end_blocking(self)
         self._transport.close()
 
     def abort(self) -> None:
         """Close at once, whatever is still to be sent."""
         self.closing = True
+        self.node.end_blocking(self)
         self._transport.abort()
 
     def fd(self) -> int:

@@ -321,8 +321,9 @@ class Dispatcher(Session):
 
     def park(self, wait: Wait) -> None:
         """The last command waits for a key; its time begins now."""
-        if self.closing:
+        if self.has_closed or self.closing:
             wait.end(b"GONE")
+            self.node.call_soon(self.close_now)
             return
         if self.blocked is wait:
             return  # it is parked once more, and its time runs on

@@ -219,8 +219,15 @@ class Node:
                 client.peer,
             )
 
+    def end_blocking(self, client: Session) -> None:
+        """A connection is closed, or half closed: serve no element to it from here on."""
+        self.router.client_closed(client)
+        if client.blocked is not None:
+            client.blocked.end(b"GONE")
+
     def forget(self, client: Session) -> None:
         """The connection is gone."""
+        self.end_blocking(client)
         if isinstance(self.router, ClusterRouter):
             self.router.forget(client)
         self.tracking.disable(client)

@@ -251,7 +251,8 @@ class OneServer:
             return
         if not self._node.pause.active:
             self._partitions.take_held()  # of a pause that has just ended
-        reply = execute(command.handler, Visitor(self._node, answered), argv)
+        visitor = Visitor(self._node, answered)
+        reply = execute(command.handler, visitor, argv)
         if reply is LATER:
             return
         if command.name in (b"CLIENT|PAUSE", b"CLIENT|UNPAUSE"):
@@ -262,7 +263,7 @@ class OneServer:
                 lambda are_applied: answered(OK if are_applied else CommandError(NOT_PAUSED)),
             )
         else:
-            answered(reply)
+            self._node.router.answer(visitor, reply)
 
     # --- what nodes tell each other unasked --------------------------------------------------
 

@@ -236,6 +236,14 @@ class ClusterRouter:
             all([each is not None and each.leads for each, _ in written]),
         )
 
+    def client_closed(self, connection: Session) -> None:
+        """Cancel the client's blocking command if that is not applied yet, and refuse later ones."""
+        connection.has_closed = True
+        lane = self._lanes.get(connection.id)
+        for partition, stream in () if lane is None else lane.streams.items():
+            if partition in self.replicas:
+                self.replicas[partition].client_closed(stream)
+
     def forget(self, connection: Session) -> None:
         """The client is gone; what it proposed goes on without it."""
         lane = self._lanes.pop(connection.id, None)
@@ -288,6 +296,7 @@ class ClusterRouter:
                 stream = self._expecting(connection, lane, replica)
                 if command.flags & BLOCKING:
                     stream.waits_for_slot = slot
+                    stream.has_closed = connection.has_closed
                 if len(argvs) == 1:
                     self._submit_share(stream, command, argvs, raw, logged)
                     return

@@ -8,7 +8,7 @@ from respkv.commands.table import SCRIPT, lookup
 from respkv.errors import CommandError, InvalidDatabase
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.author import NODE, Author
-from respkv.replica.client import Client
+from respkv.replica.client import Client, SubmittedCall
 from respkv.replica.forwarding import Forward, Origin
 from respkv.wire.reply import OK, Reply
 
@@ -101,6 +101,18 @@ class Batch:
             if client is not None:
                 client.close_unknown()
         self.items = [(None, *item[1:]) for item in self.items if item[4] in (LOGGED, COMPOSED)]
+
+    def withdraw(self, client: Client, call: SubmittedCall, reply: Reply) -> bool:
+        """Take a call out of a batch that has no entry; return whether it was there.
+
+        Its client gets the reply in its turn.
+        """
+        for position, item in enumerate(self.items):
+            if item[2] is call.argvs:
+                self.items[position] = (client, lambda _, __: reply, [[]], item[3], LOCAL, item[5])
+                self.payload = [raw for raw in self.payload if raw is not call.raw]
+                return True
+        return False
 
     def select(self, db: int) -> None:
         """Make the payload continue in `db`."""

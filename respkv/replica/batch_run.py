@@ -8,7 +8,7 @@ that state until the entry is committed. If another entry takes its place, the k
 
 from collections.abc import Callable
 
-from respkv.commands.blocking import Parked
+from respkv.commands.blocking import Parked, caller
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Change, Keyspace
 from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Batch, Item
@@ -85,7 +85,8 @@ class BatchRun:
         keyspace.publish = self._publish
         try:
             for item in self.batch.items:
-                if self.effects.bytes >= self._entry_bytes_max:
+                # RESPKV.CALLER must stay in the entry of the blocking command before it.
+                if self.effects.bytes >= self._entry_bytes_max and item[1] is not caller:
                     break
                 self._outcome = Outcome(item)
                 self.outcomes.append(self._outcome)

@@ -7,6 +7,7 @@ from respkv.errors import CommandError
 from respkv.replica.author import NODE, Author
 from respkv.wire.long_reply import Encoded
 from respkv.wire.reply import Reply, encode
+from respkv.wire.run import Argv
 
 
 class Wait(Protocol):
@@ -19,6 +20,17 @@ class Wait(Protocol):
     def end(self, reason: bytes) -> None:
         """Log an entry that ends the wait, for b"TIMEOUT", b"ERROR" or b"GONE" (no reply)."""
         ...
+
+
+class SubmittedCall:
+    """A blocking command in a batch, until that batch is applied."""
+
+    def __init__(self, argvs: list[Argv], raw: bytes, serial: int, token: bytes) -> None:
+        self.argvs = argvs  # the very objects that the batch holds
+        self.raw = raw
+        self.serial = serial  # of the batch
+        self.token = token  # empty before `CALLER_SEMANTICS`
+        self.cancelled_for = b""  # a reason of `Wait.end`
 
 
 class Client:
@@ -39,6 +51,8 @@ class Client:
         self.held: list[tuple[int, Callable[[], None]]] = []
         self.reads_followers: bool = False  # takes what a follower has applied, which may be old
         self.is_parked: bool = False  # its last command waits until an entry answers it
+        self.submitted_call: SubmittedCall | None = None  # its last blocking command
+        self.has_closed: bool = False  # the connection, or its sending half: nothing may block
         self.author: Author = NODE  # of all its commands that are not answered yet
         self.written_index: int = 0  # of the last entry applied with a write of this client
 

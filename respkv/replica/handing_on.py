@@ -215,6 +215,7 @@ class HandingOn(Running):
                 batch.refuse(LOST_WITH_SCRIPT)
             batch.term = batch.index = batch.number = 0
             batch.results = None
+            self._withdraw_cancelled(batch)
             self._has_unproposed = True
         self._has_older = any([0 < batch.term < self._leading_term for batch in self._proposed])
         if self._forwarding is not None:

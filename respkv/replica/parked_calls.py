@@ -25,26 +25,24 @@ class ParkedCall:
         client: Client,
         waiter_id: WaiterId,
         timeout_ms: int,
-        end_wait: Callable[[WaiterId, bytes], None],
+        end_wait: Callable[["ParkedCall"], None],
         argv: Argv,
+        now_ms: int,
     ) -> None:
         self.client = client
         self.timeout_ms = timeout_ms
         self.argv = argv
         self.is_over = self.was_served = False
-        self._waiter_id: WaiterId | None = waiter_id
-        self._reason = b""  # to end it; a new leader may park it again before that is applied
+        self.deadline_ms = now_ms + timeout_ms if timeout_ms else 0  # by the monotonic clock
+        self.waiter_id: WaiterId | None = waiter_id  # None while it is being parked again
+        self.reason = b""  # to end it; a new leader may take over before that is applied
         self._end_wait = end_wait
-
-    def unparked(self) -> None:
-        """The leader has changed, so it has to be parked anew."""
-        self._waiter_id = None
 
     def parked_again(self, waiter_id: WaiterId) -> None:
         """It waits in the keyspace once more."""
-        self._waiter_id = waiter_id
-        if self._reason:
-            self._end_wait(waiter_id, self._reason)
+        self.waiter_id = waiter_id
+        if self.reason:
+            self._end_wait(self)
 
     def argv_again(self) -> Argv:
         """Return the command that parks it once more, with its timeout still running."""
@@ -58,6 +56,6 @@ class ParkedCall:
 
     def end(self, reason: bytes) -> None:
         """Have an entry end the wait, unless one has already."""
-        self._reason = reason
-        if self._waiter_id is not None:
-            self._end_wait(self._waiter_id, reason)
+        if not self.is_over and self.reason != b"GONE":
+            self.reason = reason
+            self._end_wait(self)

@@ -49,6 +49,8 @@ class Replica(HandingOn):
             self._log_writer.touch(self)
         self._sweep_if_due()
         self._give_up_old_proposals()
+        if self._forwarding is not None:
+            self._drop_waits_of_silent()
         if self._forwarding is not None and self._forwarding.is_late():
             self._forward_again()
         if self._leading_term == 0 and self._waiting_reads.is_late():

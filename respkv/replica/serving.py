@@ -7,7 +7,7 @@ from respkv.errors import Unblocked
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.values import type_name
 from respkv.replica.transaction import answer_to
-from respkv.wire.reply import Reply
+from respkv.wire.reply import NULL_ARRAY, Reply
 
 LOOKED_AT: Final = 32  # waiters of a key taken at once: most pushes serve only the first
 
@@ -36,6 +36,9 @@ def _serve_key(keyspace: Keyspace, place: tuple[int, bytes]) -> None:
             value = keyspace.lookup(place[1])
             if value is None:
                 return
+            if 0 < waiter.deadline_ms < keyspace.now_ms:  # its node has not logged the timeout yet
+                waiters.answer(waiter, NULL_ARRAY)
+                continue
             wanted_type, server = SERVERS[waiter.argv[0].upper()]
             reply: Reply = NOT_SERVED
             if type_name(value) == wanted_type:

@@ -84,6 +84,8 @@ class ReplicaState(Writer):
         self.lease_reads = 0  # runs of commands answered without a round
         self._parked: dict[WaiterId, ParkedCall] = {}
         self._gone: set[int] = set()  # other nodes that are not reached
+        self._silent: list[int] = []  # followers that this leader has not heard for a timeout
+        self._tokens_made = 0
         self._unparked: dict[Client, ParkedCall] = {}  # on their way to be parked again
         self.sweeps = True  # DEBUG SET-ACTIVE-EXPIRE
         self.script_marks: ScriptMarks | None = None  # for scripts that entries hold
@@ -94,6 +96,8 @@ class ReplicaState(Writer):
         self._evict_serial = 0
         self._evict: Command = _internal(b"RESPKV.EVICT")
         self._unpark: Command = _internal(b"RESPKV.UNPARK")
+        self._caller: Command = _internal(b"RESPKV.CALLER")
+        self._cancel: Command = _internal(b"RESPKV.CANCEL")
         self._databases: Command = _internal(b"RESPKV.DATABASES")
         self._register: Command = _internal(b"RESPKV.REGISTER")
 

@@ -5,8 +5,9 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from respkv.commands.blocking import is_blocking, reply_for
 from respkv.commands.huge import elements_of
-from respkv.commands.table import RUNS_FIRST, WEIGHED, WRITE, Command, resolve_logged
+from respkv.commands.table import BLOCKING, RUNS_FIRST, WEIGHED, WRITE, Command, resolve_logged
 from respkv.errors import CommandError, Discarded, Huge
 from respkv.replica.batch import COMPOSED, LOGGED, Argv, database_number, select_in_transaction
 from respkv.replica.client import Client
@@ -38,6 +39,10 @@ class Writing(Reading):
         if self._redirects:
             self._redirect_all(client, argvs)
             return
+        may_block = command.flags & BLOCKING != 0 and is_blocking(command, argvs[0])
+        if may_block and client.has_closed:
+            self.answer(client, reply_for(b"GONE"))
+            return
         if (
             command.flags & self.refusals.flags and not self.refusals.excepts(command.flags)
         ) or self._is_full(len(raw)):
@@ -67,6 +72,8 @@ class Writing(Reading):
         if len(batch.items) == 1:
             batch.since = self.keyspace.usage.clock()
             self._log_writer.touch(self)
+        if may_block:
+            self._note_submitted(client, argvs, raw, 0)
 
     def submit_transaction(
         self,

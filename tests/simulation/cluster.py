@@ -21,7 +21,7 @@ QUIET_SECONDS = 6  # of a run's end: by then the users have stopped
 
 # Nodes, partitions, databases. Of five nodes some have no copy of some partition. With two
 # databases the nodes look like one server: any of them takes any command.
-SHAPES = ((3, 4, 1), (3, 1, 2), (3, 4, 1), (5, 4, 1), (3, 2, 1))
+SHAPES = ((3, 4, 1), (3, 1, 2), (3, 4, 1), (5, 4, 1), (3, 2, 1), (5, 1, 2))
 FEW_PARTITIONS = ((3, 1, 2), (3, 1, 2), (3, 2, 1))  # where trouble looks for one leader
 
 REPLACED_USERS = 3  # by those whose calls wait

@@ -57,6 +57,7 @@ class SimulatedConnection:
         self._incarnation = node.incarnation
         self._arrival_back = 0
         self._session: Connection | None = None
+        self._half_closed: Connection | None = None  # until the node closes its end too
         self._input: list[bytes] = []
         self._fates: deque[int] = deque()
         self._reader = hiredis.Reader()
@@ -135,6 +136,9 @@ class SimulatedConnection:
 
     def close(self) -> None:
         """The node closes; what it has written still arrives."""
+        session, self._half_closed = self._half_closed, None
+        if session is not None:
+            self.node.later(0, lambda: session.connection_lost(None))
         if self.open:
             self.open = False
             self.node.world.after(2 * MILLISECOND, self.break_off)
@@ -165,13 +169,29 @@ class SimulatedConnection:
         self.leave()
         self.user.lost(self)
 
-    def leave(self) -> None:
-        """The node learns that its client is gone."""
+    def hang_up(self) -> None:
+        """The user closes its socket; the node reads the end of the input."""
+        if self.open:
+            self.node.world.count("clients that close while they wait")
+            self.leave(politely=True)
+            self.user.lost(self)
+
+    def leave(self, politely: bool = False) -> None:
+        """The node learns that its client is gone: by the end of its input, or by a reset."""
         self.open = False
         session, self._session = self._session, None
         node = self.node
+
+        def notice(session: Connection) -> None:
+            if self.awaited is not None:
+                self.awaited.closed = node.world.now
+            if politely and session.eof_received():
+                self._half_closed = session
+            else:
+                session.connection_lost(None)
+
         if session is not None and node.alive and node.incarnation == self._incarnation:
-            node.handle(lambda: session.connection_lost(None))
+            node.handle(lambda: notice(session))
 
     def _hear(self, data: bytes) -> None:
         self._reader.feed(data)

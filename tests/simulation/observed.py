@@ -22,6 +22,9 @@ class Observed:
     parked: int = field(default=0, kw_only=True)
     first_parked: int = field(default=0, kw_only=True)  # each new leader parks it again
     times_out: int = field(default=0, kw_only=True)
+    expired: int = field(default=UNKNOWN, kw_only=True)  # its timeout has certainly passed then
+    node: int = field(default=0, kw_only=True)  # the machine that it was sent to
+    closed: int = field(default=UNKNOWN, kw_only=True)  # when that saw its connection closed
     waits: bool = field(default=False, kw_only=True)  # for a key, if nothing is there
     found_nothing: bool = field(default=False, kw_only=True)  # it was answered nil
     error: bytes = field(default=b"", kw_only=True)  # what it was refused with
@@ -40,6 +43,15 @@ class Observed:
         if self.completed < other.invoked:
             return True
         return self.connection is other.connection and self.number < other.number
+
+    def was_gone_before(self, push: "Observed") -> bool:
+        """Return whether this blocking call was known to be gone when a push arrived.
+
+        Another node cannot know of a closed connection at once, but every node knows of a timeout.
+        """
+        return self.expired < push.invoked or (
+            self.node == push.node and self.closed < push.invoked
+        )
 
     def waited_before(self, other: "Observed") -> bool:
         """Return whether it was seen parked before the other was sent: it is to be served first."""

@@ -59,7 +59,8 @@ class History:
         self.pops: dict[Element, Event] = {}
         self.empty: list[QueueCall] = []  # that found nothing
         self.waits: list[QueueCall] = []  # that were seen parked, and answered
-        self.unknown_pops = 0  # elements that calls of unknown outcome may have taken
+        # A call of unknown outcome, once for each element that it may have taken.
+        self.unknown_pops: list[QueueCall] = []
         self.unknown_moves = 0  # elements that such calls may have brought from another list
 
     def problem(self, elsewhere: set[Element]) -> str:
@@ -76,13 +77,35 @@ class History:
             for element, push in self.pushes.items()
             if push.call.known and element not in self.pops and element not in left
         ]
-        if len(lost) > self.unknown_pops:
-            return f"{lost} are lost: only {self.unknown_pops} may have been popped unseen"
+        if len(lost) > len(self.unknown_pops):
+            return f"{lost} are lost: only {len(self.unknown_pops)} may have been popped unseen"
         return (
-            next(self._wrong_order(), "")
+            next(self._served_to_the_gone(lost), "")
+            or next(self._wrong_order(), "")
             or next(self._unseen_elements(), "")
             or next(self._served_too_late(), "")
         )
+
+    def _served_to_the_gone(self, lost: list[Element]) -> Iterator[str]:
+        """Yield elements that only a consumer which was known to be gone can have taken."""
+        for element, pop in self.pops.items():
+            if element in self.pushes and pop.call.was_gone_before(self.pushes[element].call):
+                yield f"{element!r} went to {pop.call}, which was gone"
+        takers: dict[int, Element] = {}  # by place in `unknown_pops`
+
+        def find_taker(element: Element, tried: set[int]) -> bool:
+            """Extend the matching of elements and calls by an augmenting path."""
+            for place, call in enumerate(self.unknown_pops):
+                if place not in tried and not call.was_gone_before(self.pushes[element].call):
+                    tried.add(place)
+                    if place not in takers or find_taker(takers[place], tried):
+                        takers[place] = element
+                        return True
+            return False
+
+        for element in lost:
+            if not find_taker(element, set()):
+                yield f"{element!r} went to a consumer that was gone"
 
     def _wrong_order(self) -> Iterator[str]:
         """Yield pairs of elements that left in another order than they came in."""
@@ -182,7 +205,7 @@ def problem(
 def _note_pop(histories: dict[bytes, History], call: QueueCall, number: int, step: Step) -> str:
     if not call.known:
         for source in step.sources:
-            histories[source].unknown_pops += step.count
+            histories[source].unknown_pops += [call] * step.count
         if step.into:
             histories[step.into].unknown_moves += step.count
         return ""

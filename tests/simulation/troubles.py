@@ -1,6 +1,7 @@
 """What goes wrong in a run: each seed has a profile, and each profile its favourite troubles."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from respkv.consensus.messages import TIMEOUT_NOW, Message
@@ -54,6 +55,7 @@ class Troubles:
         self.slow_scripts = 300  # per mille of the times that a script asks whether it may go on
         self.long_steps = 0  # per mille: so long that others may have been elected meanwhile
         self.cuts_after_runs = 0  # per mille: the leader alone knows what its scripts have done
+        self.late_confirmations = 100  # per mille of scripts that run while reads await a quorum
         self.kills_of_scripts = 400  # per mille of those that take so long
         self.busy_after_ms = 150  # others are told of a script that takes longer
         self.limits = Limits()
@@ -138,6 +140,8 @@ class Troubles:
             node.handle(lambda: node.hand_over(led.partition, to))
             if self.leases and world.happens(500):
                 self._deafen(node)
+            elif len(led.raft.voters) >= 5 and world.happens(500):
+                self._lose_transfer(node, led, to)
         if world.happens(self.overtakings) and node.led:
             self._overtake(node)
         if world.happens(self.jumps):
@@ -207,10 +211,25 @@ class Troubles:
         """For a while it does not hear what its transfer has led to."""
         self.world.count("one-way cuts")
         links = {(other, node.id) for other in self.cluster.nodes if other != node.id}
-        self.cluster.network.cut |= links
-        self.world.after(
-            self.world.between(50, 800) * MILLISECOND, lambda: self.cluster.network.mend(links)
-        )
+        self._cut_for(links, self.world.between(50, 800))
+
+    def _lose_transfer(self, node: "SimulatedNode", led: Replica, to: int) -> None:
+        """Only one voter hears the target of a transfer, and another target wins the same term."""
+        others = [voter for voter in led.raft.voters if voter not in (node.number, to)]
+        nodes, places = self.cluster.nodes, self.cluster.places
+        minority = [nodes[places[to]], nodes[places[others[0]]]]
+        majority = [number for number in nodes if nodes[number] not in minority]
+        self.world.count("transfers lost")
+        self._cut_for({(one.id, other) for one in minority for other in majority}, 1000)
+        for one in minority:
+            self.world.after(30 * MILLISECOND, partial(self._pause, one, 1000))
+        self._cut_for({(other, minority[1].id) for other in majority}, 1000)
+
+        def transfer_again() -> None:
+            if node.booted:
+                node.handle(lambda: node.hand_over(led.partition, others[1]))
+
+        self.world.after(750 * MILLISECOND, transfer_again)
 
     def _fill_disk(self, node: "SimulatedNode") -> None:
         """For a while, little or nothing more fits."""
@@ -273,14 +292,31 @@ class Troubles:
                 delay = world.between(0, 800 * MILLISECOND)
             world.after(delay, lambda: self._isolate_only(node))
 
-    def batch_ran(self, node: "SimulatedNode") -> None:
+    def batch_ran(self, node: "SimulatedNode", has_open_reads: bool) -> None:
         """A leader's keyspace is ahead of the log, which others may never hear of."""
+        if has_open_reads and not self.over and self.world.happens(self.late_confirmations):
+            self._confirm_late(node)
+            return
         if self.over or not self.world.happens(self.cuts_after_runs):
             return
         self.world.count("isolations")
         links = self.cluster.network.isolate(node.id)
         delay = self.world.between(600, 2500) * MILLISECOND
         self.world.after(delay, lambda: self.cluster.network.mend(links))
+
+    def _confirm_late(self, node: "SimulatedNode") -> None:
+        """Reads are confirmed after a script has run; its entry is lost, and the leader freezes.
+
+        A leader that is only cut off steps down, and refuses its reads, before it learns of that.
+        """
+        self.world.count("reads confirmed late")
+        frozen_ms = self.world.between(1500, 3000)
+        self._cut_for({(node.id, other) for other in self.cluster.nodes}, frozen_ms)
+        self.world.after(10 * MILLISECOND, lambda: self._pause(node, frozen_ms))
+
+    def _cut_for(self, links: set[tuple[int, int]], milliseconds: int) -> None:
+        self.cluster.network.cut |= links
+        self.world.after(milliseconds * MILLISECOND, lambda: self.cluster.network.mend(links))
 
     def _isolate_only(self, node: "SimulatedNode") -> None:
         if self.over:

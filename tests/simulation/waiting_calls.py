@@ -14,8 +14,11 @@ from tests.simulation.workload import Call
 if TYPE_CHECKING:
     from tests.simulation.users import User
 
+IMPATIENT = 100  # per mille: clients that close, before or after their call is parked
 LONG_WAITS = 100  # per mille: users may leave before they end
-CLOCKS_AGREE_PER_MILLE = 900  # of a timeout: no machine's clock runs faster than this
+# A timeout runs from the call's entry on, in log time, which may be a tenth faster than a machine's
+# clock, which may be 6 % off. So it lasts at least and at most this share of what was asked.
+TIMEOUT_PER_MILLE = (800, 1250)
 
 
 def timeout_ms(world: World) -> int:
@@ -46,8 +49,10 @@ def call_of(
             observed.parked = UNKNOWN
             return
         observed.parked = world.now
+        shortest, longest = [waits_ms * share * MILLISECOND // 1000 for share in TIMEOUT_PER_MILLE]
         observed.first_parked = observed.first_parked or world.now
-        times_out = world.now + waits_ms * CLOCKS_AGREE_PER_MILLE * MILLISECOND // 1000
+        observed.expired = world.now + longest
+        times_out = observed.invoked + shortest
         if any([not unblock.answered for unblock in observed.connection.unblocks]):
             times_out = world.now
         observed.times_out = min(observed.times_out or times_out, times_out)  # or unblocked before
@@ -58,9 +63,13 @@ def call_of(
         observed.invoked = world.now
         observed.refused = False
         observed.connection, observed.number = connection, connection.sent
+        observed.node = connection.node.id
         connection.awaited = observed if waits_ms else None
         if waits_ms:
             connection.on_park = parked
+            if world.happens(IMPATIENT):
+                longest = (3, waits_ms)[world.chance.below(2)]
+                world.after(world.between(0, longest * MILLISECOND), connection.hang_up)
         if len(commands) == 1:
             connection.command(db, *commands[0])
         else:

@@ -68,14 +68,25 @@ class WatchedReplica(Replica):
     # --- batches that run before they are logged ---------------------------------------------
 
     def _log_run(self, run: BatchRun) -> bool:
-        self._host.simulation.troubles.batch_ran(self._host)
+        self._host.simulation.troubles.batch_ran(self._host, bool(self._waiting_reads._open))
         return super()._log_run(run)
 
     def _read_in_lease(self, client: Client, handler: Handler, argvs: list[list[bytes]]) -> bool:
         is_answered = super()._read_in_lease(client, handler, argvs)
-        if is_answered and self._run is not None:  # users notice it only if that batch is lost
-            raise Violation(f"node {self._host.id} reads what is not committed")
+        if is_answered:
+            self._check_committed()
         return is_answered
+
+    def _read_now(
+        self, client: Client, handler: Handler, argvs: list[list[bytes]], db: int, awaited: bool
+    ) -> None:
+        self._check_committed()
+        super()._read_now(client, handler, argvs, db, awaited)
+
+    def _check_committed(self) -> None:
+        """Users notice a dirty read only if the batch is lost, and has written that very key."""
+        if self.is_ahead:
+            raise Violation(f"node {self._host.id} reads what is not committed")
 
     def _deliver(self, run: BatchRun) -> None:
         self._host.world.count("batches that ran first")
@@ -97,11 +108,11 @@ class WatchedReplica(Replica):
         self._host.world.count("batches of a lost leader handed on", len(lost))
         super()._take_back_lost(term)
 
-    def _park_again(self, call: ParkedCall) -> None:
+    def _park_again(self, call: ParkedCall, left_ms: int) -> None:
         self._host.world.count("waits that another leader took over")
         client = call.client
         if isinstance(client, Stream):  # cluster mode: this node has been elected again
             client = client.connection
         if isinstance(client, ObservedConnection):
             client.lose_place()
-        super()._park_again(call)
+        super()._park_again(call, left_ms)

@@ -100,4 +100,7 @@ def _close(client: Session, caller: Connection) -> None:
     if client is caller:
         client.node.call_soon(client.quit)  # behind its own reply
     else:
-        caller.node.close_soon(client)
+        node = caller.node
+        node.close_soon(client)
+        if client.submitted_call is not None:  # its end commits first, so no later push reaches it
+            node.replica.answer_after_batch(caller)
