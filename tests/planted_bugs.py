@@ -126,7 +126,7 @@ BUGS = [
         "a lost node's clients go on waiting",
         "node/partitions.py",
         [("            replica.node_changed(number, up)\n", "            pass\n")],
-        test="tests/processes/test_one_server.py::"
+        test="tests/cluster/test_replicated_mode.py::"
         "test_a_client_of_a_dead_node_takes_nothing_any_more",
     ),
     PlantedBug(

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import Any, Protocol
+from typing import Any, ClassVar, Protocol
 
 from respkv.cluster.forming import Question
 from respkv.cluster.genesis import Genesis
@@ -71,6 +71,8 @@ class Member(product.Cluster):
 
 class Machine(Host):
     """`incarnation` tells its lives apart; `booted` says that it serves."""
+
+    log_bytes_between_snapshots: ClassVar[int] = LOG_BYTES_BETWEEN_SNAPSHOTS
 
     def __init__(self, others: Surroundings, number: int, options: dict[str, str]) -> None:
         super().__init__(others.world, number, options)
@@ -337,7 +339,7 @@ class Machine(Host):
         if self._saving:
             return
         due = due_snapshots(
-            self.keepers.values(), self.wal, LOG_BYTES_BETWEEN_SNAPSHOTS, oldest_only=True
+            self.keepers.values(), self.wal, self.log_bytes_between_snapshots, oldest_only=True
         )
         if due:
             self._saving = True

@@ -6,7 +6,7 @@ import sys
 import threading
 import time
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from contextlib import contextmanager
 from types import ModuleType
 from typing import Any, Final
@@ -47,13 +47,16 @@ class StandIn:
 
 
 @contextmanager
-def installed() -> Iterator[None]:
-    """Put stand-ins wherever a module has one of the functions, as after `from time import time`."""
+def installed(packages: Container[str] | None = None) -> Iterator[None]:
+    """Put stand-ins wherever a module has one of the functions, as after `from time import time`.
+
+    `packages` limits that to the modules under these top-level names.
+    """
     stand_ins = {id(each.real): each for each in map(StandIn, _calls_in(World(0)))}
     places = [
         (vars(module), name, value)
-        for module in list(sys.modules.values())
-        if type(module) is ModuleType
+        for path, module in list(sys.modules.items())
+        if type(module) is ModuleType and (packages is None or path.partition(".")[0] in packages)
         for name, value in list(vars(module).items())
         if id(value) in stand_ins
     ]

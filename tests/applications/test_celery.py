@@ -22,6 +22,8 @@ from tests.applications import celery_tasks as tasks
 from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS, wait_until
 
+pytestmark = pytest.mark.ecosystem
+
 
 class Worker:
     """A Celery worker of one process and its pool; use it as a context manager."""

@@ -10,6 +10,8 @@ from tests.applications.job_queues import LOAD
 from tests.conftest import ServerProcess
 from tests.node_client.test_node_client import needs_npm, run_script
 
+pytestmark = pytest.mark.ecosystem
+
 pytestmark = pytest.mark.parametrize("server", ["one node"], indirect=True)  # they take long
 
 

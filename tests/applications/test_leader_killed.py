@@ -21,6 +21,8 @@ from tests.processes.one_server import OneServer
 from tests.processes.ports import listening_port
 from tests.processes.trio import TrioProcess
 
+pytestmark = pytest.mark.ecosystem
+
 HERE = Path(__file__).parent
 COUNT = 100
 BULLMQ = ("node", str(HERE / "bullmq_jobs.mjs"))
@@ -40,9 +42,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
 @pytest.fixture
 def server(shared: OneServer) -> OneServer:
     """Three running nodes without keys."""
-    for node in shared.nodes:
-        if not node.is_running:
-            node.start()
+    shared.start(*[node for node in shared.nodes if not node.is_running])
     shared.leader().call("FLUSHALL")
     return shared
 

@@ -7,12 +7,15 @@ from pathlib import Path
 from typing import Any
 
 import kombu
+import pytest
 import redis
 from redis.backoff import ConstantBackoff
 from redis.retry import Retry
 
 from tests.conftest import ServerProcess
 from tests.processes.trio import Trio
+
+pytestmark = pytest.mark.ecosystem
 
 SECONDS = 60
 
@@ -67,8 +70,7 @@ def test_a_listener_of_redis_py_comes_back_when_its_node_does(tmp_path: Path) ->
             try:
                 tell("before")
                 doomed.kill()
-                doomed.start()
-                trio.wait_ready()
+                trio.start(doomed)
                 tell("after")
             finally:
                 thread.stop()

@@ -8,6 +8,8 @@ from tests.conftest import ServerProcess
 from tests.node_client.test_node_client import needs_npm, run_script
 from tests.processes.trio import Trio
 
+pytestmark = pytest.mark.ecosystem
+
 HERE = Path(__file__).parent
 RESQUE, BULLMQ = HERE / "node_resque.mjs", HERE / "bullmq.mjs"
 

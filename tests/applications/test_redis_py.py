@@ -15,6 +15,8 @@ from redis.asyncio.cluster import RedisCluster as AsyncRedisCluster
 from tests.applications.stream_replies import ids_of
 from tests.patience import PATIENCE_SECONDS, wait_until
 
+pytestmark = pytest.mark.ecosystem
+
 
 def test_a_session_store_on_strings_with_expiry(client: Any) -> None:
     assert client.set("session:1", "anna", ex=60)

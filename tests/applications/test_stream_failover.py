@@ -4,11 +4,14 @@ import contextlib
 import threading
 from pathlib import Path
 
+import pytest
 import redis
 
 from tests.applications.stream_replies import entries_of
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import Trio
+
+pytestmark = pytest.mark.ecosystem
 
 STREAM, GROUP, READINGS = "{readings}", "billing", 300
 

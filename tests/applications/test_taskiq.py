@@ -17,6 +17,8 @@ from tests.conftest import ServerProcess
 from tests.patience import PATIENCE_SECONDS
 from tests.processes.trio import Trio
 
+pytestmark = pytest.mark.ecosystem
+
 
 @contextmanager
 def worker(kind: str, url: str, tmp_path: Path) -> Iterator[None]:

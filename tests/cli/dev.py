@@ -1,5 +1,6 @@
 """`respkv dev-cluster` as a user runs it: a process, its lines, and orders from another terminal."""
 
+import json
 import os
 import signal
 import subprocess
@@ -10,9 +11,9 @@ from respkv.admin import dev_state
 from respkv.admin.client import Refused, Unreachable
 from respkv.cli.cluster import nodes_seen
 from respkv.cli.dev_cluster import HTTP_PORT_OFFSET
+from tests.harness.cluster import preferred_leaders
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.ports import listening_port
-from tests.processes.trio import first_leaders
 
 BUS_PORT_OFFSET = 10_000
 
@@ -70,6 +71,11 @@ class DevCluster:
         for line in self.process.stdout:
             self.lines.append(line.rstrip())
             if line.startswith("ready"):
+                try:
+                    self.wait_settled()
+                except BaseException:
+                    self.__exit__()
+                    raise
                 return self
         self.process.wait()
         raise RuntimeError(f"it ended before it was ready: {self.lines}")
@@ -80,13 +86,15 @@ class DevCluster:
         assert done.returncode == 0, done.stderr
         return done.stdout
 
-    def wait_balanced(self) -> None:
+    def wait_settled(self) -> None:
         """Wait until all nodes see the ring's choice lead each partition.
 
         It is ready once every slot has some leader; a node that came late gets its share after that.
         """
         state = dev_state.order(dev_state.control_path(self.port), "status")
-        wanted = first_leaders(Path(state["directory"], "node-1"))
+        wanted = preferred_leaders(
+            json.loads(Path(state["directory"], "node-1", "cluster").read_text())
+        )
 
         def is_balanced_for(node: dict[str, object]) -> bool:
             try:
@@ -96,7 +104,7 @@ class DevCluster:
             except (Refused, Unreachable):
                 return False
             return all(
-                any(first <= slot <= last for first, last in led.get(leader.node_id, []))
+                any(first <= slot <= last for first, last in led.get(leader, []))
                 for slot, leader in wanted
             )
 

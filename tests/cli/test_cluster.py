@@ -17,7 +17,6 @@ pytestmark = pytest.mark.system
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[DevCluster]:
     with DevCluster("--ephemeral") as running:
-        running.wait_balanced()
         yield running
 
 

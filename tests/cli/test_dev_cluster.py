@@ -64,7 +64,6 @@ def test_it_prints_a_line_for_each_node_and_ready(tmp_path: Path) -> None:
 @pytest.mark.reference
 def test_redis_cli_finds_what_was_acknowledged_after_its_leader_was_killed() -> None:
     with DevCluster("--ephemeral") as cluster:
-        cluster.wait_balanced()
         assert redis_cli(cluster.port, "SET", "balance", "100") == "OK\n"
         killed, led, *_ = cluster.order("kill-leader", "balance").splitlines()
         assert killed.endswith("the leader of balance (slot 5824)")
@@ -83,7 +82,6 @@ def test_when_the_first_node_is_killed_the_others_are_named() -> None:
             port: int = json.loads(respkv(*arguments).stdout)["owner"]["port"]
             return port
 
-        cluster.wait_balanced()
         key = next(f"key:{n}" for n in range(1000) if owner(f"key:{n}") == cluster.port)
         assert redis_cli(cluster.port, "SET", key, "100") == "OK\n"
         *_, hint = cluster.order("kill-leader", key).splitlines()
@@ -92,7 +90,7 @@ def test_when_the_first_node_is_killed_the_others_are_named() -> None:
         assert other in cluster.ports[1:]
         assert redis_cli(other, "GET", key) == "100\n"
         assert cluster.order(*hint.rpartition("dev-cluster ")[2].split()[:2])
-        cluster.wait_balanced()
+        cluster.wait_settled()
         assert redis_cli(cluster.port, "GET", key) == "100\n"
 
 

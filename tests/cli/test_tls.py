@@ -100,7 +100,6 @@ def test_a_dev_cluster_makes_its_certificates_and_says_how_to_connect(tmp_path: 
     options = ("--tls", "--dir", str(directory))
     for start in (1, 2):
         with DevCluster(*options, port=port, with_http=True) as cluster:
-            cluster.wait_balanced()
             process = cluster.process
             assert process.stdout is not None
             command = shlex.split(process.stdout.readline().removeprefix("connect: "))

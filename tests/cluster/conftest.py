@@ -1,10 +1,10 @@
-"""Three nodes for the tests of a module."""
+"""A simulated cluster for each test, and three real nodes for the tests of a module."""
 
 from collections.abc import Iterator
 
 import pytest
 
-from tests.patience import wait_until
+from tests.harness.simulated import SimulatedCluster
 from tests.processes.trio import Trio
 
 
@@ -17,13 +17,15 @@ def shared_trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trio]:
 
 @pytest.fixture
 def trio(shared_trio: Trio) -> Trio:
-    """Three nodes without keys."""
-
-    def is_empty() -> bool:
-        flushed = [node.call("FLUSHALL") for node in shared_trio.nodes]
-        sizes = [node.call("DBSIZE") for node in shared_trio.nodes]
-        return flushed == [b"OK"] * 3 and sizes == [0] * 3
-
-    shared_trio.wait_balanced()
-    wait_until(is_empty)  # a leader may change meanwhile: who should lead asks for it
+    """Three real nodes, settled and without keys."""
+    shared_trio.wait_settled()
+    assert [node.call("FLUSHALL") for node in shared_trio.nodes] == [b"OK"] * 3
+    assert [node.call("DBSIZE") for node in shared_trio.nodes] == [0] * 3
     return shared_trio
+
+
+@pytest.fixture
+def cluster() -> Iterator[SimulatedCluster]:
+    """Three simulated nodes in cluster mode."""
+    with SimulatedCluster() as three:
+        yield three

@@ -9,6 +9,8 @@ from tests.cluster.views import same_view, serve_view, set_node_timeout, three_r
 from tests.commands.reference import ClusterReference, Server, split
 from tests.patience import wait_until
 
+pytestmark = pytest.mark.reference
+
 Both = tuple[ClusterReference, Server]
 
 

@@ -3,9 +3,13 @@
 import socket
 from pathlib import Path
 
+import pytest
+
 from respkv.wire.run import encode_command
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import Trio, TrioProcess, replies_of
+
+pytestmark = pytest.mark.system
 
 
 def wait_for_save(node: TrioProcess) -> None:
@@ -45,8 +49,7 @@ def test_a_node_that_was_away_gets_a_snapshot_and_has_every_key(tmp_path: Path) 
         write(trio, [[b"SET", b"{tag}:more", b"v"]])
         one.kill()
         other.kill()
-        other.start()
-        trio.wait_ready()
+        trio.start(other)
         assert trio.at_leader(b"GET", b"{tag}:more") == b"v"
         slot_at = trio.leader_of(b"{tag}")
         wait_until(lambda: slot_at.call("CLUSTER", "COUNTKEYSINSLOT", str(slot)) == 2001)

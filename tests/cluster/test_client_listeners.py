@@ -16,6 +16,8 @@ from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.ports import listening_port
 from tests.processes.trio import Trio, replies_of
 
+pytestmark = pytest.mark.system
+
 INSIDE, OUTSIDE = "127.0.0.1", "127.0.0.2"  # told at the ordinary port, and at the client-listener
 Address = tuple[str, int]
 
@@ -112,9 +114,8 @@ def test_where_a_node_has_none_its_ordinary_address_is_told(trio: Listening) -> 
     one.kill()
     one.start()
     assert told(other) == {other, moved, trio.outside[2]}
-    three.start()
+    trio.start(three)
     assert two.call("CONFIG", "SET", "client-listener", f"{port} {host}:{port}") == b"OK"
-    trio.wait_ready()
 
 
 def test_two_nodes_that_announce_one_address_are_named_in_the_log(trio: Listening) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import coredis
 import pytest
 import redis
 import redis.asyncio
@@ -35,8 +36,7 @@ def killed(trio: Trio) -> Iterator[TrioProcess]:
     try:
         yield node
     finally:
-        node.start()
-        trio.wait_ready()
+        trio.start(node)
 
 
 async def write_until_taken(write: Callable[[str, str], Awaitable[object]], value: str) -> None:
@@ -71,6 +71,7 @@ async def follow_and_outlive(
         assert await pipeline("in one piece") == [b"in one piece"] * len(KEYS)
 
 
+@pytest.mark.system
 async def test_redis_py(trio: Trio) -> None:
     client: Client = redis.RedisCluster("127.0.0.1", trio.nodes[0].port)
 
@@ -89,6 +90,7 @@ async def test_redis_py(trio: Trio) -> None:
     client.close()
 
 
+@pytest.mark.system
 async def test_redis_py_asyncio(trio: Trio) -> None:
     async with redis.asyncio.RedisCluster("127.0.0.1", trio.nodes[0].port) as client:
 
@@ -101,8 +103,8 @@ async def test_redis_py_asyncio(trio: Trio) -> None:
         await follow_and_outlive(trio, client.set, client.get, pipeline)
 
 
+@pytest.mark.system
 async def test_coredis(trio: Trio) -> None:
-    coredis = pytest.importorskip("coredis", reason="it is one of the extra `test`")
     async with coredis.RedisCluster("127.0.0.1", trio.nodes[0].port) as client:
         assert await client.mset({"{tag}a": "1", "{tag}b": "2"})
         assert await client.mget(["{tag}a", "{tag}b"]) == (b"1", b"2")
@@ -127,6 +129,7 @@ def run(*words: object) -> subprocess.CompletedProcess[str]:
     )
 
 
+@pytest.mark.reference
 async def test_redis_cli(trio: Trio) -> None:
     asked = trio.nodes[0].port
 
@@ -148,6 +151,7 @@ async def test_redis_cli(trio: Trio) -> None:
             assert await ask("GET", key) == "after\n"
 
 
+@pytest.mark.reference
 def test_redis_cli_checks_a_cluster_whose_leader_was_killed(trio: Trio) -> None:
     with killed(trio) as node:
         trio.wait_ready()
@@ -158,14 +162,11 @@ def test_redis_cli_checks_a_cluster_whose_leader_was_killed(trio: Trio) -> None:
         called = run("redis-cli", "--cluster", "call", f"127.0.0.1:{asked}", "PING")
         assert called.stdout.count("PONG") == 2
     healthy = "[OK] All nodes agree about slots configuration.", "[OK] All 16384 slots covered."
-
-    def is_healthy() -> bool:  # not while the node that is back asks for what it should lead
-        done = run("redis-cli", "--cluster", "check", f"127.0.0.1:{asked}")
-        return all(line in done.stdout for line in healthy)
-
-    wait_until(is_healthy)
+    done = run("redis-cli", "--cluster", "check", f"127.0.0.1:{asked}")
+    assert all(line in done.stdout for line in healthy), done
 
 
+@pytest.mark.reference
 def test_redis_benchmark_follows_leaders_that_move(tmp_path: Path) -> None:
     """Three new nodes: it does not take in a node that leads nothing when it starts."""
     options = ("-n", 10_000_000, "-c", 12, "-P", 4, "-r", 1000, "-q", "-t", "set")
@@ -198,6 +199,7 @@ def wait_until_all_are_written(trio: Trio, benchmark: "subprocess.Popen[bytes]")
     assert benchmark.poll() is None
 
 
+@pytest.mark.reference
 def test_redis_benchmark_runs_without_a_killed_leader(trio: Trio) -> None:
     """One that is running then ends, as it does with Redis: it reconnects to nobody."""
     with killed(trio) as node:

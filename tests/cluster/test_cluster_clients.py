@@ -10,7 +10,8 @@ import pytest
 import redis
 import redis.asyncio
 
-from tests.patience import until, wait_until
+from tests.harness.simulated import SimulatedCluster
+from tests.patience import until
 from tests.processes.cluster_writers import ClusterClient
 from tests.processes.connection import Connection
 from tests.processes.trio import Trio
@@ -19,22 +20,10 @@ Client = Any  # redis-py's cluster clients have methods that differ in type only
 
 
 @pytest.fixture(params=[2, 3])
-def client(trio: Trio, request: pytest.FixtureRequest) -> Iterator[Client]:
-    found = redis.RedisCluster("127.0.0.1", trio.nodes[0].port, protocol=request.param)
+def client(cluster: SimulatedCluster, request: pytest.FixtureRequest) -> Iterator[Client]:
+    found = cluster.nodes[0].redis_cluster(protocol=request.param)
     yield found
     found.close()
-
-
-def run(*words: object) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [str(word) for word in words], capture_output=True, text=True, timeout=60, check=False
-    )
-
-
-def command_line(*words: object) -> str:
-    done = run(*words)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
 
 
 # --- redis-py ------------------------------------------------------------------------------------
@@ -99,7 +88,26 @@ def test_keys_of_several_slots_are_refused(client: Client) -> None:
         client.mget("a", "b")
 
 
+def test_failover_is_not_noticed_by_a_retrying_client(cluster: SimulatedCluster) -> None:
+    client: Client = cluster.nodes[0].redis_cluster()
+    written = 0
+    for node in [*cluster.nodes, *cluster.nodes]:
+        led = False  # for a while: preferred leaders ask for their partitions again
+        while not led or written % 20:
+            if not led and written % 20 == 0:
+                node.call("CLUSTER", "FAILOVER")
+            led = led or not isinstance(node.call("GET", "key:0"), Exception)
+            written += 1
+            assert client.set(f"key:{written % 50}", written)
+            assert client.get(f"key:{written % 50}") == b"%d" % written
+    client.close()
+
+
+# --- real processes -------------------------------------------------------------------------------
+
+
 @pytest.mark.parametrize("protocol", [2, 3])
+@pytest.mark.system
 async def test_the_asyncio_client(trio: Trio, protocol: int) -> None:
     node = trio.nodes[1]
     async with redis.asyncio.RedisCluster(
@@ -120,45 +128,7 @@ async def test_the_asyncio_client(trio: Trio, protocol: int) -> None:
         assert await client.dbsize(target_nodes="primaries") == 0
 
 
-# --- programs that come with Redis -----------------------------------------------------------------
-
-
-def test_redis_cli_follows_redirections(trio: Trio) -> None:
-    for node in trio.nodes:
-        for number in range(5):
-            assert "OK" in command_line(
-                "redis-cli", "-c", "-p", node.port, "SET", f"k{number}", "v"
-            )
-    sizes = [node.call("DBSIZE") for node in trio.nodes]
-    assert sum(sizes) == 5
-
-
-def test_redis_cli_checks_the_cluster(trio: Trio) -> None:
-    address = f"127.0.0.1:{trio.nodes[0].port}"
-    healthy = "[OK] All nodes agree about slots configuration.", "[OK] All 16384 slots covered."
-
-    def is_healthy() -> bool:  # nodes may still ask for what they should lead
-        done = run("redis-cli", "--cluster", "check", address)
-        return all(line in done.stdout for line in healthy)
-
-    wait_until(is_healthy)
-    assert "[OK] 0 keys in 3 masters." in command_line("redis-cli", "--cluster", "info", address)
-    called = command_line("redis-cli", "--cluster", "call", address, "PING")
-    assert called.count("PONG") == 3
-
-
-def test_redis_benchmark_ends_cleanly(trio: Trio) -> None:
-    text = command_line(
-        "redis-benchmark", "--cluster", "-p", trio.nodes[0].port,
-        "-n", 1500, "-c", 12, "-P", 4, "-r", 1000, "-q", "-t", "set,get,incr,mset",
-    )  # fmt: skip
-    assert text.count("requests per second") == 4, text
-    assert "rror" not in text
-
-
-# --- leaders that change ---------------------------------------------------------------------------
-
-
+@pytest.mark.system
 async def test_watch_never_loses_an_update_while_leaders_change(trio: Trio) -> None:
     """Eight clients count with WATCH, GET, MULTI, SET, EXEC; only EXEC's outcome may be unknown.
 
@@ -215,16 +185,46 @@ async def test_watch_never_loses_an_update_while_leaders_change(trio: Trio) -> N
     assert sure <= int(counted) <= sure + unknown
 
 
-def test_failover_is_not_noticed_by_a_retrying_client(trio: Trio) -> None:
-    client: Client = redis.RedisCluster("127.0.0.1", trio.nodes[0].port)
-    written = 0
-    for node in [*trio.nodes, *trio.nodes]:
-        led = False  # for a while: preferred leaders ask for their partitions again
-        while not led or written % 20:
-            if not led and written % 20 == 0:
-                node.call("CLUSTER", "FAILOVER")
-            led = led or not isinstance(node.call("GET", "key:0"), Exception)
-            written += 1
-            assert client.set(f"key:{written % 50}", written)
-            assert client.get(f"key:{written % 50}") == b"%d" % written
-    client.close()
+def run(*words: object) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
+        [str(word) for word in words], capture_output=True, text=True, timeout=60, check=False
+    )
+
+
+def command_line(*words: object) -> str:
+    done = run(*words)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+@pytest.mark.reference
+def test_redis_cli_follows_redirections(trio: Trio) -> None:
+    for node in trio.nodes:
+        for number in range(5):
+            assert "OK" in command_line(
+                "redis-cli", "-c", "-p", node.port, "SET", f"k{number}", "v"
+            )
+    sizes = [node.call("DBSIZE") for node in trio.nodes]
+    assert sum(sizes) == 5
+
+
+@pytest.mark.reference
+def test_redis_cli_checks_the_cluster(trio: Trio) -> None:
+    address = f"127.0.0.1:{trio.nodes[0].port}"
+    healthy = "[OK] All nodes agree about slots configuration.", "[OK] All 16384 slots covered."
+
+    checked = command_line("redis-cli", "--cluster", "check", address)
+    assert all(line in checked for line in healthy), checked
+    assert "[OK] 0 keys in 3 masters." in command_line("redis-cli", "--cluster", "info", address)
+    called = command_line("redis-cli", "--cluster", "call", address, "PING")
+    assert called.count("PONG") == 3
+
+
+@pytest.mark.reference
+def test_redis_benchmark_ends_cleanly(trio: Trio) -> None:
+    text = command_line(
+        "redis-benchmark", "--cluster", "-p", trio.nodes[0].port,
+        "-n", 1500, "-c", 12, "-P", 4, "-r", 1000, "-q", "-t", "set,get,incr,mset",
+    )  # fmt: skip
+    assert text.count("requests per second") == 4, text
+    assert "rror" not in text

@@ -63,6 +63,7 @@ def raw(node: Node, line: str) -> str:
     return subprocess.run(cli, capture_output=True, text=True, check=True, timeout=30).stdout
 
 
+@pytest.mark.reference
 def test_hosts_that_nobody_announced_are_where_the_client_has_reached_this_node(
     start: Start,
 ) -> None:
@@ -74,6 +75,7 @@ def test_hosts_that_nobody_announced_are_where_the_client_has_reached_this_node(
         assert f"{IDS[number]} 127.0.0.1:{port}@{port + 10000} " in raw(node, "CLUSTER NODES")
 
 
+@pytest.mark.system
 def test_followers_are_named_on_request(start: Start) -> None:
     ports = ports_of(3)
     node = start(1, ports, LEADERS)
@@ -85,6 +87,7 @@ def test_followers_are_named_on_request(start: Start) -> None:
         assert [server.port for server in slots[16383]] == [ports[2], ports[0], ports[1]]
 
 
+@pytest.mark.reference
 def test_failover_makes_this_node_the_leader_of_all_it_votes_in(start: Start) -> None:
     node = start(1, ports_of(3), LEADERS)
     assert raw(node, "CLUSTER FAILOVER") == "OK\n"
@@ -97,6 +100,7 @@ def test_failover_makes_this_node_the_leader_of_all_it_votes_in(start: Start) ->
         assert reply.startswith("ERR You should send CLUSTER FAILOVER to a replica")
 
 
+@pytest.mark.reference
 def test_failover_of_partitions_without_a_leader_needs_force(start: Start) -> None:
     node = start(1, ports_of(3), [1, 1, 1, 1, 1, 1, 1, 0])
     assert raw(node, "CLUSTER FAILOVER").startswith("ERR Master is down or failed, please use ")
@@ -107,6 +111,7 @@ def test_failover_of_partitions_without_a_leader_needs_force(start: Start) -> No
     assert raw(node, "CLUSTER NODES").splitlines()[0].endswith(" 9 connected 0-16383")
 
 
+@pytest.mark.reference
 def test_takeover_is_refused_since_it_could_lose_acknowledged_writes(start: Start) -> None:
     node = start(1, ports_of(3), LEADERS)
     before = raw(node, "CLUSTER NODES")
@@ -129,6 +134,7 @@ REFUSED = {
 }
 
 
+@pytest.mark.reference
 def test_what_consensus_decides_is_refused_and_the_refusal_says_what_to_use_instead(
     start: Start,
 ) -> None:
@@ -143,6 +149,7 @@ def test_what_consensus_decides_is_refused_and_the_refusal_says_what_to_use_inst
     assert raw(node, "CLUSTER NODES") == before
 
 
+@pytest.mark.reference
 def test_cluster_clients_work_through_what_they_are_shown(start: Start) -> None:
     node = start(1, ports_of(1), [1] * 8)
     with RedisCluster(host="127.0.0.1", port=node.process.port) as client:
@@ -158,6 +165,7 @@ def test_cluster_clients_work_through_what_they_are_shown(start: Start) -> None:
         assert len(shards) == 1
 
 
+@pytest.mark.reference
 def test_redis_cli_finds_nothing_wrong_with_three_nodes(start: Start) -> None:
     ports = ports_of(3)
     for own in (1, 2, 3):

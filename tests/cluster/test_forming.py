@@ -1,7 +1,6 @@
 """Forming with real processes: what does not fit is refused, by name, and changes nothing."""
 
 import contextlib
-import json
 import shutil
 import socket
 from pathlib import Path
@@ -11,15 +10,12 @@ import pytest
 from tests.patience import wait_until
 from tests.processes.trio import Trio, TrioProcess
 
+pytestmark = pytest.mark.system
+
 
 def wait_for_log(node: TrioProcess, text: str) -> None:
     """Wait until a node has logged this."""
     wait_until(lambda: text in node.log_text(), lambda: f"{text!r} is not in:\n{node.log_text()}")
-
-
-def wait_for_register(trio: Trio) -> None:
-    """Wait until all keep the first register: the metadata group begins after the partitions."""
-    wait_until(lambda: all(json.loads(n.call("RESPKV.MEMBERS"))["version"] for n in trio.nodes))
 
 
 def launch(trio: Trio) -> None:
@@ -53,8 +49,7 @@ def test_contradictory_peers_do_not_form_and_each_side_names_the_other(tmp_path:
         assert all(is_loading(node) for node in trio.nodes)
         three.kill()
         three.peers = one.peers
-        three.launch()
-        trio.wait_ready()
+        trio.start(three)
     finally:
         trio.__exit__()
     assert trio.faults_logged() == []
@@ -220,10 +215,7 @@ def test_nodes_restarted_at_once_are_the_same_cluster(tmp_path: Path) -> None:
             node.process.kill()
         for node in trio.nodes:
             node.process.wait()
-            node.launch()
-        for node in trio.nodes:
-            node.wait_ready()
-        trio.wait_ready()
+        trio.start(*trio.nodes)
         assert identities(trio) == before
         for key in keys:
             assert trio.at_leader(b"GET", key) == b"kept by " + key

@@ -7,9 +7,12 @@ from pathlib import Path
 import hiredis
 import pytest
 
+from tests.harness.cluster import NOT_RUN
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.full_disk import full_flag, make_full
-from tests.processes.trio import NOT_RUN, Trio, TrioProcess
+from tests.processes.trio import Trio, TrioProcess
+
+pytestmark = pytest.mark.system
 
 REFUSALS = ("MISCONF No room", *NOT_RUN)  # the others while its leadership moves
 MEGABYTE = b"x" * (1 << 20)

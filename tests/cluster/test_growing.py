@@ -8,10 +8,12 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import hiredis
+import pytest
 import redis
 
-from tests.cluster.test_forming import wait_for_log, wait_for_register
+from tests.cluster.test_forming import wait_for_log
 from tests.conftest import ServerProcess
+from tests.harness.simulated import SimulatedCluster
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import Trio, TrioProcess
 
@@ -47,6 +49,7 @@ def writing(port: int) -> Iterator[list[int]]:
         thread.join()
 
 
+@pytest.mark.system
 def test_a_node_joins_and_another_one_leaves_under_load(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         first, second, _ = trio.nodes
@@ -72,9 +75,9 @@ def test_a_node_joins_and_another_one_leaves_under_load(tmp_path: Path) -> None:
         assert trio.faults_logged() == []
 
 
+@pytest.mark.system
 def test_a_join_that_stands_still_names_the_node_that_is_down(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
-        wait_for_register(trio)
         first = trio.nodes[0]
         newcomer = TrioProcess(tmp_path / "new", "--cluster-join", address(first))
         trio.nodes.append(newcomer)
@@ -88,6 +91,7 @@ def test_a_join_that_stands_still_names_the_node_that_is_down(tmp_path: Path) ->
         assert added.returncode == 0, added.stderr
 
 
+@pytest.mark.system
 def test_a_server_with_clients_becomes_the_first_of_three(tmp_path: Path) -> None:
     holding = ("--cluster-hold-ms", "60000")  # commands outlast a slow election
     options = (*holding, "--cluster-port", str(TrioProcess(tmp_path / "unused").bus_port))
@@ -124,6 +128,7 @@ def test_a_server_with_clients_becomes_the_first_of_three(tmp_path: Path) -> Non
                 other.stop()
 
 
+@pytest.mark.system
 def test_who_may_not_join_is_told_why(tmp_path: Path) -> None:
     with Trio(tmp_path, "--cluster-secret", "right") as trio:
         first = trio.nodes[0]
@@ -147,6 +152,7 @@ def test_who_may_not_join_is_told_why(tmp_path: Path) -> None:
         assert trio.faults_logged() == []
 
 
+@pytest.mark.system
 def test_a_cluster_goes_on_without_a_node_that_is_lost_for_ever(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         first, second, lost = trio.nodes
@@ -164,9 +170,9 @@ def test_a_cluster_goes_on_without_a_node_that_is_lost_for_ever(tmp_path: Path) 
         assert trio.faults_logged() == []
 
 
-def test_an_order_that_makes_no_sense_changes_nothing(trio: Trio) -> None:
+def test_an_order_that_makes_no_sense_changes_nothing(cluster: SimulatedCluster) -> None:
     for words in ("", "FROB", "ADD", "REMOVE a b", "COPIES x", "COPIES -1", "MOVE 0", "MOVE 99 x"):
-        for node in trio.nodes:
+        for node in cluster.nodes:
             reply = node.call("RESPKV.MEMBERS", *words.split(" "))
             assert isinstance(reply, hiredis.ReplyError), words
-    trio.wait_ready()
+    cluster.wait_ready()

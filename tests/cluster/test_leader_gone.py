@@ -3,9 +3,13 @@
 import socket
 from pathlib import Path
 
+import pytest
+
 from respkv.wire.run import encode_command
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import Trio, TrioProcess, replies_of
+
+pytestmark = pytest.mark.system
 
 # The survivor takes some turns to dial it again, and may answer a command in each. Until a timer
 # ends, it would answer hundreds.
@@ -31,8 +35,7 @@ def test_a_node_that_starts_while_another_is_away_does_not_show_it(tmp_path: Pat
         dead, starting = trio.nodes[:2]
         dead.kill()
         starting.kill()
-        starting.start()
-        trio.wait_ready()
+        trio.start(starting)
         wait_until(lambda: f":{dead.port}@" not in connected_nodes(starting))
         shown = starting.call("CLUSTER", "SLOTS")
         assert dead.port not in {node[1] for _, _, *nodes in shown for node in nodes}

@@ -2,11 +2,14 @@
 
 from pathlib import Path
 
+import pytest
 import redis
 
 from tests.commands.reference import ClusterReference
 from tests.patience import wait_until
 from tests.processes.trio import Trio
+
+pytestmark = pytest.mark.reference
 
 
 def test_keys_leave_from_the_node_that_leads_them(tmp_path: Path) -> None:

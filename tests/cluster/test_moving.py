@@ -21,7 +21,6 @@ VALUE = bytes(range(256)) * 4096
 def four(tmp_path: Path) -> Iterator[Trio]:
     """One partition with three copies, so one node has none."""
     with Trio(tmp_path, "--cluster-partitions", "1", count=4) as nodes:
-        wait_until(lambda: members(nodes.nodes[0]))
         yield nodes
         assert nodes.faults_logged() == []
 
@@ -53,6 +52,7 @@ def limit(nodes: Trio, bytes_per_second: int) -> None:
         assert limited == b"OK"
 
 
+@pytest.mark.system
 def test_a_cancelled_move_sends_no_more_to_a_node_that_does_not_answer(four: Trio) -> None:
     copies = members(four.nodes[0])
     (empty,) = [node for node in four.nodes if not copies[address(node)]]
@@ -67,6 +67,7 @@ def test_a_cancelled_move_sends_no_more_to_a_node_that_does_not_answer(four: Tri
     wait_until(lambda: not any(map(holds_a_snapshot_open, four.running())))
 
 
+@pytest.mark.system
 def test_a_copy_moves_no_faster_than_allowed_and_comes_back(four: Trio) -> None:
     first = four.nodes[0]
     before = members(first)
@@ -96,6 +97,7 @@ def test_a_copy_moves_no_faster_than_allowed_and_comes_back(four: Trio) -> None:
     assert four.at_leader(b"GET", b"key:7") == b"7" + VALUE
 
 
+@pytest.mark.system
 def test_orders_are_refused_in_transactions_and_scripts(four: Trio) -> None:
     first, other, *_ = four.nodes
     for words in (
@@ -112,6 +114,7 @@ def test_orders_are_refused_in_transactions_and_scripts(four: Trio) -> None:
     assert "nothing is wrong: 4 nodes" in done(first, "check")
 
 
+@pytest.mark.reference
 def test_redis_cli_adds_and_removes_a_node_and_moves_no_slot(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         first, second, _ = trio.nodes

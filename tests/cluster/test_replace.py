@@ -16,6 +16,8 @@ from tests.patience import wait_until
 from tests.processes.ports import listening_port
 from tests.processes.trio import Trio, TrioProcess
 
+pytestmark = pytest.mark.system
+
 REPLACED_BY_SECONDS = 120
 
 
@@ -77,13 +79,11 @@ def test_a_wiped_node_comes_back_under_a_new_id_and_counts_again(tmp_path: Path)
         trio.wait_ready()
         assert_kept(trio, keys)
         keys += write_keys(trio, "at last")
-        third.launch()
-        third.wait_ready()
-        trio.wait_ready()
+        trio.start(third)
         for node in trio.nodes:  # the members are known after a restart as well
             node.kill()
             node.launch()
-        trio.wait_ready()
+        trio.wait_settled()
         assert_kept(trio, keys)
         again = replace(third, old_id)
         assert again.returncode == 0
@@ -186,9 +186,7 @@ def test_a_node_that_restarts_elsewhere_is_found_again(tmp_path: Path, moved: st
         else:
             node.bus_port = fresh.bus_port
         node.options = ("--cluster-announce-hostname", "moved.example")
-        node.launch()
-        node.wait_ready()
-        trio.wait_ready()
+        trio.start(node)
         shown = f"{node_id(node)} 127.0.0.1:{node.port}@{node.bus_port},moved.example"
         for other in others:
             wait_for_log(other, f"node {node_id(node)} is connected")
@@ -264,9 +262,7 @@ def test_a_node_that_moves_to_another_port_is_found_there(tmp_path: Path) -> Non
             wait_until(lambda other=other: b":%d@" % old not in other.call("CLUSTER", "NODES"))
         third.kill()
         trio.wait_ready()  # the two are a majority, if they reach each other
-        third.launch()
-        third.wait_ready()
-        trio.wait_ready()
+        trio.start(third)
         assert_kept(trio, keys)
         assert trio.faults_logged() == []
 
@@ -279,9 +275,7 @@ def test_a_copied_directory_is_refused_by_those_who_know_the_original(tmp_path: 
         copy = TrioProcess(tmp_path / "copy")
         copy.peers = original.peers
         shutil.copytree(original.directory, copy.directory, dirs_exist_ok=True)
-        original.launch()
-        original.wait_ready()
-        trio.wait_ready()
+        trio.start(original)
         try:
             copy.launch()
             wait_for_log(copy, "by the other side: copied data directory")

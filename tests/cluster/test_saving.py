@@ -3,10 +3,14 @@
 import re
 from pathlib import Path
 
+import pytest
+
 from respkv.cluster.register import METADATA
 from tests.cluster.test_catching_up import wait_for_save
 from tests.patience import wait_until
 from tests.processes.trio import Trio, TrioProcess
+
+pytestmark = pytest.mark.system
 
 PARTITIONS = 8
 
@@ -30,7 +34,6 @@ def test_one_save_covers_every_partition_and_the_node_starts_from_it(tmp_path: P
         # A node may hear of the register before its own copy of the metadata group has an entry.
         wait_until(lambda: METADATA in saved(node))
         node.kill()
-        node.start()
-        trio.wait_balanced()
+        trio.start(node)
         assert sum(other.call("DBSIZE") for other in trio.nodes) == 200
         assert trio.faults_logged() == []

@@ -13,10 +13,11 @@ from respkv.entry import SEMANTICS
 from respkv.network.peer_auth import NONCE_BYTES, Dialer, Identity
 from respkv.network.peer_protocol import CHALLENGE, HELLO, PROOF, REFUSAL, WELCOME
 from respkv.wire.frames import BODY_BYTES_MAX, FrameSplitter, pack_frame
-from tests.cluster.test_forming import wait_for_register
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.fault_proxy import RECORDED_BYTES, FaultProxy
 from tests.processes.trio import Trio, TrioProcess
+
+pytestmark = pytest.mark.system
 
 SECRET = "open sesame"
 GARBAGE_CASES = 600
@@ -59,7 +60,6 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Guarded]:
             for node in trio.nodes:
                 for key in trio.keys_led_by(node, 20):
                     assert node.call("SET", key, b"value of " + key) == b"OK"
-            wait_for_register(trio)
             yield Guarded(trio, proxy)
             assert trio.faults_logged() == []
     finally:
@@ -191,7 +191,7 @@ def test_bits_that_flip_between_nodes_end_connections_and_change_nothing(guarded
     # A flipped length is noticed once so many bytes have come, or else after FRAME_SECONDS.
     for node in guarded.trio.nodes:
         assert node.call("PUBLISH", "filler", bytes(BODY_BYTES_MAX)) == 0
-    guarded.trio.wait_balanced()
+    guarded.trio.wait_settled()
     assert written
     for key, value in guarded.values().items():
         assert value in (b"value of " + key, b"x" * 999)

@@ -38,6 +38,7 @@ def takes_plain_links(node: TrioProcess) -> bool:
     return "it speaks without TLS" not in node.log_text()
 
 
+@pytest.mark.system
 def test_a_cluster_client_goes_from_node_to_node_by_tls(trio: TlsTrio) -> None:
     with trio.connect(trio.nodes[0]) as client:
         for number in range(100):
@@ -46,6 +47,7 @@ def test_a_cluster_client_goes_from_node_to_node_by_tls(trio: TlsTrio) -> None:
         assert {node.port for node in client.get_nodes()} == set(trio.tls_ports.values())
 
 
+@pytest.mark.reference
 def test_each_client_is_told_the_ports_of_its_kind(trio: TlsTrio) -> None:
     node = trio.nodes[0]
     for port, options, ports in (
@@ -57,11 +59,8 @@ def test_each_client_is_told_the_ports_of_its_kind(trio: TlsTrio) -> None:
             command = ["redis-cli", "-p", str(place), *tls, *words]
             return subprocess.run(command, capture_output=True, text=True, timeout=60).stdout
 
-        def is_redirected(to: int = ports[1]) -> bool:  # leaders may still move after the start
-            elsewhere = trio.key_led_by(trio.nodes[1])
-            return ask("GET", elsewhere.decode()).strip().endswith(f"127.0.0.1:{to}")
-
-        wait_until(is_redirected)
+        elsewhere = trio.key_led_by(trio.nodes[1])
+        assert ask("GET", elsewhere.decode()).strip().endswith(f"127.0.0.1:{ports[1]}")
         told = re.findall(r"127\.0\.0\.1\n(\d+)", ask("CLUSTER", "SLOTS"))
         assert set(map(int, told)) == set(ports)
         nodes = ask("CLUSTER", "NODES")
@@ -71,10 +70,12 @@ def test_each_client_is_told_the_ports_of_its_kind(trio: TlsTrio) -> None:
         assert shards[shards.index("tls-port") + 1] in map(str, trio.tls_ports.values())
 
 
+@pytest.mark.system
 def test_a_link_without_tls_is_refused(trio: TlsTrio) -> None:
     assert not takes_plain_links(trio.nodes[0])
 
 
+@pytest.mark.system
 def test_a_node_with_a_certificate_of_somebody_else_stays_out(
     trio: TlsTrio, tmp_path: Path
 ) -> None:
@@ -88,20 +89,20 @@ def test_a_node_with_a_certificate_of_somebody_else_stays_out(
     assert trio.at_leader(b"SET", b"still", b"written") == b"OK"
     node.stop()
     node.options = kept
-    node.launch()
-    trio.wait_ready()
+    trio.start(node)
 
 
+@pytest.mark.system
 def test_a_killed_leader_is_replaced(trio: TlsTrio) -> None:
     leader = trio.nodes[1]
     key = trio.key_led_by(leader)
     assert trio.at_leader(b"SET", key, b"1") == b"OK"
     leader.kill()
     assert trio.at_leader(b"INCR", key) == 2
-    leader.launch()
-    trio.wait_ready()
+    trio.start(leader)
 
 
+@pytest.mark.system
 def test_a_node_joins_and_another_one_leaves(authority: Authority, tmp_path: Path) -> None:
     with TlsTrio(tmp_path / "trio", authority) as trio:
         first, second, _ = trio.nodes
@@ -135,10 +136,11 @@ def test_a_node_joins_and_another_one_leaves(authority: Authority, tmp_path: Pat
         assert trio.faults_logged() == []
 
 
+@pytest.mark.system
 def test_nodes_without_certificates_are_named_when_one_wants_tls(
     authority: Authority, tmp_path: Path
 ) -> None:
-    trio = TlsTrio(tmp_path / "trio", authority, wanted="no")
+    trio = TlsTrio(tmp_path / "trio", authority, wanted="no", default_timeout=True)
     strict, other, third = trio.nodes
     other.options = third.options = ()
     with trio:
@@ -151,6 +153,7 @@ def test_nodes_without_certificates_are_named_when_one_wants_tls(
         trio.wait_ready()
 
 
+@pytest.mark.system
 def test_tls_can_be_switched_on_node_by_node(authority: Authority, tmp_path: Path) -> None:
     with TlsTrio(tmp_path / "trio", authority, wanted="no") as trio:
         for count, node in enumerate(trio.nodes, 1):

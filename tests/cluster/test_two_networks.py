@@ -12,6 +12,8 @@ import pytest
 from tests.cli.dev import environment
 from tests.patience import PATIENCE_SECONDS, wait_until
 
+pytestmark = pytest.mark.system
+
 INSIDE, OUTSIDE = "10.1.0", "10.2.0"
 NODES = (1, 2, 3)
 OWN_NETWORK = ("unshare", "--user", "--map-root-user", "--net")

@@ -15,6 +15,8 @@ from tests.cli.dev import respkv
 from tests.patience import wait_until
 from tests.processes.trio import Trio, TrioProcess
 
+pytestmark = pytest.mark.system
+
 
 def told(node: TrioProcess) -> Any:
     """Return what `respkv cluster status` says."""
@@ -38,9 +40,7 @@ def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trio]:
         for node in trio.nodes:
             node.stop()
             forget_semantics(node)
-        for node in trio.nodes:
-            node.launch()
-        trio.wait_balanced()
+        trio.start(*trio.nodes)
         yield trio
         assert trio.faults_logged() == []
 
@@ -75,12 +75,10 @@ def test_it_waits_for_every_node_and_is_for_good(trio: Trio) -> None:
     refused = respkv("cluster", "upgrade", "--port", str(one.port))
     assert refused.returncode == 1
     assert f"127.0.0.1:{three.port} is not reached" in refused.stderr
-    three.start()
-    trio.wait_ready()
+    trio.start(three)
     wait_until(lambda: respkv("cluster", "upgrade", "--port", str(two.port)).returncode == 0)
     two.stop()
-    two.start()
-    trio.wait_balanced()
+    trio.start(two)
     for node in trio.nodes:
         assert (told(node)["semantics"], told(node)["upgrade"]) == (SEMANTICS, None)
     fill(trio)

@@ -20,11 +20,11 @@ def tls_options(authority: Authority, own: Issued) -> tuple[str, ...]:
 class TlsTrio(Trio):
     """They form their cluster by TLS, unless `wanted` is no."""
 
-    begins_balanced = False
-
-    def __init__(self, directory: Path, authority: Authority, wanted: str = "yes") -> None:
+    def __init__(
+        self, directory: Path, authority: Authority, wanted: str = "yes", **others: Any
+    ) -> None:
         directory.mkdir()
-        super().__init__(directory)
+        super().__init__(directory, **others)
         self.authority = authority
         self.client = authority.issue("client")
         self.tls_ports: dict[int, int] = {}

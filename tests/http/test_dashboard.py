@@ -27,7 +27,6 @@ expect.set_options(timeout=PATIENCE_SECONDS * 1000)
 def cluster():
     with DevCluster("--ephemeral", with_http=True) as cluster:
         cluster.lines.append(cluster.process.stdout.readline().rstrip())
-        cluster.wait_balanced()
         yield cluster
 
 

@@ -15,7 +15,6 @@ def test_a_node_is_killed_paused_and_started_and_no_write_is_lost() -> None:
         DevCluster("--ephemeral") as cluster,
         HttpServer(cluster.port, "--dev-control", control_path(cluster.port)) as http,
     ):
-        cluster.wait_balanced()
         assert http.get("/overview")["is_dev"]
         figures = [http.get("/dev/writer")]
 

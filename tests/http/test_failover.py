@@ -4,11 +4,14 @@ import threading
 import time
 
 import httpx
+import pytest
 
 from tests.http.serving import HttpServer, value_of
 from tests.http.test_kv import pages
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import Trio
+
+pytestmark = pytest.mark.system
 
 
 class Writer(threading.Thread):
@@ -91,8 +94,7 @@ def test_without_a_quorum_the_answer_is_503_and_nothing_is_done(tmp_path):
         refused = http.put(f"/kv/{key}", json={"value": "meanwhile"})
         assert refused.status_code == 503
         assert "Nothing was done" in refused.json()["detail"]
-        trio.nodes[0].start()
-        trio.wait_ready()
+        trio.start(trio.nodes[0])
         assert value_of(http.get(f"/kv/{key}")) == "before"
 
 

@@ -23,7 +23,6 @@ def test_the_curl_lines_of_the_page_work() -> None:
         DevCluster("--ephemeral") as cluster,
         HttpServer(cluster.port, "--dev-control", control_path(cluster.port)) as http,
     ):
-        cluster.wait_balanced()
         for line in lines:
             done = subprocess.run(
                 ["bash", "-c", f"{line} -s -w '\\n%{{http_code}}'"],

@@ -89,7 +89,6 @@ def test_new_keys_can_be_asked_for_beside_all_else(server: ServerProcess) -> Non
 
 def test_in_a_cluster_the_leader_of_a_key_tells_once(tmp_path: Path) -> None:
     with Trio(tmp_path, "--notify-keyspace-events", "KA") as trio:
-        trio.wait_balanced()
         key = trio.key_led_by(trio.nodes[1])
         heard = []
         for node in trio.nodes:

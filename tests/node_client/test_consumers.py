@@ -81,8 +81,7 @@ def test_a_rolling_restart_shows_no_error_to_who_waits(tmp_path: Path) -> None:
             assert node.stop() == 0
             trio.wait_ready()
             everybody_gets(f"without-{number}")
-            node.start()
-            trio.wait_ready()
+            trio.start(node)
             everybody_gets(f"with-{number}")
         everybody_gets("end")
         for thread in threads:

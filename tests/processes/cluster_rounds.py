@@ -144,7 +144,7 @@ def run(
     if without_fdatasync:
         program += ("--without-fdatasync",)
     try:
-        with Trio(directory, proxy=proxy, program=program) as trio:
+        with Trio(directory, proxy=proxy, program=program, default_timeout=True) as trio:
             # Connections from before this are of no known sender; they are made anew.
             proxy.node_ids = [node.call("CLUSTER", "MYID") for node in trio.nodes]
             proxy.drop_connections()

@@ -53,7 +53,9 @@ async def _join_and_leave(
     """Kill and restart whom `choose` names, given the newcomer, while it joins and while it leaves."""
     asked = scene.chance.choice(scene.nodes)
     directory = asked.directory.parent / f"new{next(_numbers)}"
-    newcomer = TrioProcess(directory, "--cluster-join", f"127.0.0.1:{asked.port}")
+    newcomer = TrioProcess(
+        directory, "--cluster-join", f"127.0.0.1:{asked.port}", default_timeout=True
+    )
 
     def trouble() -> None:
         killed = choose(newcomer)
@@ -99,7 +101,7 @@ FAULTS: Final[list[Fault]] = [another_dies, newcomer_dies, another_dies, nobody_
 def run(directory: Path, rounds: int, seed: int, writers: int, show: bool = False) -> list[Round]:
     """Run the rounds; stops after one that found something."""
     done: list[Round] = []
-    with Trio(directory, "--cluster-partitions", PARTITIONS) as trio:
+    with Trio(directory, "--cluster-partitions", PARTITIONS, default_timeout=True) as trio:
         cluster = Rounds(trio, writers, seed, "plain")
         for number in range(1, rounds + 1):
             done.append(cluster.run(number, FAULTS[(number - 1 + seed) % len(FAULTS)]))

@@ -78,7 +78,9 @@ def run(directory: Path, seed: int, steps: int = STEPS) -> list[str]:
         AssertionError: the nodes that ran did not agree in time, or took no writes.
     """
     chance = random.Random(seed)
-    with Trio(directory, "--cluster-partitions", str(chance.choice([2, 4]))) as trio:
+    with Trio(
+        directory, "--cluster-partitions", str(chance.choice([2, 4])), default_timeout=True
+    ) as trio:
         rounds = Rounds(trio, chance)
         try:
             rounds.run(steps)

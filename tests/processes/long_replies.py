@@ -117,7 +117,7 @@ def ask_while_writing(
 ) -> Asked:
     """Fill three nodes, then write and ask for so long."""
     asked = Asked()
-    with Trio(directory, *options) as trio:
+    with Trio(directory, *options, default_timeout=True) as trio:
         ports = _leader_ports(trio)
         asyncio.run(_fill(ports, keys))
         elections = _elections(trio.nodes)

@@ -152,7 +152,7 @@ FAULTS: Final[list[Fault]] = [
 def run(directory: Path, rounds: int, seed: int, writers: int, show: bool = False) -> list[Round]:
     """Run the rounds; stops after one that found something."""
     done: list[Round] = []
-    with Trio(directory, "--cluster-partitions", PARTITIONS) as trio:
+    with Trio(directory, "--cluster-partitions", PARTITIONS, default_timeout=True) as trio:
         cluster = Rounds(trio, writers, seed, "plain")
         for number in range(1, rounds + 1):
             done.append(cluster.run(number, FAULTS[(number - 1 + seed) % len(FAULTS)]))

@@ -142,7 +142,7 @@ class Writers:
 def roll(directory: Path, rounds: int, writers: int, *options: str) -> Rolled:
     """Stop and start every node in turn, so often; return what the clients saw."""
     rolled = Rolled([Phase("undisturbed")])
-    with Trio(directory, *options) as trio:
+    with Trio(directory, *options, default_timeout=True) as trio:
         shares = shares_of(trio)
         with Writers(trio, writers, rolled):
             time.sleep(BEFORE_SECONDS)

@@ -2,8 +2,12 @@
 
 from pathlib import Path
 
+import pytest
+
 from tests.processes.cluster_rounds import run
 from tests.processes.faults import FAULTS, kill_all, kill_leader, kill_two
+
+pytestmark = pytest.mark.system
 
 
 def test_no_acknowledged_write_is_lost_and_histories_are_linearizable(tmp_path: Path) -> None:

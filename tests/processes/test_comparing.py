@@ -4,12 +4,16 @@ import contextlib
 import socket
 from pathlib import Path
 
+import pytest
+
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.snapshot import SnapshotName, SnapshotWriter, read_snapshot
 from respkv.wire.run import encode_command
 from tests.patience import wait_until
 from tests.processes.trio import Trio, TrioProcess, replies_of
+
+pytestmark = pytest.mark.system
 
 DIFFERS = "differs from that of most voters"
 
@@ -23,8 +27,7 @@ def test_a_replica_with_another_state_takes_the_leaders(tmp_path: Path) -> None:
         assert victim.call("SAVE") == b"OK"
         victim.stop()
         change_snapshot(victim.directory, key, b"wrong")
-        victim.start()
-        trio.wait_ready()
+        trio.start(victim)
         assert read_at_follower(victim, key) == b"wrong"
 
         def is_found() -> bool:

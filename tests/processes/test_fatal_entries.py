@@ -8,6 +8,8 @@ from tests.conftest import ServerProcess
 from tests.patience import wait_until
 from tests.processes.trio import Trio
 
+pytestmark = pytest.mark.system
+
 PROGRAM = ("tests.processes.fatal_server",)
 
 

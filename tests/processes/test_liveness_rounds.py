@@ -2,7 +2,11 @@
 
 from pathlib import Path
 
+import pytest
+
 from tests.processes.liveness_rounds import run
+
+pytestmark = pytest.mark.system
 
 
 def test_whenever_a_majority_runs_all_agree_and_take_writes(tmp_path: Path) -> None:

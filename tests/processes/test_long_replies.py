@@ -3,10 +3,14 @@
 import socket
 from pathlib import Path
 
+import pytest
+
 from respkv.wire.run import encode_command
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.long_replies import ask_while_writing
 from tests.processes.trio import Trio, replies_of
+
+pytestmark = pytest.mark.system
 
 
 def test_every_round_names_every_key_while_others_write(tmp_path: Path) -> None:

@@ -2,7 +2,11 @@
 
 from pathlib import Path
 
+import pytest
+
 from tests.processes.replace_rounds import run
+
+pytestmark = pytest.mark.system
 
 
 def test_nothing_acknowledged_is_lost_with_a_node_and_its_replacement(tmp_path: Path) -> None:

@@ -2,7 +2,11 @@
 
 from pathlib import Path
 
+import pytest
+
 from tests.processes.rolling import roll
+
+pytestmark = pytest.mark.system
 
 
 def test_clients_with_default_retries_see_no_error_and_lose_nothing(tmp_path: Path) -> None:

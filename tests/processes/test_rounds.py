@@ -9,6 +9,7 @@ from tests.processes.rounds import run
 from tests.processes.writers import Verdict
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("lossy", [False, True], ids=["kill -9", "power loss"])
 def test_what_was_acknowledged_survives(tmp_path: Path, lossy: bool) -> None:
     """Also when a snapshot is being written (the second round)."""
@@ -20,6 +21,7 @@ def test_what_was_acknowledged_survives(tmp_path: Path, lossy: bool) -> None:
         assert not list(tmp_path.glob("data/snapshot-*.new"))
 
 
+@pytest.mark.system
 def test_without_fdatasync_power_loss_is_noticed(tmp_path: Path) -> None:
     done = run(tmp_path, rounds=1, lossy=True, without_fdatasync=True)
     assert done[0].verdict.lost > 0

@@ -56,6 +56,7 @@ def run_seed(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> R
         failure = f"{type(error).__name__}: {error}\n{traceback.format_exc()}"
     finally:
         gc.enable()
+        logging.disable(logging.NOTSET)  # other tests may run in this process next
     return Result(seed, cluster.world.counts, cluster.world.trace, failure)
 
 

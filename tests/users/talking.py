@@ -5,8 +5,8 @@ from typing import Any, Protocol
 
 import hiredis
 
+from tests.harness.cluster import NOT_RUN, Node
 from tests.patience import PATIENCE_SECONDS, wait_until
-from tests.processes.trio import NOT_RUN
 
 
 class Listening(Protocol):
@@ -19,7 +19,10 @@ class Talk:
     """Sends inline commands; errors come back as texts, and the end as "closed"."""
 
     def __init__(self, server: Listening, login: str = "") -> None:
-        self._socket = socket.create_connection(("127.0.0.1", server.port), PATIENCE_SECONDS)
+        if isinstance(server, Node):  # it may be simulated
+            self._socket = server.connect()
+        else:
+            self._socket = socket.create_connection(("127.0.0.1", server.port), PATIENCE_SECONDS)
         self._reader = hiredis.Reader()
         if login:
             assert self(f"AUTH {login}") == b"OK"

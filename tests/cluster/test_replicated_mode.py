@@ -1,0 +1,205 @@
+"""Three nodes that look like one Redis server: any client, any keys together, at any node."""
+
+import threading
+from collections.abc import Callable, Iterator
+
+import pytest
+import redis
+
+from tests.harness.simulated import SimulatedReplicatedCluster
+from tests.patience import PATIENCE_SECONDS, wait_until
+
+ADD_BOTH = """
+redis.call('INCRBY', KEYS[1], ARGV[1])
+return {redis.call('GET', KEYS[1]), redis.call('INCRBY', KEYS[2], ARGV[1]), redis.status_reply('FINE')}
+"""
+
+
+@pytest.fixture
+def server() -> Iterator[SimulatedReplicatedCluster]:
+    with SimulatedReplicatedCluster("--databases", "4") as server:
+        yield server
+
+
+def error_of(call: Callable[[], object]) -> str:
+    """Return the text of the error that a call ends with; empty for none."""
+    try:
+        call()
+    except redis.RedisError as error:
+        return str(error) or "?"
+    return ""
+
+
+def test_what_one_node_writes_every_node_reads_at_once(server: SimulatedReplicatedCluster) -> None:
+    for number, writer in enumerate(server.clients):
+        writer.set("key", number)
+        assert [int(reader.get("key")) for reader in server.clients] == [number] * 3
+
+
+def test_clients_see_one_server_and_no_cluster(server: SimulatedReplicatedCluster) -> None:
+    for client in server.clients:
+        assert client.info("server")["redis_mode"] == "standalone"
+        assert client.info("cluster")["cluster_enabled"] == 0
+        with pytest.raises(redis.ResponseError, match="cluster support disabled"):
+            client.execute_command("CLUSTER", "SLOTS")
+    roles = [client.execute_command("ROLE")[0] for client in server.clients]
+    assert sorted(roles) == [b"master", b"slave", b"slave"]
+
+
+def test_keys_of_all_slots_and_databases_go_together_at_every_node(
+    server: SimulatedReplicatedCluster,
+) -> None:
+    for number, client in enumerate(server.clients, 1):
+        with client.pipeline() as pipeline:
+            pipeline.set("one", number).set("other", number).execute_command("SELECT", 3)
+            pipeline.rpush("list", number).execute_command("SELECT", 0)
+            pipeline.mget("one", "other")
+            assert pipeline.execute()[-1] == [b"%d" % number] * 2
+        assert client.eval(ADD_BOTH, 2, "one", "other", 5) == [
+            b"%d" % (number + 5),
+            number + 5,
+            b"FINE",
+        ]
+        client.rename("one", "renamed")
+        assert client.sunionstore("union", "no-set", "neither") == 0
+    with server.nodes[0].redis(db=3) as third:
+        assert third.lrange("list", 0, -1) == [b"1", b"2", b"3"]
+
+
+def test_a_transaction_is_stopped_by_a_write_through_another_node(
+    server: SimulatedReplicatedCluster,
+) -> None:
+    one, other, _ = server.clients
+    for changes in (False, True):
+        with one.pipeline() as pipeline:
+            pipeline.watch("watched")
+            if changes:
+                other.set("watched", "changed")
+            pipeline.multi()
+            pipeline.set("watched", "mine")
+            if changes:
+                with pytest.raises(redis.WatchError):
+                    pipeline.execute()
+            else:
+                assert pipeline.execute() == [True]
+    assert one.get("watched") == b"changed"
+
+
+def test_a_call_that_waits_is_served_by_a_push_at_another_node(
+    server: SimulatedReplicatedCluster,
+) -> None:
+    for waits, pushes in ((0, 1), (1, 2), (2, 0)):
+        waiting = server.spawn(lambda node=waits: server.clients[node].blpop("queue", 0))
+        wait_until(server.nodes[waits].blocked_clients)
+        server.clients[pushes].rpush("queue", "element")
+        assert waiting.result() == (b"queue", b"element")
+
+
+def test_messages_and_invalidations_cross_nodes(server: SimulatedReplicatedCluster) -> None:
+    one, other, _ = server.clients
+    with one.pubsub() as subscriber:
+        subscriber.subscribe("channel")
+        assert subscriber.get_message(timeout=PATIENCE_SECONDS)["type"] == "subscribe"
+        other.publish("channel", "hello")
+        assert subscriber.get_message(timeout=PATIENCE_SECONDS)["data"] == b"hello"
+
+
+def test_wait_counts_the_other_nodes_that_have_the_write(
+    server: SimulatedReplicatedCluster,
+) -> None:
+    for client in server.clients:
+        client.set("key", "value")
+        assert client.wait(2, 0) == 2
+
+
+def test_a_follower_reads_its_own_copy_on_request() -> None:
+    with SimulatedReplicatedCluster() as server:
+        survivor = server.followers()[0]
+        with survivor.redis(single_connection_client=True) as client:
+            client.set("key", "value")
+            client.execute_command("READONLY")
+            assert client.get("key") == b"value"
+            client.execute_command("READWRITE")
+            assert client.get("key") == b"value"
+            client.config_set("replica-reads", "yes")
+        with survivor.redis() as client:
+            assert client.get("key") == b"value"
+
+
+def test_clients_of_other_nodes_go_on_when_the_leader_dies() -> None:
+    with SimulatedReplicatedCluster() as server:
+        clients = [node.redis(single_connection_client=True) for node in server.followers()]
+        ids = [client.client_id() for client in clients]
+        counts = [0, 0]
+        waiter = server.followers()[0].redis()
+        waiting = server.spawn(lambda: waiter.blpop("queue", 0))
+        stopping = threading.Event()
+
+        def count(number: int) -> None:
+            while not stopping.is_set():
+                clients[number].incr("counter")
+                counts[number] += 1
+
+        wait_until(lambda: clients[0].info("clients")["blocked_clients"])
+        tasks = [server.spawn(lambda number=number: count(number)) for number in range(2)]
+        wait_until(lambda: min(counts) > 20)
+        server.leader().kill()
+        before = list(counts)
+        wait_until(lambda: min(counts) > max(before) + 20)
+        stopping.set()
+        for task in tasks:
+            task.result()
+        assert int(clients[0].get("counter")) == sum(counts)
+        assert [client.client_id() for client in clients] == ids  # nobody had to connect again
+        clients[1].rpush("queue", "element")
+        assert waiting.result() == (b"queue", b"element")
+        for client in clients:
+            client.close()
+
+
+def test_a_client_of_a_dead_node_takes_nothing_any_more() -> None:
+    with SimulatedReplicatedCluster() as server:
+        leader = server.leader().redis()
+        wait_until(lambda: leader.info("replication")["connected_slaves"] == 2)
+        victim = server.followers()[0]
+        waiting = server.spawn(lambda: error_of(lambda: victim.redis().blpop("q", 0)))
+        wait_until(lambda: "blpop" in [each["cmd"] for each in leader.client_list()])
+        wait_until(lambda: b"blocked_clients:1\r\n" in victim.call("INFO", "clients"))
+        victim.kill()
+        assert "closed" in waiting.result()
+        wait_until(lambda: leader.info("replication")["connected_slaves"] == 1)
+        leader.rpush("q", "element")
+        assert leader.lpop("q") == b"element"
+        leader.close()
+
+
+def test_without_a_majority_commands_wait_and_then_say_why() -> None:
+    with SimulatedReplicatedCluster("--cluster-hold-ms", "300") as server:
+        survivor = server.followers()[0]
+        for node in server.nodes:
+            if node is not survivor:
+                node.kill()
+        with survivor.redis() as client:
+            # What was under way when the leader died has an outcome that nobody knows.
+            for call in (lambda: client.set("a", 1), lambda: client.get("a")):
+                wait_until(lambda call=call: "does not reach a majority" in error_of(call))
+
+
+def test_each_subscriber_hears_once_of_a_key_at_whatever_node(
+    server: SimulatedReplicatedCluster,
+) -> None:
+    for client in server.clients:
+        client.config_set("notify-keyspace-events", "KA")
+    heard = [client.pubsub() for client in server.clients]
+    for pubsub in heard:
+        pubsub.subscribe("__keyspace@0__:notified")
+        assert pubsub.get_message(timeout=PATIENCE_SECONDS)["type"] == "subscribe"
+    server.clients[1].set("notified", 1)
+    server.clients[2].delete("notified")
+    for pubsub in heard:
+        told = [pubsub.get_message(timeout=PATIENCE_SECONDS)["data"] for _ in range(2)]
+        assert told == [b"set", b"del"]
+        assert pubsub.get_message(timeout=0.05) is None
+        pubsub.close()
+    for client in server.clients:
+        client.config_set("notify-keyspace-events", "")

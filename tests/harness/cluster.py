@@ -1,0 +1,347 @@
+"""What tests ask of a cluster and wait for, whether its nodes are processes or simulated."""
+
+import contextlib
+import itertools
+import json
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Sequence
+from typing import Any, Generic, TypeVar
+
+import hiredis
+
+from respkv.cluster.genesis import Genesis
+from respkv.cluster.register import Register
+from respkv.cluster.told import fields_told
+from respkv.cluster.view import first_slot
+from respkv.keyspace.slots import slot_of
+from respkv.node.replacing import METADATA_SEMANTICS
+from tests.harness.client import RawClient, Word
+from tests.patience import PATIENCE_SECONDS, wait_until
+
+NOT_RUN = ("MOVED ", "CLUSTERDOWN ", "MASTERDOWN ", "TRYAGAIN ", "LOADING ")
+
+
+class Node(ABC):
+    """One node of a cluster. `launch` and `resume` return at once; those of `Cluster` wait."""
+
+    port: int
+
+    @property
+    @abstractmethod
+    def is_running(self) -> bool:
+        """Whether the node's process exists; a paused one does."""
+
+    @abstractmethod
+    def launch(self) -> None:
+        """Start the node."""
+
+    @abstractmethod
+    def resume(self) -> None:
+        """Continue after a pause."""
+
+    @abstractmethod
+    def connect(self, seconds: float = PATIENCE_SECONDS) -> Any:
+        """Return a socket that is connected to the client port, with this timeout."""
+
+    @abstractmethod
+    def open_links(self) -> int:
+        """Return with how many peers the node is connected in both directions."""
+
+    @abstractmethod
+    def membership_file(self) -> bytes:
+        """Return the content of the file `cluster` in the node's data directory."""
+
+    @abstractmethod
+    def log_text(self) -> str:
+        """Return what the node has logged so far."""
+
+    def raw_client(self, resp: int = 2) -> RawClient:
+        """Return a new connection that speaks this version of the protocol."""
+        client = RawClient(self.connect())
+        if resp == 3:
+            client.call("HELLO", "3")
+        return client
+
+    def call(self, *argv: Word, seconds: float = PATIENCE_SECONDS) -> Any:
+        """Send one command on a new connection; an error is returned as a `hiredis.ReplyError`."""
+        with RawClient(self.connect(seconds)) as client:
+            return client.call(*argv)
+
+    def pipeline(self, *commands: Sequence[Word] | str) -> list[Any]:
+        """Send commands in one write on a new connection, and return their replies."""
+        with self.raw_client() as client:
+            return client.pipeline(*commands)
+
+    def info(self, *sections: str) -> dict[str, str]:
+        """Return the fields of INFO."""
+        return fields_told(self.call("INFO", *sections).decode())
+
+    def blocked_clients(self) -> int:
+        """Return how many clients are in a blocking command."""
+        return int(self.info("clients")["blocked_clients"])
+
+    def led_slots(self, seconds: float = PATIENCE_SECONDS) -> list[tuple[int, int, int]]:
+        """Return (first slot, last slot, leader's port), as this node sees it; nothing if it cannot.
+
+        CLUSTER SLOTS, which clients ask for, also shows nodes that are to lead again.
+        """
+        shards = self.call("CLUSTER", "SHARDS", seconds=seconds)
+        if isinstance(shards, hiredis.ReplyError):
+            return []
+        found = []
+        for _, slots, _, ((_, _, _, port, *_),) in shards:
+            found += [(*pair, port) for pair in zip(slots[::2], slots[1::2], strict=True)]
+        return sorted(found)
+
+
+NodeType = TypeVar("NodeType", bound=Node)
+
+
+def preferred_leaders(membership: dict[str, Any]) -> list[tuple[int, str]]:
+    """Return each partition's first slot and its preferred leader's id, from a membership file."""
+    genesis = Genesis.decode(membership["genesis"].encode())
+    if membership.get("register"):
+        topology = Register.decode(membership["register"])
+        members = [topology.members[number].member for number in topology.placement()[1]]
+    else:
+        members = [genesis.members[number - 1] for number in genesis.placement()[1]]
+    return [
+        (first_slot(partition, genesis.partitions), member.node_id)
+        for partition, member in enumerate(members)
+    ]
+
+
+def is_topology_stable(memberships: list[dict[str, Any]]) -> bool:
+    """Return whether these nodes have stored the same topology, and no replica is to move in it."""
+    if any(each.get("semantics", 0) < METADATA_SEMANTICS for each in memberships):
+        return True  # until `respkv cluster upgrade` there is no metadata group to decide on one
+    stored = {each.get("register") for each in memberships}
+    if len(stored) > 1 or not all(stored):
+        return False
+    return not any(place.may_move for place in Register.decode(stored.pop()).places.values())
+
+
+class Cluster(Generic[NodeType]):
+    """Nodes in cluster mode."""
+
+    nodes: list[NodeType]
+
+    def running(self) -> list[NodeType]:
+        """Return the nodes whose process exists."""
+        return [node for node in self.nodes if node.is_running]
+
+    def start(self, *nodes: NodeType) -> None:
+        """Start these nodes and wait until the cluster has settled."""
+        for node in nodes:
+            node.launch()
+        self.wait_settled()
+        ended = [node.log_text() for node in nodes if not node.is_running]
+        if ended:
+            raise RuntimeError("a node has ended: " + "".join(ended))
+
+    def resume(self, *nodes: NodeType) -> None:
+        """Resume these paused nodes and wait until the cluster has settled."""
+        for node in nodes:
+            node.resume()
+        self.wait_settled()
+
+    def wait_ready(self) -> None:
+        """Wait until all running nodes agree on a running leader for every slot.
+
+        That is the end of a failover. After a start or a pause, leaders still move afterwards.
+        """
+        self._wait(lambda: self._agreed_leaders() or not self.running())
+
+    def wait_settled(self) -> None:
+        """Wait until nothing changes any more unless the test causes it.
+
+        Every running node has loaded, is linked with the others and has stored the topology. No
+        replica moves, and each partition is led by its preferred leader if that is running.
+        """
+        self._wait(lambda: not self._unsettled(), self._unsettled)
+
+    def _unsettled(self) -> str:
+        """Return why the cluster has not settled; empty if it has."""
+        running = self.running()
+        if not running:
+            return ""
+        leaders = self._agreed_leaders()
+        if not leaders:
+            return "the nodes do not agree on leaders"
+        try:
+            if any(node.info("persistence")["loading"] == "1" for node in running):
+                return "a node is loading"
+            if any(node.open_links() < len(running) - 1 for node in running):
+                return "a link between nodes is down"
+        except OSError as error:
+            return f"a node does not answer: {error}"
+        memberships = [json.loads(node.membership_file()) for node in running]
+        if not is_topology_stable(memberships):
+            return "the topology is not stored everywhere, or replicas move"
+        ports = {each["node_id"]: n.port for each, n in zip(memberships, running, strict=True)}
+        for slot, node_id in preferred_leaders(memberships[0]):
+            leader = next(port for first, last, port in leaders if first <= slot <= last)
+            if ports.get(node_id, leader) != leader:
+                return f"slot {slot} is led by {leader}, not by {ports[node_id]}"
+        return ""
+
+    def _wait(self, condition: Callable[[], object], explain: Callable[[], str] = str) -> None:
+        wait_until(condition, lambda: f"{explain()}\n{self._logs()}")
+
+    def _agreed_leaders(self) -> list[tuple[int, int, int]]:
+        """Return (first slot, last slot, leader's port) if all running nodes agree; else nothing."""
+        first, *others = [self._view_of(node) for node in self.running()] or [[]]
+        return first if all(other == first for other in others) else []
+
+    def _logs(self) -> str:
+        return "\n".join(f"{node.port}:\n{node.log_text()}" for node in self.nodes)
+
+    def _view_of(self, node: NodeType) -> list[tuple[int, int, int]]:
+        try:
+            info = node.call("CLUSTER", "INFO", seconds=1)
+            slots = node.led_slots(seconds=1)
+        except OSError:
+            return []
+        if not isinstance(info, bytes) or b"cluster_state:ok" not in info:
+            return []
+        if sum(last - first + 1 for first, last, _ in slots) < 16384:
+            return []
+        ports = {running.port for running in self.running()}
+        if not ports.issuperset(leader for _, _, leader in slots):
+            return []
+        return slots
+
+    def leader_of(self, key: bytes, asked: NodeType | None = None) -> NodeType:
+        """Return the node that leads a key's slot, as `asked` or else the first that runs sees it."""
+        # During an election nodes show who led last, and one that has just started may know nobody.
+        slot = slot_of(key)
+        found: list[NodeType] = []
+
+        def is_known() -> bool:
+            for first, last, leader in (asked or self.running()[0]).led_slots():
+                if first <= slot <= last:
+                    found.extend(node for node in self.nodes if node.port == leader)
+            return bool(found)
+
+        self._wait(is_known)
+        return found[0]
+
+    def at_leader(self, *argv: bytes, asked: NodeType | None = None, key_at: int = 1) -> Any:
+        """Return what whoever leads its key replies; it is sent again while nobody runs it.
+
+        Raises:
+            OSError: the connection broke, and it may have run.
+        """
+        replies: list[Any] = []
+
+        def has_run() -> bool:
+            with contextlib.suppress(ConnectionRefusedError):
+                replies.append(self.leader_of(argv[key_at], asked).call(*argv))
+                return not str(replies[-1]).startswith(NOT_RUN)
+            return False
+
+        wait_until(has_run, lambda: f"{replies[-1:]}\n{self._logs()}")
+        return replies[-1]
+
+    def leaders(self) -> set[int]:
+        """Return the ports of all nodes that lead something."""
+        return {leader for _, _, leader in self.running()[0].led_slots()}
+
+    def key_led_by(self, node: NodeType, prefix: str = "key") -> bytes:
+        """Return a key whose slot this node leads, once it leads one."""
+        return self.keys_led_by(node, 1, prefix)[0]
+
+    def keys_led_by(self, node: NodeType, count: int, prefix: str = "key") -> list[bytes]:
+        """Return so many keys of different slots that this node leads, once it leads them."""
+        found: list[bytes] = []
+
+        def are_found() -> bool:
+            # Who was paused or started a moment ago gets back what the ring gives it to lead.
+            with contextlib.suppress(LookupError):
+                found.extend(_keys_in(self._slots_led_by(node), count, prefix))
+            return bool(found)
+
+        self._wait(are_found)
+        return found
+
+    def key_led_now(self, node: NodeType, prefix: str = "key") -> bytes:
+        """Return a key whose slot this node leads.
+
+        Raises:
+            LookupError: it leads nothing.
+        """
+        return _keys_in(self._slots_led_by(node), 1, prefix)[0]
+
+    def _slots_led_by(self, node: NodeType) -> set[int]:
+        return {
+            slot
+            for first, last, leader in node.led_slots()
+            if leader == node.port
+            for slot in range(first, last + 1)
+        }
+
+    def faults_logged(self) -> list[str]:
+        """Return log lines that no fault from outside explains."""
+        return [
+            f"{node.port}: {line}"
+            for node in self.nodes
+            for line in node.log_text().splitlines()
+            if "Traceback" in line or "internal error" in line or "InvariantViolation" in line
+        ]
+
+
+class ReplicatedCluster(Cluster[NodeType]):
+    """Nodes in replicated mode: one partition, and any node takes any command."""
+
+    def _agreed_leaders(self) -> list[tuple[int, int, int]]:
+        port = self._leader_port()
+        return [(0, 16383, port)] if port in [node.port for node in self.running()] else []
+
+    def _leader_port(self) -> int:
+        seen = set()
+        for node in self.running():
+            try:
+                told = fields_told(
+                    node.call("INFO", "replication", "persistence", seconds=1).decode()
+                )
+            except (OSError, AttributeError):
+                return 0
+            if told["loading"] == "1":
+                return 0
+            if told["role"] == "master":
+                seen.add(node.port)
+            else:
+                seen.add(int(told["master_port"]) * (told["master_link_status"] == "up"))
+        return seen.pop() if len(seen) == 1 else 0
+
+    def leader(self) -> NodeType:
+        """Return the node that leads, once all running ones agree."""
+        found: list[NodeType] = []
+
+        def is_agreed() -> bool:
+            port = self._leader_port()
+            found.extend(node for node in self.running() if node.port == port)
+            return bool(found)
+
+        self._wait(is_agreed)
+        return found[0]
+
+    def followers(self) -> list[NodeType]:
+        """Return the running nodes that do not lead."""
+        leader = self.leader()
+        return [node for node in self.running() if node is not leader]
+
+
+def _keys_in(slots: set[int], count: int, prefix: str) -> list[bytes]:
+    """Return so many keys, each in another one of these slots."""
+    if len(slots) < count:
+        raise LookupError(f"{len(slots)} slots")
+    found: list[bytes] = []
+    for number in itertools.count(1):
+        key = f"{prefix}:{number}".encode()
+        if slot_of(key) in slots:
+            slots.remove(slot_of(key))
+            found.append(key)
+            if len(found) == count:
+                break
+    return found

@@ -1,0 +1,274 @@
+"""A cluster of simulated nodes for tests: the product's own logic on virtual time.
+
+Inside `with SimulatedCluster()`, `time` is virtual in the test's thread. It passes only while the
+test waits, in `recv` or in `tests.patience.wait_until`, so a busy machine changes nothing. Sockets,
+TLS, signals, SAVE and the command-line tools need real processes (`tests.processes.trio`).
+"""
+
+import errno
+import logging
+from collections.abc import Callable
+from contextlib import ExitStack
+from typing import Any, Self
+
+import redis
+
+from respkv.config import Config
+from respkv.replica.peer_codec import PeerMessage
+from respkv.scripts import engine
+from respkv.simulation import stand_ins
+from respkv.simulation.host import PORT_BASE
+from respkv.simulation.machine import DIRECTORY, Machine
+from respkv.simulation.machines import Machines, addresses_of
+from respkv.simulation.peers import Frame
+from respkv.simulation.stage import FIRST_CLIENT_PORT, NoSnapshots
+from respkv.simulation.world import MILLISECOND, World
+from tests.harness.cluster import Cluster, Node, ReplicatedCluster
+from tests.harness.sockets import Task, VirtualSocket, connection_class
+from tests.patience import PATIENCE_SECONDS
+from tests.simulation.limits import Limits
+
+# Not pytest's modules, which must go on measuring real time.
+ON_VIRTUAL_TIME = frozenset({"time", "os", "random", "uuid", "respkv", "redis"})
+POLL_INTERVAL = 100 * MILLISECOND  # one tick: asking the nodes costs more than running them
+LOOKS_A_SLICE = 10  # a script is suspended when it has looked at the clock so often
+
+
+class _Machine(Machine):
+    """A machine with its own log and Lua state, whose links keep messages in order as TCP does."""
+
+    # The simulator's tiny limits would have tests spend most of their time on snapshots.
+    log_bytes_between_snapshots = 16 << 20
+
+    def __init__(self, network: "_Network", number: int, options: dict[str, str]) -> None:
+        super().__init__(network, number, options)
+        self.log: list[str] = []
+        self._network = network
+        self._options = {**options, "port": str(PORT_BASE + number)}
+        self._engine: engine.Engine | None = None
+        self._looks = (0, 0)  # at which time, and how many
+
+    def boot(self) -> None:
+        """Start a new process, which has forgotten CONFIG SET and its scripts."""
+        self.config = Config()
+        for name, text in self._options.items():
+            self.config.set(name, text, "simulation")
+        self._engine = None
+        super().boot()
+
+    def guard(self, call: Callable[[], object]) -> None:
+        """Run code of this node. An exception is recorded, since a client library may swallow it."""
+        network = self._network
+        outer, network.current = network.current, self
+        outer_engine, engine._engine = engine._engine, self._engine
+        try:
+            call()
+        except Exception as error:
+            network.failure = network.failure or error
+            raise
+        finally:
+            network.current = outer
+            self._engine, engine._engine = engine._engine, outer_engine
+
+    def carry(self, number: int, messages: list[tuple[int, PeerMessage]]) -> None:
+        """Deliver the messages of a turn after a fixed delay, unless the link is cut."""
+        network = self._network
+        frame = Frame(self.id, network.places[number], messages)
+        if (frame.sender, frame.recipient) not in network.network.cut:
+            self.world.after(MILLISECOND, lambda: network._deliver(frame))
+
+    def is_time_up(self, began_ms: int) -> bool:
+        """Count looks at the clock, since virtual time does not pass while a script runs."""
+        at, count = self._looks
+        self._looks = self.world.now, count + 1 if at == self.world.now else 0
+        return self._looks[1] >= LOOKS_A_SLICE
+
+    def step_time(self) -> int:
+        """Return how long a slice of long work takes."""
+        return 20 * MILLISECOND
+
+
+class _Network(Machines[_Machine]):
+    """The machines, and the connections of clients with them."""
+
+    def __init__(self, world: World, count: int, options: dict[str, str]) -> None:
+        super().__init__(world, count)
+        self.nodes = {number: _Machine(self, number, options) for number in self.places}
+        self.current: _Machine | None = None  # whose code is running
+        self.failure: Exception | None = None  # the first exception in any node
+        self._sockets: list[VirtualSocket] = []
+
+    def connect(self, port: int, seconds: float | None) -> VirtualSocket:
+        machine = self.nodes[port - PORT_BASE]
+        if not machine.booted:
+            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused")
+        self._sockets.append(
+            VirtualSocket(machine, FIRST_CLIENT_PORT + len(self._sockets), seconds)
+        )
+        return self._sockets[-1]
+
+    def node_joined(self, node: _Machine) -> None:
+        super().node_joined(node)
+        node.node.listen = lambda: None
+        node.node.snapshots = NoSnapshots(node)
+        node.node.tracking.update_watching()
+
+    def node_died(self, node: _Machine, power_loss: bool) -> None:
+        super().node_died(node, power_loss)
+        for connection in self._sockets:
+            if connection.wire.machine is node:
+                connection.reset()
+
+
+class _NodeLogs(logging.Handler):
+    """Appends each record to the log of the machine that made it."""
+
+    def __init__(self, network: _Network) -> None:
+        super().__init__()
+        self._network = network
+
+    def emit(self, record: logging.LogRecord) -> None:
+        if self._network.current is not None:
+            self._network.current.log.append(self.format(record))
+
+
+class SimulatedNode(Node):
+    """One node of a `SimulatedCluster`."""
+
+    def __init__(self, network: _Network, number: int) -> None:
+        self.port = PORT_BASE + number
+        self.machine = network.nodes[number]
+        self._network = network
+        # Referenced to the end, or the garbage collector would decide when they disconnect.
+        self._clients: list[Any] = []
+
+    @property
+    def is_running(self) -> bool:
+        return self.machine.alive
+
+    def launch(self) -> None:
+        self.machine.boot()
+
+    def kill(self) -> None:
+        """End the process as kill -9 does."""
+        self.machine.crash(power_loss=False)
+
+    def pause(self) -> None:
+        """Suspend the process as SIGSTOP does: its connections stay open."""
+        self.machine.paused = True
+
+    def resume(self) -> None:
+        self.machine.resume()
+
+    def connect(self, seconds: float = PATIENCE_SECONDS) -> VirtualSocket:
+        return self._network.connect(self.port, seconds)
+
+    def redis(self, single_connection_client: bool = False, **options: Any) -> redis.Redis:
+        """Return a redis-py client of this node, which never sends a command twice."""
+        pool = redis.ConnectionPool.from_url(self._url, **self._client_options(options))
+        client = redis.Redis(
+            connection_pool=pool, single_connection_client=single_connection_client
+        )
+        client.auto_close_connection_pool = True
+        self._clients.append(client)
+        return client
+
+    def redis_cluster(self, **options: Any) -> Any:
+        """Return a redis-py cluster client that starts from this node."""
+        client = redis.RedisCluster.from_url(self._url, **self._client_options(options))
+        self._clients.append(client)
+        return client
+
+    @property
+    def _url(self) -> str:
+        return f"redis://127.0.0.1:{self.port}"
+
+    def _client_options(self, options: dict[str, Any]) -> dict[str, Any]:
+        kind = connection_class(self._network.connect)
+        return {"connection_class": kind, "socket_timeout": PATIENCE_SECONDS, **options}
+
+    def open_links(self) -> int:
+        return sum(link.up for link in self.machine.member.network.links.values())
+
+    def membership_file(self) -> bytes:
+        file = self.machine.disk.open(f"{DIRECTORY}/cluster")
+        return file.read_at(0, file.size())
+
+    def log_text(self) -> str:
+        return "\n".join(self.machine.log)
+
+
+class SimulatedCluster(Cluster[SimulatedNode]):
+    """Nodes in cluster mode; a context manager that begins with a settled cluster.
+
+    `options` are as on the command line. Leaving it fails the test if a node has raised an
+    exception or logged an internal error, or if a task has failed unnoticed.
+    """
+
+    def __init__(self, *options: str, count: int = 3, seed: int = 1) -> None:
+        names = [name.removeprefix("--") for name in options[::2]]
+        settings = {"cluster-enabled": "yes", "cluster-peers": addresses_of(count)}
+        settings.update(zip(names, options[1::2], strict=True))
+        if settings["cluster-enabled"] == "yes":
+            settings["databases"] = "1"
+        self.world = World(seed)
+        self._network = _Network(self.world, count, settings)
+        self.nodes = [SimulatedNode(self._network, number) for number in self._network.nodes]
+        self._tasks: list[Task] = []
+
+    def __enter__(self) -> Self:
+        Limits().apply()  # a simulator run in this process may have left smaller ones
+        with ExitStack() as stack:
+            stack.enter_context(stand_ins.installed(ON_VIRTUAL_TIME))
+            stack.enter_context(stand_ins.following(self.world))
+            logger, handler = logging.getLogger("respkv"), _NodeLogs(self._network)
+            stack.callback(logger.setLevel, logger.level)
+            stack.callback(logger.removeHandler, handler)
+            logger.setLevel(logging.INFO)
+            logger.addHandler(handler)
+            self.start(*self.nodes)
+            self._stack = stack.pop_all()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stack.close()
+        for error in (self._network.failure, *[task.error for task in self._tasks]):
+            if error is not None:
+                raise error
+        assert self.faults_logged() == []
+
+    def spawn(self, work: Callable[[], Any]) -> Task:
+        """Run a client beside the test, from the next time that the test waits."""
+        self._tasks.append(Task(self.world, work))
+        return self._tasks[-1]
+
+    def advance(self, seconds: float) -> None:
+        """Let virtual time pass."""
+        self.world.run_until(self.world.now + round(seconds * 1000) * MILLISECOND)
+
+    def cut(self, node: SimulatedNode) -> None:
+        """Drop all messages between this node and its peers; clients still reach it."""
+        self._network.network.isolate(node.machine.id)
+
+    def heal(self, settle: bool = True) -> None:
+        """End all cuts, and by default wait until the cluster has settled."""
+        self._network.network.cut.clear()
+        if settle:
+            self.wait_settled()
+
+    def _wait(self, condition: Callable[[], object], explain: Callable[[], str] = str) -> None:
+        def holds() -> bool:
+            if condition():
+                return True
+            self.world.run_until(self.world.now + POLL_INTERVAL)
+            return False
+
+        super()._wait(holds, explain)
+
+
+class SimulatedReplicatedCluster(SimulatedCluster, ReplicatedCluster[SimulatedNode]):
+    """Nodes in replicated mode; `clients` has a redis-py client of each."""
+
+    def __init__(self, *options: str, **others: Any) -> None:
+        super().__init__("--cluster-enabled", "no", *options, **others)
+        self.clients = [node.redis() for node in self.nodes]
