@@ -70,7 +70,7 @@ def test_clients_that_leave_while_their_commands_are_held_leave_nothing(
         with left.raw_client() as connection:
             connection.send_all([b"INCR", b"never:%d" % number], [b"DBSIZE"], [b"GET", b"key"])
     cluster.start(*cluster.nodes[:2])
-    assert left.info("clients")["connected_clients"] == "1"
+    wait_until(lambda: left.info("clients")["connected_clients"] == "1")
     # What they sent may have run, and nobody was told.
     assert sum(node.call("DBSIZE") for node in cluster.nodes) <= 30
 

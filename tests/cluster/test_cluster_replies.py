@@ -66,8 +66,8 @@ def test_a_cursor_is_read_as_redis_reads_it(cluster: SimulatedCluster) -> None:
 
 def test_a_huge_count_goes_through_one_partition_after_the_other(cluster: SimulatedCluster) -> None:
     node = cluster.nodes[0]
-    few = set(cluster.keys_led_by(node, 12, "few"))
-    tag = b"{%b}" % next(iter(few))
+    few = cluster.keys_led_by(node, 12, "few")
+    tag = b"{%b}" % few[0]
     many = [tag + b"%d" % number for number in range(21_000)]
     assert node.call("MSET", *[part for key in many for part in (key, b"v")]) == b"OK"
     for key in few:

@@ -10,7 +10,7 @@ import redis
 from tests.harness.simulated import SimulatedCluster, SimulatedNode
 from tests.patience import wait_until
 
-KEYS = {b"key:%d" % number for number in range(300)}
+KEYS = [b"key:%d" % number for number in range(300)]
 
 
 @pytest.fixture

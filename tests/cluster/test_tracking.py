@@ -34,6 +34,7 @@ def test_who_has_just_begun_to_wait_is_unblocked(
     waiting, other, key = pair
     number = b"%d" % waiting.call(b"CLIENT", b"ID")
     for _ in range(20):
+        waiting.call(b"PING")  # or CLIENT LIST would still show the previous BLPOP
         waiting.send(b"BLPOP", key, b"0")
         while b"cmd=blpop" not in other.call(b"CLIENT", b"LIST", b"ID", number):
             pass

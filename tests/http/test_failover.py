@@ -76,7 +76,7 @@ def test_a_leader_is_killed_under_load(tmp_path):
 
 def test_without_a_quorum_the_answer_is_503_and_nothing_is_done(tmp_path):
     with (
-        Trio(tmp_path) as trio,
+        Trio(tmp_path, default_timeout=True) as trio,  # the survivor has to step down
         HttpServer(trio.nodes[2].port) as process,
         process.client() as http,
     ):
