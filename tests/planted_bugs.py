@@ -130,6 +130,77 @@ BUGS = [
         "test_a_client_of_a_dead_node_takes_nothing_any_more",
     ),
     PlantedBug(
+        "a read of a lost script's writes",
+        "replica/reading.py",
+        [("while not self.is_ahead:", "while self._run is None:")],
+        share="scripts",
+    ),
+    PlantedBug(
+        "a long reply reads a lost keyspace",
+        "node/connection.py",
+        [("            long.end_with(TryAgain())\n", "            pass\n")],
+        test="tests/cluster/test_dirty_reads.py::"
+        "test_a_long_sort_does_not_go_on_in_a_keyspace_that_was_lost",
+    ),
+    PlantedBug(
+        "an uncommitted function is called",
+        "node/node.py",
+        [("replica.committed_libraries", "replica.keyspace.libraries")],
+        test="tests/cluster/test_dirty_reads.py::"
+        "test_a_function_that_is_not_committed_cannot_be_called",
+    ),
+    PlantedBug(
+        "a presumed leader counts as confirmed",
+        "consensus/raft.py",
+        [
+            (
+                "                self.leader_id = message.sender\n",
+                "                self._follow(message.sender)\n",
+            )
+        ],
+        profile="mixed",
+    ),
+    PlantedBug(
+        "three replicas for five nodes",
+        "cluster/forming.py",
+        [("max(copies, len(members))", "copies")],
+        profile="mixed",
+    ),
+    PlantedBug(
+        "a call in flight is not cancelled",
+        "replica/waits.py",
+        [("            self._log(self._cancel, call.token, reason)\n", "            pass\n")],
+        share="waiting",
+    ),
+    PlantedBug(
+        "a call is served after its timeout",
+        "replica/serving.py",
+        [("0 < waiter.deadline_ms < keyspace.now_ms", "False")],
+        test="tests/cluster/test_gone_consumers.py::"
+        "test_a_call_whose_timeout_has_passed_takes_nothing",
+    ),
+    PlantedBug(
+        "a frozen follower's calls are served",
+        "replica/replica.py",
+        [("            self._drop_waits_of_unresponsive()\n", "            pass\n")],
+        test="tests/cluster/test_gone_consumers.py::"
+        "test_calls_of_a_frozen_follower_take_nothing_until_it_is_back",
+    ),
+    PlantedBug(
+        "CLIENT KILL answers before the cancellation",
+        "node/commands/client_list.py",
+        [("node.replica.answer_after_batch(caller)", "pass")],
+        test="tests/cluster/test_gone_consumers.py::"
+        "test_a_killed_client_takes_nothing_once_client_kill_has_answered",
+    ),
+    PlantedBug(
+        "a leader with a hung disk stays",
+        "node/handing_over.py",
+        [("        if problem:\n", '        if problem == "full":\n')],
+        test="tests/cluster/test_hung_disk.py::"
+        "test_writes_resume_within_three_seconds_when_the_leaders_disk_hangs",
+    ),
+    PlantedBug(
         "truncation without a conflict",
         "consensus/raft.py",
         [
@@ -434,16 +505,13 @@ from respkv.wire.run import encode_command
         "replica/waits.py",
         [
             (
-                """        if reason == b"GONE":
-            del self._parked[waiter_id]
+                """            self._parked.pop(call.waiter_id, None)
 """,
-                """        if reason == b"GONE":
-            del self._parked[waiter_id]
-        elif self._leading_term:
-            del self._parked[waiter_id]
+                """            self._parked.pop(call.waiter_id, None)
+        elif self._leading_term and self._parked.pop(call.waiter_id, None):
             call.client.is_parked = False
             self._reply_all(call.client, [None])
-            reason = b"GONE"
+            call.reason = b"GONE"
 """,
             )
         ],
@@ -481,8 +549,14 @@ from respkv.wire.run import encode_command
         "commands/blocking.py",
         [
             (
-                "        waiters.answer(waiter, Unblocked(UNBLOCKED))\n",
-                "        waiters.answered.append((waiter_id, Unblocked(UNBLOCKED)))\n",
+                """    else:
+        keyspace.waiters.answer(waiter, reply_for(reason))
+""",
+                """    elif reason == b"ERROR":
+        keyspace.waiters.answered.append(((waiter.index, waiter.position), reply_for(reason)))
+    else:
+        keyspace.waiters.answer(waiter, reply_for(reason))
+""",
             )
         ],
         share="waiting",
@@ -535,7 +609,7 @@ from respkv.wire.run import encode_command
         [
             (
                 """            not self.serving
-            or self._run is not None
+            or self.is_ahead
             or not self.is_idle(client)
 """,
                 """            not self.serving
@@ -598,11 +672,6 @@ from respkv.wire.run import encode_command
 """,
             )
         ],
-        (
-            "replica/batch_run.py",
-            "import Parked\n",
-            "import Parked\nfrom respkv.errors import CommandError\n",
-        ),
         share="scripts",
     ),
     PlantedBug(

@@ -23,6 +23,7 @@ class Progress:
         self.needs_snapshot = False
         self.heard_lately = True  # since the last check-quorum
         self.silent_ticks = 0  # since the follower was last heard
+        self.unacknowledged_ticks = 0  # for which it has owed an acknowledgement of entries
         self.round_acknowledged = 0
         self.stands_before = 0  # an entry that the follower refuses to apply; 0: none
         self._in_flight: list[tuple[int, int]] = []  # (last index, bytes) of each append
@@ -59,7 +60,7 @@ class Progress:
         was_probing = self.probing
         while self._in_flight and self._in_flight[0][0] <= index:
             self._in_flight_bytes -= self._in_flight.pop(0)[1]
-        self._ticks_without_ack = 0
+        self._ticks_without_ack = self.unacknowledged_ticks = 0
         self.probing = False
         self.probe_sent = False
         self.next = max(self.next, index + 1)
@@ -82,6 +83,7 @@ class Progress:
         self.silent_ticks += 1
         if not self._in_flight and not self.probe_sent:
             return False
+        self.unacknowledged_ticks += 1
         self._ticks_without_ack += 1
         if self._ticks_without_ack < STALLED_AFTER_TICKS:
             return False

@@ -133,12 +133,17 @@ class Raft:
             for peer, progress in self._followers.progress.items()
         }
 
-    def silent_peers(self) -> list[int]:
-        """Return the followers that this leader has not heard for an election timeout."""
+    def unresponsive_peers(self) -> list[int]:
+        """Return the followers that do not apply this leader's entries at present.
+
+        They need a snapshot, or have been silent or acknowledged nothing for an election timeout.
+        """
         return [
             peer
             for peer, progress in self._followers.progress.items()
-            if progress.silent_ticks >= self._timer.timeout_ticks
+            if progress.needs_snapshot
+            or max(progress.silent_ticks, progress.unacknowledged_ticks)
+            >= self._timer.timeout_ticks
         ]
 
     # --- what the owner calls ----------------------------------------------------------------

@@ -380,7 +380,7 @@ class Cluster:
 
     # --- running -----------------------------------------------------------------------------
 
-    def tick(self) -> None:
+    def tick(self, disk_is_stalled: bool) -> None:
         """One heartbeat interval has passed."""
         self.partitions.tick()
         if self._one_server is not None:
@@ -390,7 +390,7 @@ class Cluster:
             self.moving.tick(self.register)
             self._tell_of_copies()
             self.metadata.tick(self._told)
-            self.handing_over.tick()
+            self.handing_over.tick(disk_is_stalled)
 
     def _tell_of_copies(self) -> None:
         """Tell what the register does not know yet of the copies here."""

@@ -1,4 +1,4 @@
-"""Leadership that a node gives up on purpose: before it stops, and while its disk is full."""
+"""Leadership that a node gives up on purpose: before it stops, and while its disk is unusable."""
 
 import asyncio
 import logging
@@ -19,8 +19,8 @@ HANDOVER_STEPS: Final = 20  # with one follower, before another is asked to take
 REDIRECTING_SECONDS: Final = 1.0  # a stopping node redirects its clients for so long
 REDIRECTING_QUIET_SECONDS: Final = 0.2  # or until none has asked for so long
 REDIRECTING_STEP_SECONDS: Final = 0.005
-FULL_ATTEMPT_TICKS: Final = 3  # the same while the disk is full
-FULL_RETRY_TICKS: Final = 100  # until those that declined are asked again
+ATTEMPT_TICKS: Final = 3  # the same while the disk is full or stalled
+RETRY_TICKS: Final = 100  # until those that declined are asked again
 
 
 class HandingOver:
@@ -29,12 +29,14 @@ class HandingOver:
     def __init__(self, partitions: Partitions, runtime: NodeRuntime) -> None:
         self._partitions = partitions
         self._runtime = runtime
-        self._is_full = False
-        self._full_ticks = 0
+        self._is_stopping = False
+        self._disk_problem = ""  # "full" or "stalled"
+        self._problem_ticks = 0
         self._has_said = False
 
     async def before_stop(self) -> None:
         """Let others lead what this node leads, before it stops."""
+        self._is_stopping = True
         for replica in self._partitions.groups.values():
             replica.raft.may_lead = False
             replica.raft.declined.clear()
@@ -46,32 +48,39 @@ class HandingOver:
             steps += 1
             await asyncio.sleep(HANDOVER_STEP_SECONDS)
 
-    def tick(self) -> None:
-        """While this node's disk is full, let followers lead: they may have room for writes."""
-        is_full = self._runtime.wal.full
-        if is_full != self._is_full:
-            self._is_full = is_full
-            self._full_ticks = 0
+    def tick(self, disk_is_stalled: bool) -> None:
+        """While this node's disk is full or stalled, transfer leadership to followers.
+
+        A transfer needs nothing of this disk. A stalled node does not campaign either: it could not
+        store its vote, and its higher term would only disturb the others.
+        """
+        problem = "full" if self._runtime.wal.full else "stalled" if disk_is_stalled else ""
+        if problem != self._disk_problem:
+            self._disk_problem = problem
+            self._problem_ticks = 0
             self._has_said = False
             for replica in self._partitions.groups.values():
-                replica.raft.takes_over = not is_full
-        if is_full:
-            self._leave_full_disk()
+                replica.raft.takes_over = not problem
+                replica.raft.may_lead = not (self._is_stopping or problem == "stalled")
+        if problem:
+            self._transfer_for_disk()
 
-    def _leave_full_disk(self) -> None:
+    def _transfer_for_disk(self) -> None:
         replicas = self._partitions.groups.values()
-        if self._full_ticks % FULL_RETRY_TICKS == 0:
+        if self._problem_ticks % RETRY_TICKS == 0:
             for replica in replicas:
                 replica.raft.declined.clear()
-        is_wanted = self._hand_over(self._full_ticks // FULL_ATTEMPT_TICKS)
-        self._full_ticks += 1
+        is_wanted = self._hand_over(self._problem_ticks // ATTEMPT_TICKS)
+        self._problem_ticks += 1
         led = sum([replica.leads for replica in replicas])
-        if led and not self._has_said and (not is_wanted or self._full_ticks >= FULL_RETRY_TICKS):
+        if led and not self._has_said and (not is_wanted or self._problem_ticks >= RETRY_TICKS):
             self._has_said = True
             logger.warning(
-                "the disk is full and no follower that is reached takes over: "
-                "writes to %d partitions are refused",
+                "the disk is %s and no follower that is reached takes over: "
+                "writes to %d partitions %s",
+                self._disk_problem,
                 led,
+                "are refused" if self._disk_problem == "full" else "wait",
             )
 
     def _hand_over(self, attempt: int) -> bool:

@@ -28,6 +28,7 @@ from respkv.node.client_ports import ClientPorts
 from respkv.node.closing import close_due
 from respkv.node.cluster import Cluster
 from respkv.node.connection import Connection
+from respkv.node.disk_watch import DiskWatch
 from respkv.node.ended_by_script import warn_at_start
 from respkv.node.handing_over import send_clients_on
 from respkv.node.http_process import HttpProcess
@@ -117,6 +118,7 @@ class Process:
         node.snapshots = Snapshots(
             config, self._runtime, lambda: node.keepers(), self.spawn, fs, snapshot_child
         )
+        self._disk_watch = DiskWatch(node)
         self._sentinel = Sentinel(node)
         node.on_leader_changed = self._sentinel.leader_changed
         node.ask_sentinel = self._sentinel.answer
@@ -474,8 +476,9 @@ class Process:
                 # Records that found no room before may be written now. A command larger than the
                 # spare segments may meet a full disk although all of them are in place.
                 self._runtime.request_end_of_turn()
+            self._disk_watch.tick()
             if self._cluster is not None:
-                self._cluster.tick()
+                self._cluster.tick(self._disk_watch.is_stalled)
             else:
                 self.node.replica.tick()
                 self.node.keepers()[0].tick()
@@ -486,7 +489,7 @@ class Process:
             policy = self._config["appendfsync"]
             if policy == "everysec" and time.monotonic() - synced_at >= 1:
                 synced_at = time.monotonic()
-                self._runtime.start_sync(self._wal.next_lsn - 1)
+                self._log_writer.sync_in_background()
             self.node.snapshots.start_due()
             # A fast writer fills a segment within a second; a disk known full is tried less often.
             if ticks % 10 == 0 or not self._wal.full:

@@ -126,7 +126,7 @@ class NodeRuntime(Runtime):
         )
 
     def _sync_again(self, lsn: int) -> None:
-        if not self._closed and self.wal.durable_lsn < lsn:
+        if not self._closed and (self.wal.durable_lsn < lsn or self.log_writer.syncing_lsn == lsn):
             self._syncer.sync(self.wal.sync_file, lsn)
 
     def is_time_up(self, began_ms: int) -> bool:

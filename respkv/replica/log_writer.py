@@ -52,6 +52,7 @@ class LogWriter:
         self.wait_for_sync = (
             wait_for_sync  # appendfsync always; otherwise a write counts as durable
         )
+        self.syncing_lsn = 0  # what the sync in progress covers, under any policy; 0: there is none
         self._touched: list[Writer] = []
         self._touched_when_synced: list[Writer] = []
         self._collected = _Written()
@@ -178,9 +179,17 @@ class LogWriter:
             replica.flush()
         self._write()
 
+    def sync_in_background(self) -> None:
+        """Start the periodic sync of `appendfsync everysec`, unless the last one is in progress."""
+        if not self.syncing_lsn:
+            self.syncing_lsn = self._wal.next_lsn - 1
+            self._runtime.start_sync(self.syncing_lsn)
+
     def synced(self, lsn: int) -> None:
         """A sync has completed: everything up to `lsn` is durable here."""
         self._wal.synced(lsn)
+        if lsn >= self.syncing_lsn:
+            self.syncing_lsn = 0
         written = self._in_flight
         if written is not None and written.lsn <= lsn:
             self._in_flight = None
@@ -211,6 +220,7 @@ class LogWriter:
         for call in when_written:
             call()
         if self.wait_for_sync:
+            self.syncing_lsn = written.lsn
             self._in_flight = written
             self._runtime.start_sync(written.lsn)
         else:

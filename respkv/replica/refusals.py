@@ -29,7 +29,7 @@ class Refusals:
         self.all_writes = b""
         self.takes_freeing = False  # writes that free room are taken while all others are refused
         self.growth = False  # commands that may need memory are refused
-        self.busy = b""  # the error line while a script takes long: nothing else is served
+        self.busy = b""  # the error line while a script takes long, or a follower's disk hangs
 
     def refuse_writes(self, error_line: bytes, takes_freeing: bool = False) -> None:
         """Answer writes with this error line, until it is set to an empty one.

@@ -50,7 +50,7 @@ class Replica(HandingOn):
         self._sweep_if_due()
         self._give_up_old_proposals()
         if self._forwarding is not None:
-            self._drop_waits_of_silent()
+            self._drop_waits_of_unresponsive()
         if self._forwarding is not None and self._forwarding.is_late():
             self._forward_again()
         if self._leading_term == 0 and self._waiting_reads.is_late():
@@ -428,7 +428,7 @@ class Replica(HandingOn):
         self._abandon_parked()
 
     def leave(self) -> None:
-        """Close the clients that still wait for this copy, as it is about to be deleted."""
+        """Close the clients that still wait for this replica: it will not answer them."""
         self.give_up()
         items = [*self._waiting_reads.take_all(), *self._batch.items]
         for client in {*[item[0] for item in items], *[each[0] for each in self._without_room]}:

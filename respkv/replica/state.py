@@ -84,7 +84,7 @@ class ReplicaState(Writer):
         self.lease_reads = 0  # runs of commands answered without a round
         self._parked: dict[WaiterId, ParkedCall] = {}
         self._gone: set[int] = set()  # other nodes that are not reached
-        self._silent: list[int] = []  # followers that this leader has not heard for a timeout
+        self._unresponsive: list[int] = []  # followers, as of the last tick
         self._tokens_made = 0
         self._unparked: dict[Client, ParkedCall] = {}  # on their way to be parked again
         self.sweeps = True  # DEBUG SET-ACTIVE-EXPIRE
@@ -134,6 +134,7 @@ class ReplicaState(Writer):
             and raft.leader_id != 0
             and self.applied_term == raft.term
             and not self.is_ahead
+            and not self.refusals.busy
         )
 
     def copies(self, index: int) -> int:

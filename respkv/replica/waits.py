@@ -28,17 +28,17 @@ class Waits(Collecting):
             self._gone.add(node)
         self._drop_waits_of(node)
 
-    def _drop_waits_of_silent(self) -> None:
+    def _drop_waits_of_unresponsive(self) -> None:
         """A frozen follower keeps its connections open, and cannot end its clients' calls."""
-        before, self._silent = self._silent, self.raft.silent_peers()
-        for node in self._silent:
+        before, self._unresponsive = self._unresponsive, self.raft.unresponsive_peers()
+        for node in self._unresponsive:
             if node not in before:
                 self._drop_waits_of(node)
 
     def _note_waits(self, index: int, node: int) -> None:
         """An entry with a follower's commands has been applied: some may wait now."""
         self.keyspace.waiters.note_node(index, node)
-        if node in self._gone or node in self._silent:
+        if node in self._gone or node in self._unresponsive:
             self._drop_waits_of(node)
 
     def _drop_waits_of(self, node: int) -> None:

@@ -68,6 +68,7 @@ class Host(Runtime):
         self.skew_ms = 0
         self.speed_per_mille = 1000
         self.sync_us = (50, 2000)
+        self.disk_hangs_until = 0  # no sync completes before this time
         self.quick_syncs = 200  # per mille: they are waited for, in the very turn
         self.slow_scripts = 0  # per mille of the times that a script asks whether it may go on
         self.syncs, self.sync_seconds = 0, 0.0  # INFO asks; nobody counts them here
@@ -154,12 +155,15 @@ class Host(Runtime):
         """The disk takes its time; it may crash before it is done."""
         self.send_messages()
         file = self.wal.sync_file
-        if self.world.happens(self.quick_syncs):
+        if self.world.happens(self.quick_syncs) and self.world.now >= self.disk_hangs_until:
             file.datasync()
             self.log_writer.synced(lsn)
             return
 
         def complete() -> None:
+            if self.world.now < self.disk_hangs_until:
+                self.later(50 * MILLISECOND, complete)
+                return
             file.datasync()
             self._turn_requested = self._in_turn = True
             self.log_writer.synced(lsn)

@@ -12,6 +12,7 @@ from respkv.log.apply_marks import ApplyMarks
 from respkv.log.damage import LogDamaged
 from respkv.log.wal import Wal
 from respkv.node import cluster as product
+from respkv.node.disk_watch import DiskWatch
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.peer_codec import PeerMessage
 from respkv.replica.replica import Replica
@@ -126,6 +127,7 @@ class Machine(Host):
         next(opening)
         self.apply_marks = ApplyMarks(self.disk, DIRECTORY)
         self.member = Member(self)
+        self._disk_watch = DiskWatch(self.node)
         self.later(self.world.between(0, 10 * MILLISECOND), lambda: self._open(opening))
 
     def _open(self, opening: Steps[Wal]) -> None:
@@ -307,7 +309,8 @@ class Machine(Host):
             self.wal.seal()
         else:
             self.request_end_of_turn()  # what found no room before may be written now
-        self.member.tick()
+        self._disk_watch.tick()
+        self.member.tick(self._disk_watch.is_stalled)
         self.node.users.look()
         self._snapshot_if_due()
         self._keep_spare()

@@ -203,3 +203,13 @@ def test_each_subscriber_hears_once_of_a_key_at_whatever_node(
         pubsub.close()
     for client in server.clients:
         client.config_set("notify-keyspace-events", "")
+
+
+@pytest.mark.parametrize("count", range(1, 8))
+def test_every_node_holds_a_replica_and_serves(count: int) -> None:
+    with SimulatedReplicatedCluster(count=count) as server:
+        assert [client.incr("n") for client in server.clients] == list(range(1, count + 1))
+        minority = (count - 1) // 2
+        for node in server.nodes[:minority]:
+            node.kill()
+        assert {client.get("n") for client in server.clients[minority:]} == {b"%d" % count}

@@ -160,6 +160,10 @@ class SimulatedNode(Node):
     def resume(self) -> None:
         self.machine.resume()
 
+    def hang_disk(self, seconds: float) -> None:
+        """Let no fsync complete for so long."""
+        self.machine.disk_hangs_until = self.machine.world.now + round(seconds * 1000) * MILLISECOND
+
     def connect(self, seconds: float = PATIENCE_SECONDS) -> VirtualSocket:
         return self._network.connect(self.port, seconds)
 
@@ -246,9 +250,15 @@ class SimulatedCluster(Cluster[SimulatedNode]):
         """Let virtual time pass."""
         self.world.run_until(self.world.now + round(seconds * 1000) * MILLISECOND)
 
-    def cut(self, node: SimulatedNode) -> None:
-        """Drop all messages between this node and its peers; clients still reach it."""
-        self._network.network.isolate(node.machine.id)
+    def cut(self, node: SimulatedNode, inbound: bool = True) -> None:
+        """Drop all messages between this node and its peers, or only those that it sends.
+
+        Clients still reach it.
+        """
+        network = self._network.network
+        links = network.isolate(node.machine.id)
+        if not inbound:
+            network.mend({link for link in links if link[1] == node.machine.id})
 
     def heal(self, settle: bool = True) -> None:
         """End all cuts, and by default wait until the cluster has settled."""

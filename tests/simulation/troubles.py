@@ -36,6 +36,7 @@ class Troubles:
         self.disk_errors = (0, 0, 8)[pick(3)]
         self.full_disks = (0, 0, 15)[pick(3)]
         self.slow_disks = (0, 20)[pick(2)]
+        self.hung_disks = (0, 0, 20)[pick(3)]
         self.losses = (0, 5, 30)[pick(3)]
         self.duplications = (0, 10, 50)[pick(3)]
         self.straggles = (0, 10, 50)[pick(3)]
@@ -105,7 +106,7 @@ class Troubles:
         network.loss = network.duplication = network.straggling = network.splitting = 0
         for node in self.cluster.nodes.values():
             node.disk.crash_at = -1
-            node.disk.fail_next = 0
+            node.disk.fail_next = node.disk_hangs_until = 0
             node.disk.capacity = 1 << 40
             node.sync_us = (50, 2000)
             node.resume()
@@ -155,6 +156,9 @@ class Troubles:
             self._fill_disk(node)
         if world.happens(self.shortages) and node.booted:
             self._shorten_memory(node)
+        if world.happens(self.hung_disks):
+            world.count("disks hung")
+            node.disk_hangs_until = world.now + world.between(500, 6000) * MILLISECOND
         if world.happens(self.slow_disks):
             node.sync_us = (50, world.between(2000, 300_000))
 
