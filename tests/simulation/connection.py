@@ -169,13 +169,6 @@ class SimulatedConnection:
         self.leave()
         self.user.lost(self)
 
-    def hang_up(self) -> None:
-        """The user closes its socket; the node reads the end of the input."""
-        if self.open:
-            self.node.world.count("clients that close while they wait")
-            self.leave(politely=True)
-            self.user.lost(self)
-
     def leave(self, politely: bool = False) -> None:
         """The node learns that its client is gone: by the end of its input, or by a reset."""
         self.open = False

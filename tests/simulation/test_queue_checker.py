@@ -110,3 +110,14 @@ def test_who_waited_longer_is_served_first():
     assert "waited when" in blame(push(b"a", 20, 30), timed_out, second)
     at_once = pop(b"a", 4, 50)
     assert blame(push(b"ab", 20, 30), first, at_once) == ""
+
+
+def test_no_element_goes_to_a_consumer_that_was_known_to_be_gone():
+    def gone(**known: int) -> QueueCall:
+        return QueueCall(1, UNKNOWN, False, steps=[Step([], sources=[IN])], **known)
+
+    assert "was gone" in blame(gone(closed=2), push(b"a", 3, 4))
+    assert "was gone" in blame(gone(expired=2, node=2), push(b"a", 3, 4))
+    assert blame(gone(closed=2, node=2), push(b"a", 3, 4)) == ""  # the news may be on its way
+    assert blame(gone(), gone(closed=4), push(b"a", 3, 4), push(b"b", 5, 6)) == ""
+    assert "was gone" in blame(gone(), gone(closed=2), push(b"a", 3, 4), push(b"b", 5, 6))

@@ -13,6 +13,7 @@ from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND
 from tests.simulation.checker import Operation
 from tests.simulation.connection import SimulatedConnection
+from tests.simulation.observed import Observed
 from tests.simulation.workload import Call
 
 if TYPE_CHECKING:
@@ -49,6 +50,7 @@ class User:
         self.connection: SimulatedConnection | None = None
         self.watched = b""
         self.swap: tuple[bytes, bytes | None] | None = None  # watched key and what it held
+        self.given_up: Observed | None = None  # a blocking call whose connection it has just closed
         self._node_id = 1 + number % cluster.size
         self._leaders: dict[int, int] = {}  # of partitions, as this user has heard
         self._waiting: deque[tuple[Call, Operation]] = deque()
@@ -98,6 +100,15 @@ class User:
             and not (self.stopped or self._waiting or self._unsent or self.swap)
         ):
             self._send_burst(connection, workload.second_look(self, after_ms))
+
+    def give_up(self, connection: SimulatedConnection, call: Observed) -> None:
+        """Close the connection of a blocking call, and go on at the same node at once."""
+        if connection is self.connection and connection.open and not call.answered:
+            self.world.count("clients that close while they wait")
+            connection.leave(politely=True)
+            self.lost(connection)
+            self.given_up, self._node_id = call, connection.node.id
+            self._next()
 
     def _send_burst(self, connection: SimulatedConnection, calls: list[Call]) -> None:
         self._burst += 1

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from respkv.keyspace.keyspace import Keyspace
 from respkv.simulation.world import World
+from tests.simulation.observed import Observed
 from tests.simulation.queues import Queues
 from tests.simulation.sorted_sets import SortedSets
 from tests.simulation.streams import Streams
@@ -30,6 +31,9 @@ class Waiting:
 
     def burst(self, user: "User") -> list[Call]:
         """Return a few calls on one key, or one that ends what another user waits for."""
+        given_up, user.given_up = user.given_up, None
+        if given_up is not None and (calls := self._pushing_for(given_up)):
+            return calls
         if self._world.happens(UNBLOCKS):
             calls = self._unblock(user)
             if calls:
@@ -47,11 +51,11 @@ class Waiting:
         unblock, awaited = found
         if self._world.happens(500):
             return [unblock]
-        for work in (self._queues, self._sorted_sets):
-            calls = work.pushing_for(awaited)
-            if calls:
-                return [unblock, *calls] if self._world.happens(500) else [*calls, unblock]
-        return [unblock]
+        calls = self._pushing_for(awaited)
+        return [unblock, *calls] if self._world.happens(500) else [*calls, unblock]
+
+    def _pushing_for(self, awaited: Observed) -> list[Call]:
+        return self._queues.pushing_for(awaited) or self._sorted_sets.pushing_for(awaited)
 
     def check(self, keyspace_of: Callable[[bytes], Keyspace]) -> None:
         """Compare what users saw with each other, and with what a key's leader holds at the end.

@@ -1,6 +1,7 @@
 """How calls that may wait, and what they wait for, are sent; and what users see of them."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from respkv.errors import CommandError
@@ -69,7 +70,8 @@ def call_of(
             connection.on_park = parked
             if world.happens(IMPATIENT):
                 longest = (3, waits_ms)[world.chance.below(2)]
-                world.after(world.between(0, longest * MILLISECOND), connection.hang_up)
+                give_up = partial(connection.user.give_up, connection, observed)
+                world.after(world.between(0, longest * MILLISECOND), give_up)
         if len(commands) == 1:
             connection.command(db, *commands[0])
         else:
