@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 from respkv.clock import SeededChance
 from respkv.cluster.joining import Answer
 from respkv.cluster.register import Register
-from respkv.consensus.messages import VOTE, VOTE_REPLY, Message
+from respkv.consensus.messages import TIMEOUT_NOW, VOTE, VOTE_REPLY, Message
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Change
 from respkv.log.damage import ForeignDirectory, LogDamaged
@@ -269,6 +269,9 @@ class SimulatedNode(Machine):
     def _take_note(self, partition: int, message: Message) -> None:
         """A vote that others hear of is for ever."""
         invariants = self.simulation.invariants.partitions[partition]
+        if message.kind == TIMEOUT_NOW and not message.reject and partition in self.partitions:
+            led = self.partitions[partition]
+            self.simulation.troubles.transfer_ordered(self, led, message.recipient)
         if message.kind == VOTE:
             invariants.voted(self, message.term, self.number)
         elif message.kind == VOTE_REPLY and not message.reject:

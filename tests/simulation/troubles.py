@@ -141,8 +141,6 @@ class Troubles:
             node.handle(lambda: node.hand_over(led.partition, to))
             if self.leases and world.happens(500):
                 self._deafen(node)
-            elif len(led.raft.voters) >= 5 and world.happens(500):
-                self._lose_transfer(node, led, to)
         if world.happens(self.overtakings) and node.led:
             self._overtake(node)
         if world.happens(self.jumps):
@@ -217,9 +215,11 @@ class Troubles:
         links = {(other, node.id) for other in self.cluster.nodes if other != node.id}
         self._cut_for(links, self.world.between(50, 800))
 
-    def _lose_transfer(self, node: "SimulatedNode", led: Replica, to: int) -> None:
-        """Only one voter hears the target of a transfer, and another target wins the same term."""
+    def transfer_ordered(self, node: "SimulatedNode", led: Replica, to: int) -> None:
+        """Let only one of five voters hear the target, so that another target wins the same term."""
         others = [voter for voter in led.raft.voters if voter not in (node.number, to)]
+        if self.over or len(others) < 3 or not self.world.happens(400):
+            return
         nodes, places = self.cluster.nodes, self.cluster.places
         minority = [nodes[places[to]], nodes[places[others[0]]]]
         majority = [number for number in nodes if nodes[number] not in minority]
