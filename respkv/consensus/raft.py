@@ -38,6 +38,10 @@ PRE_CANDIDATE: Final = 1
 CANDIDATE: Final = 2
 LEADER: Final = 3
 
+BY_TIMEOUT: Final = 0  # what made a member a candidate
+BY_TRANSFER: Final = 1
+BY_REQUEST: Final = 2  # of its owner, without a pre-vote
+
 CAUGHT_UP_ENTRIES: Final = 64  # a learner no further behind than this counts as caught up
 APPEND_BYTES_MAX: Final = 1 << 20
 APPEND_ENTRIES_MAX: Final = 128
@@ -70,6 +74,7 @@ class Raft:
         self.commit_index = snapshot_index
         self.log_time_ms = max((entry.time_ms for entry in entries), default=0)
         self.elections_started = 0
+        self.election_trigger = BY_TIMEOUT  # of the last one
         self.truncations = 0
         self.transfers = 0  # how often this member has handed leadership over
         self.paired = False  # `PairHeartbeats` sends its heartbeats while it is at rest
@@ -609,6 +614,8 @@ class Raft:
     def _become_candidate(self, asked: bool = False) -> None:
         if not self._votes_here:
             return
+        unasked = BY_TIMEOUT if self.role == PRE_CANDIDATE else BY_REQUEST
+        self.election_trigger = BY_TRANSFER if asked else unasked
         self.role = CANDIDATE
         self.leader_id = 0
         self.term += 1
