@@ -17,21 +17,27 @@ class Alarms:
 
     def __init__(self) -> None:
         self.active: dict[str, str] = {}  # text by name
+        self.blocking: list[str] = []  # the names of those that keep the node from serving
 
-    def set(self, name: str, text: str) -> None:
+    def set(self, name: str, text: str, blocks_serving: bool = False) -> None:
         """Raise an alarm, or update its text. Only raising it is logged.
 
         `name` is a lowercase identifier such as `disk_stalled`. `text` names the cause and a next
-        step, and may hold a number that changes. Tools show it after the node's address.
+        step, and may hold a number that changes. Tools show it after the node's address. With
+        `blocks_serving` the node fails readiness, and client-side caches are invalidated.
         """
         if name not in self.active:
             logger.warning("alarm %s: %s", name, text)
         self.active[name] = text
+        if blocks_serving and name not in self.blocking:
+            self.blocking.append(name)
 
     def clear(self, name: str) -> None:
         """End an alarm; do nothing if it is not active."""
         if self.active.pop(name, None) is not None:
             logger.info("alarm %s cleared", name)
+            if name in self.blocking:
+                self.blocking.remove(name)
 
     def info_fields(self) -> dict[str, object]:
         """Return the fields for INFO: `alarms` counts them, and `alarm_NAME` holds each text."""

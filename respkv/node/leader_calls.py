@@ -132,12 +132,17 @@ class LeaderCalls:
             self._behind.append(asked)
 
     def tick(self) -> None:
-        """Give up late calls, and reads whose leader is gone: a read can be repeated."""
+        """Give up calls that are late or whose node is unreachable, and reads of a former leader.
+
+        A read can be repeated. Of a write, a former leader may still report the outcome.
+        """
         now_ms = self._clock.monotonic_ms()
         view = self._view
         for number, asked in list(self._unanswered.items()):
             is_lost = view.live_leader(asked.partition) != asked.leader
-            if asked.until_ms <= now_ms or (is_lost and asked.read is not None):
+            node = view.nodes.get(asked.leader)
+            is_hopeless = asked.until_ms <= now_ms or node is None or not node.up
+            if is_hopeless or (is_lost and asked.read is not None):
                 del self._unanswered[number]
                 if asked.read is None:
                     asked.client.close_unknown()

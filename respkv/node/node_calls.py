@@ -50,7 +50,8 @@ class NodeCalls:
     ) -> None:
         """Have nodes run a command; `done` gets the replies by node, in a later turn.
 
-        A node that does not answer in time is left out, but this one is waited for.
+        A node that does not answer in time is left out, and so is one that becomes unreachable;
+        this one is waited for.
         """
         self._number += 1
         number = self._number
@@ -63,7 +64,7 @@ class NodeCalls:
             else:
                 self._tell(node, NODE_ASKED, number, text)
         if nodes:
-            self._node.call_later(seconds, lambda: self._time_up(number))
+            self._node.call_later(seconds, lambda: self._wait_only_for(number, []))
         else:
             self._node.call_soon(lambda: self._end(number))
 
@@ -95,10 +96,15 @@ class NodeCalls:
         if not question.open:
             self._node.call_soon(lambda: self._end(number))
 
-    def _time_up(self, number: int) -> None:
+    def abandon_all_but(self, reachable: list[int]) -> None:
+        """Stop waiting for the answers of unreachable nodes."""
+        for number in list(self._questions):
+            self._wait_only_for(number, reachable)
+
+    def _wait_only_for(self, number: int, others: list[int]) -> None:
         question = self._questions.get(number)
         if question is not None:
-            question.open &= {self._own_number}
+            question.open &= {self._own_number, *others}
             if not question.open:
                 self._end(number)
 

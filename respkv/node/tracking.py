@@ -166,7 +166,7 @@ class Tracking:
     def changed(self, writer: int, changes: list[Change]) -> None:
         """Take the changes of one command by client `writer` (0: by no client)."""
         if None in changes:
-            self._flushed()
+            self.invalidate_all()
         for key in changes:
             if key is None:
                 continue
@@ -184,7 +184,8 @@ class Tracking:
         self.readers.clear()
         self.items = 0
 
-    def _flushed(self) -> None:
+    def invalidate_all(self) -> None:
+        """Tell every tracking client that any key may have changed."""
         self._forget_all()
         for client in list(self._clients.values()):
             if client.tracking is not None:
