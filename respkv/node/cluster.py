@@ -33,6 +33,7 @@ from respkv.network.peer_network import PeerNetwork
 from respkv.node.cluster_service import Follower, Link, Publications
 from respkv.node.forming import form
 from respkv.node.handing_over import HandingOver
+from respkv.node.health_monitor import HealthMonitor
 from respkv.node.membership import Membership
 from respkv.node.metadata import Metadata
 from respkv.node.moving import Moving
@@ -62,6 +63,7 @@ class Cluster:
     upgrading: Upgrading
     moving: Moving
     metadata: Metadata
+    health: HealthMonitor
 
     def __init__(
         self, node: Node, fs: FileSystem, directory: str, adopt: Callable[[Replica], None]
@@ -234,6 +236,7 @@ class Cluster:
         for number in [number for number in self.view.nodes if number not in members]:
             del self.view.nodes[number]
             self.partitions.pairs.forget(number)
+            self.partitions.detector.forget(number)
             self._forget_peer(number)
         for number, member in members.items():
             if number not in self.view.nodes:
@@ -355,6 +358,7 @@ class Cluster:
         has_joined = self.view.own_number > len(self.roster.genesis.members)
         UsersOfPeers(node, self.view, calls, has_joined)
         partitions.take_node_call = calls.take
+        self.health = HealthMonitor(node, partitions, calls)
         self.metadata = Metadata(
             self.register, partitions, calls, node.config, self.learn_register, self.newcomers
         )
@@ -384,6 +388,7 @@ class Cluster:
             self._tell_of_copies()
             self.metadata.tick(self._told)
             self.handing_over.tick()
+            self.health.tick()
 
     def _tell_of_copies(self) -> None:
         """Tell what the register does not know yet of the copies here."""

@@ -38,6 +38,7 @@ from respkv.node.node_users import NodeUsers
 from respkv.node.notifications import Notifications
 from respkv.node.pause import Pause
 from respkv.node.pubsub import PubSub
+from respkv.node.readiness import Readiness
 from respkv.node.router import ClusterRouter
 from respkv.node.runtime import NodeRuntime
 from respkv.node.session import Session
@@ -136,6 +137,7 @@ class Node:
         self._answering: list[Session] = []
         self.loop = loop
         self.alarms = Alarms()
+        self.readiness = Readiness(self.alarms)
         self.gate = Gate()
         self.pubsub = PubSub()
         self.scripts = ScriptCache()

@@ -11,14 +11,17 @@ from respkv.cluster.register import METADATA, Register
 from respkv.cluster.view import ClusterView
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import resolve_logged
+from respkv.consensus.election_timer import TICK_MS
 from respkv.consensus.messages import HEARTBEAT, Message
-from respkv.consensus.pair_heartbeat import PairHeartbeats, PairMessage
+from respkv.consensus.pair_heartbeat import ASK, PairHeartbeats, PairMessage
 from respkv.consensus.raft import LEADER
 from respkv.errors import CommandError, NoLeader, SlotNotServed, TryAgain
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.files import FileSystem
 from respkv.network.peer_network import PeerNetwork
 from respkv.node.cluster_service import Follower
+from respkv.node.election_log import ElectionLog
+from respkv.node.failure_detector import FailureDetector
 from respkv.node.lanes import Stream
 from respkv.node.leader_calls import LeaderCalls
 from respkv.node.library_spreading import LibrarySpreading
@@ -68,6 +71,9 @@ class Partitions:
         self.metadata_leader = 0  # as far as this node knows
         self.keepers: dict[int, SnapshotKeeper] = {}
         self.pairs = PairHeartbeats(view.own_number, self._step_replica)
+        self.detector = FailureDetector(self._set_reachable, self._probe)
+        self._heard: set[int] = set()  # the peers that have sent a message since the last tick
+        self._elections = ElectionLog(view)
         self.calls = LeaderCalls(view, self.replicas, self.send, node.runtime, starts)
         parts = view, self.replicas, self.calls, node.runtime.monotonic_ms
         self._libraries = LibrarySpreading(*parts)
@@ -166,6 +172,8 @@ class Partitions:
     def tick(self) -> None:
         """One heartbeat interval has passed."""
         self._ticks += 1
+        self.detector.tick(self._heard, self._node.config["cluster-election-timeout-ms"] // TICK_MS)
+        self._heard.clear()
         if self._ticks % ANNOUNCE_TICKS == 0:
             for partition in self.groups:
                 self._announce(partition)
@@ -180,7 +188,7 @@ class Partitions:
         self.calls.tick()
         if self._paused_nodes and not self._node.pause.active:
             self.take_held()
-        if self._ticks % BALANCE_TICKS == 0:
+        if self._ticks % BALANCE_TICKS == 0 and not self._node.loading:
             self._balance()
         if self.router is not None:
             self._libraries.tick()
@@ -240,6 +248,8 @@ class Partitions:
 
     def leader_changed(self, partition: int, leader: int, term: int) -> None:
         """A replica here has learnt who leads its partition."""
+        if partition in self.groups:
+            self._elections.leader_changed(partition, self.groups[partition].raft)
         if partition == METADATA:
             self.metadata_leader = leader
             return
@@ -315,8 +325,13 @@ class Partitions:
         self.network.send(0, message)
         self._runtime.request_end_of_turn()
 
+    def _probe(self, number: int) -> None:
+        """Ask a peer for its list of idle partitions: every release answers, even if it has none."""
+        self._send_pair(PairMessage(ASK, self.view.own_number, number, 0))
+
     def take_message(self, partition: int, message: PeerMessage) -> None:
         """Take what a peer has sent."""
+        self._heard.add(message.sender)
         if isinstance(message, Message):
             replica = self.groups.get(partition)
             if replica is not None:
@@ -361,6 +376,10 @@ class Partitions:
 
     def peer_state(self, number: int, up: bool) -> None:
         """The connections with another node have opened, or the last one has closed."""
+        if number in self.view.nodes:
+            self.detector.link_changed(number, up)
+
+    def _set_reachable(self, number: int, up: bool) -> None:
         node = self.view.nodes.get(number)
         if node is None:
             return  # no member any more
@@ -377,7 +396,8 @@ class Partitions:
             for replica in self.groups.values():
                 if replica.raft.leader_id == number:
                     replica.raft.leader_lost()
-        logger.info("node %s is %s", node.node_id, "connected" if up else "not reached")
+        why = ": its link is open, but it sends nothing" if number in self.detector.silent else ""
+        logger.info("node %s is %s%s", node.node_id, "connected" if up else "not reached", why)
 
     # --- what commands ask -------------------------------------------------------------------
 

@@ -381,10 +381,11 @@ class Process:
             await asyncio.sleep(LOADING_SLICE_SECONDS)
 
     async def _ready_with_leaders(self, members: Cluster) -> None:
-        """Serve once all leaders are known, or after a while: a majority may be missing."""
+        """Serve once the log is applied; wait only a while for leaders, as a majority may be down."""
         ends = time.monotonic() + LEADERS_SECONDS
         while not members.partitions.knows_leaders() and time.monotonic() < ends:
             await asyncio.sleep(LOADING_SLICE_SECONDS)
+        await members.health.replay()
         self._ready()
 
     async def _open_listeners(self) -> None:
