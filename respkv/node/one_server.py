@@ -1,7 +1,7 @@
 """Several nodes that look like one server: commands about all its clients, scripts and subscribers.
 
-Such a command runs at every node that is reached, and the replies become one. A node that does not
-answer soon is left out.
+Such a command runs at every reachable node, and the replies become one. A node that does not answer
+soon is left out.
 """
 
 from collections.abc import Callable
@@ -105,6 +105,9 @@ AT_ALL_NODES: Final[dict[bytes, Combine]] = {
     b"SCRIPT|LOAD": _own,
 }
 
+# Also sent to a frozen node, which runs them when it resumes. Nobody waits for that.
+AT_SILENT_NODES: Final = frozenset((b"CLIENT|KILL", b"SCRIPT|FLUSH"))
+
 
 class OneServer:
     """This node's part of it."""
@@ -169,6 +172,9 @@ class OneServer:
             """Do that at last, as it may close the client itself."""
             answer([execute(command.handler, client, argv), *replies.values()])
 
+        if command.name in AT_SILENT_NODES:
+            for node in sorted(self._partitions.detector.silent):
+                self._calls.tell(node, argv)
         if command.name == b"CLIENT|PAUSE":
             self._pause(argv, self._node.runtime.monotonic_ms(), answer)
         elif command.name == b"CLIENT|KILL":

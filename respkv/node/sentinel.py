@@ -46,6 +46,12 @@ class Sentinel:
             lambda: SentinelSession(self),  # type: ignore[arg-type,return-value]
             "--sentinel-port or --bind",
         )
+        node.readiness.on_cut_off = self._close_subscribers
+
+    def _close_subscribers(self) -> None:
+        """Make subscribers ask another node: this one would not hear of the next master."""
+        for session in list(self.sessions):
+            session.close_if_subscribed()
 
     def listen(self) -> None:
         """Listen at `sentinel-port`, if there is one.
@@ -232,6 +238,11 @@ class SentinelSession:
     def connection_lost(self, error: Exception | None) -> None:
         """The client is gone."""
         self._sentinel.sessions.discard(self)
+
+    def close_if_subscribed(self) -> None:
+        """Close the connection if the client waits for messages."""
+        if self._channels or self._patterns:
+            self._transport.close()
 
     def publish(self, channel: bytes, message: bytes) -> None:
         """Send a message, if the client has subscribed to the channel."""
