@@ -3,16 +3,19 @@
 from typing import Any
 
 from respkv.admin.client import Refused
+from respkv.admin.health import Problem
 from respkv.admin.target import Target
 
 
-def problems(target: Target, seen: dict[str, Any]) -> list[dict[str, str]]:
-    """Return what is wrong, worst first, each with what to do; `seen` is from `members_seen`.
+def problems(target: Target, seen: dict[str, Any], reported: list[Problem]) -> list[Problem]:
+    """Return what is wrong, worst first, each with what to do.
+
+    `seen` is the reply to RESPKV.MEMBERS; `reported` are the problems that a `survey` has found.
 
     Raises:
         Unreachable: nobody answers.
     """
-    found: list[dict[str, str]] = []
+    found: list[Problem] = []
 
     def note(what: str, do: str) -> None:
         found.append({"what": what, "do": do})
@@ -28,10 +31,11 @@ def problems(target: Target, seen: dict[str, Any]) -> list[dict[str, str]]:
     for each in down:
         note(
             f"node {each['id']} at {each['address']} is not reached",
-            "start it again. If its data is lost for ever, start a node with an empty directory "
-            f"and run respkv cluster replace {each['id']}, or run respkv cluster remove "
-            f"{each['id']}",
+            "start it again, or restart it if it hangs. If its data is lost for ever, start a node "
+            f"with an empty directory and run respkv cluster replace {each['id']}, or run "
+            f"respkv cluster remove {each['id']}",
         )
+    found += reported
     holding = [each for each in members if each["duty"] == "holding"]
     if len(holding) < seen["copies"]:
         note(

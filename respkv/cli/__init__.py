@@ -8,11 +8,12 @@ USAGE = """\
 respkv: a Redis Cluster you can pip install, that never loses a write it acknowledged
 
   respkv server [FILE.conf] [--port 6379] [--dir DIR] [--json] [--DIRECTIVE VALUE ...]
-  respkv ping | wait-ready [--timeout S] | healthcheck   [--host H] [--port P] [--password P]
+  respkv ping | wait-ready [--timeout S] | healthcheck [--live | --ready]
+                                      [--host H] [--port P] [--password P]
   respkv dev-cluster [--nodes 3] [--port 6379] [--dir DIR | --ephemeral] [--tls]
   respkv dev-cluster status | kill NODE | kill-leader KEY | pause NODE | resume NODE | start NODE
                      | stop           [--port P | --dir DIR]
-  respkv cluster status | nodes | owner KEY   [--host H] [--port P] [--password P] [--json]
+  respkv cluster status | check | nodes | owner KEY   [--host H] [--port P] [--password P] [--json]
   respkv cluster replace OLD_NODE_ID [--with NEW_NODE_ID]   for a node whose data is lost for ever
   respkv cluster upgrade              switch on what is new, once all nodes run this release
   respkv http [--port 8080] [--bind ADDRESS] [--node HOST:PORT] [--password P]

@@ -6,7 +6,9 @@ import sys
 from typing import Any
 
 from respkv.admin.client import Refused, RespClient, Unreachable
+from respkv.admin.health import tolerance_text
 from respkv.admin.replace import NotDone, replace_node
+from respkv.admin.survey import survey
 from respkv.admin.target import Target
 from respkv.admin.upgrade import COMMAND, switch_on
 from respkv.cli import members
@@ -68,6 +70,21 @@ def status_seen(client: RespClient) -> dict[str, Any]:
     }
 
 
+def health_seen(target: Target, status: dict[str, Any]) -> dict[str, Any]:
+    """Return the verdict of all reachable nodes, in the words of HTTP's `/status`.
+
+    Raises:
+        Refused, Unreachable: the server does not say.
+    """
+    found = survey(target)
+    health = "degraded" if found.problems or status["down"] else "ok"
+    return {
+        "health": health if status["state"] == "ok" else "down",
+        "problems": found.problems,
+        "failures_tolerated": found.failures_tolerated,
+    }
+
+
 def partitions_seen(client: RespClient) -> list[dict[str, Any]]:
     """Return what the node that is asked knows of each partition it votes in.
 
@@ -121,6 +138,10 @@ def _show_status(status: dict[str, Any]) -> str:
         f"term   {status['term']}",
     ]
     lines += [f"down   {address}" for address in status["down"]]
+    health = f"health {status['health']}"
+    if status["failures_tolerated"] is not None:
+        health += f", tolerates {tolerance_text(status['failures_tolerated'])}"
+    lines += [health, *[f"       {problem['what']}" for problem in status["problems"]]]
     return "\n".join([*lines, _show_semantics(status)])
 
 
@@ -208,6 +229,7 @@ def cluster(arguments: list[str]) -> int:
         with target.connect() as client:
             if options.verb == "status":
                 facts = {**status_seen(client), **semantics_seen(client)}
+                facts.update(health_seen(target, facts))
                 shown, fine = _show_status(facts), facts["state"] == "ok"
             elif options.verb == "nodes":
                 facts = nodes_seen(client)

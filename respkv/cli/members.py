@@ -6,7 +6,9 @@ from collections.abc import Callable
 from typing import Any
 
 from respkv.admin.check import problems
+from respkv.admin.health import tolerance_text
 from respkv.admin.members import give, megabytes, members_seen, watch
+from respkv.admin.survey import survey
 from respkv.admin.target import Target
 
 VERBS = ("grow", "add", "remove", "drain", "copies", "move", "rebalance", "cancel", "check")
@@ -112,12 +114,15 @@ def _show_plan(plan: dict[str, Any], seen: dict[str, Any], show: Callable[[str],
 
 
 def _check(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
-    seen = members_seen(target)
-    found = problems(target, seen)
+    seen = target.ask("RESPKV.MEMBERS")
+    health = survey(target)
+    found = problems(target, seen, health.problems)
     for problem in found:
         show(f"{problem['what']}.\n  {problem['do']}")
     if not found:
         show(
             f"nothing is wrong: {len(seen['members'])} nodes, {seen['copies']} copies of everything"
         )
-    return {"ok": not found, "problems": found}
+    if health.failures_tolerated is not None:
+        show(f"the cluster tolerates {tolerance_text(health.failures_tolerated)}")
+    return {"ok": not found, "problems": found, "failures_tolerated": health.failures_tolerated}

@@ -10,6 +10,7 @@ import time
 from collections import deque
 from typing import Any, Final, TypeAlias
 
+from respkv.admin.health import cluster_problems, failures_tolerated
 from respkv.cluster.told import fields_told, nodes_told, partitions_told, parts_of
 from respkv.cluster.view import first_slot
 from respkv.http.nodes import Nodes
@@ -198,11 +199,17 @@ class Collector:
         modes = [answer.fields.get("redis_mode") for answer in answers.values()]
         is_cluster = bool(self._known) or "cluster" in modes
         partitions = self._partition_rows(members, answers, is_cluster)
-        state, reason = _state(rows, partitions, answers)
+        infos = {node_id: answer.fields for node_id, answer in answers.items()}
+        addresses = {row["id"]: f"{row['host']}:{row['port']}" for row in rows}
+        problems = [f"{addresses[row['id']]} does not answer" for row in rows if not row["up"]]
+        problems += [problem["what"] for problem in cluster_problems(infos, addresses)]
+        state, reason = _state(rows, partitions, answers, problems)
         overview = Overview(
             time=time.time(),
             state=state,
             reason=reason,
+            problems=problems,
+            failures_tolerated=failures_tolerated(infos) if self._known else 0,
             is_cluster=is_cluster,
             can_grow=bool(self.ring_ids),
             is_dev=self._is_dev,
@@ -340,7 +347,10 @@ def _node_row(node: dict[str, Any], answer: Answer | None, calls_per_second: flo
 
 
 def _state(
-    nodes: list[NodeRow], partitions: list[PartitionRow], answers: dict[str, Answer]
+    nodes: list[NodeRow],
+    partitions: list[PartitionRow],
+    answers: dict[str, Answer],
+    problems: list[str],
 ) -> tuple[str, str]:
     """Return the state, and why it is that."""
     gone = [f"{row['host']}:{row['port']}" for row in nodes if not row["up"]]
@@ -356,12 +366,8 @@ def _state(
         return "down", f"{which}; {missing}" if gone else f"{which}: an election is under way"
     if gone:
         return "degraded", f"{missing}. Every key is served, from fewer copies"
-    for row in nodes:
-        address = f"{row['host']}:{row['port']}"
-        if answers[row["id"]].fields.get("aof_last_write_status") == "err":
-            return "degraded", f"{address} takes no writes: its log cannot be written, see its log"
-        if row in loading:
-            return "degraded", f"{address} is still loading its data"
+    if problems:
+        return "degraded", problems[0]
     if len(nodes) == 1:
         return "ok", "The server answers"
     return "ok", f"All {len(nodes)} nodes answer, and every partition has a leader"

@@ -113,6 +113,8 @@ OWN: Final = {
     "write_wait_seconds": ("counter", "write_wait_seconds_total", "Time from arrival to answer"),
     "reads_waited": ("counter", "reads_waited_total", "Reads answered once a majority had said"),
     "read_wait_seconds": ("counter", "read_wait_seconds_total", "Time from arrival to answer"),
+    "ready": ("gauge", "ready", "1 while the node serves clients"),
+    "alarms": ("gauge", "alarms", "Conditions of the node that need an operator"),
     "aof_current_size": ("gauge", "log_bytes", "Size of the log"),
     "lease_reads": ("counter", "lease_reads_total", "Reads that asked no other node"),
     "peer_queue_bytes": ("gauge", "peer_queue_bytes", "What waits to be sent to the slowest peer"),

@@ -28,6 +28,7 @@ from redis.exceptions import (
 )
 
 import respkv.scripts.commands  # noqa: F401  EVAL and the like: they have keys as well
+from respkv.cluster.told import nodes_told
 from respkv.cluster.view import first_slot
 from respkv.commands.table import keys_of, resolve
 from respkv.errors import CommandError
@@ -42,6 +43,8 @@ ANSWER_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 5.0  # while nobody leads a slot, or no node is reached
 PAUSE_SECONDS: Final = 0.05
 CONNECT_SECONDS: Final = 2.0
+REACHABLE_CHECK_SECONDS: Final = 1.0  # between two questions for the unreachable nodes
+REACHABLE_ANSWER_SECONDS: Final = 0.5
 _FROM_THE_START: Final = 1 << 40  # more positions than a partition has
 _PARTITION: Final = re.compile(rb"^partition([0-9]+):", re.MULTILINE)
 
@@ -119,6 +122,7 @@ class Nodes:
         self._asked_first: Address = (host, port)  # what has no key
         self._partitions = 0
         self._is_open = False
+        self._check_due = 0.0  # by the monotonic clock; see `_avoid_unreachable`
         self._opening = asyncio.Lock()
 
     async def call(self, *argv: bytes | str | int) -> Any:
@@ -242,6 +246,9 @@ class Nodes:
             try:
                 if not self._is_open:
                     await self._open()
+                if self._leaders and time.monotonic() >= self._check_due:
+                    await self._avoid_unreachable()
+                    address = self._asked_first
                 if slot is not None and self._leaders:
                     address = self._leaders[slot]
                 return await send(self._client(address))
@@ -303,6 +310,21 @@ class Nodes:
             client = self._clients[address] = Redis.from_pool(pool)
             client.response_callbacks.clear()
         return client
+
+    async def _avoid_unreachable(self) -> None:
+        """Stop sending requests to nodes that the cluster reports as unreachable.
+
+        A frozen node accepts connections, so a request to it would wait for `ANSWER_SECONDS`.
+        """
+        self._check_due = time.monotonic() + REACHABLE_CHECK_SECONDS
+        asked = self._asked_first
+        listed = await self.ask_in_time(REACHABLE_ANSWER_SECONDS, *asked, "RESPKV.CLUSTER", "NODES")
+        if listed is None:
+            return
+        nodes = nodes_told(listed.decode())
+        down = {(node["host"] or asked[0], node["port"]) for node in nodes if not node["up"]}
+        if not down.isdisjoint(self._leaders):  # `asked` redirects to the new leaders
+            self._leaders = [asked if each in down else each for each in self._leaders]
 
     def _avoid(self, address: Address) -> None:
         """Ask another node instead of this one; that one says who leads."""

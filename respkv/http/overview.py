@@ -64,8 +64,10 @@ class Overview(TypedDict):
     """The answer to: is it fine, is the data safe, is it fast?"""
 
     time: float
-    state: str  # "ok", "degraded" (a copy is missing) or "down" (a partition has no leader)
+    state: str  # "ok", "degraded" (see `problems`) or "down" (a partition has no leader)
     reason: str
+    problems: list[str]  # of single nodes: no answer, alarms, broken links
+    failures_tolerated: int | None  # more nodes that may fail; None if no node reports it
     is_cluster: bool
     can_grow: bool  # other nodes can join: see `/cluster/nodes`
     is_dev: bool  # its nodes may be killed for a look: see `/dev`

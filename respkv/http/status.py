@@ -6,6 +6,7 @@ from typing import Any, Final
 from fastapi import APIRouter, Request
 from redis.exceptions import AuthenticationError, BusyLoadingError
 
+from respkv.admin.health import not_ready_reason
 from respkv.cluster.ring import RingNode, point_of, tokens_of
 from respkv.cluster.told import fields_told
 from respkv.http.collector import Collector
@@ -34,14 +35,17 @@ async def live() -> dict[str, str]:
 async def ready(request: Request) -> dict[str, str]:
     """The node behind this process serves clients; 503 says why not. It asks for no password.
 
-    A node stays ready while any slot of its cluster is served: its clients need the others' as well.
+    A node that reaches a majority stays ready while any slot is served: clients need it for those.
     """
     nodes: Nodes = request.app.state.nodes
     try:
         async with asyncio.timeout(READY_SECONDS):
             await nodes.ask_node(nodes.host, nodes.port, "PING")
             told = await nodes.ask_node(nodes.host, nodes.port, "INFO", "respkv")
-            if int(fields_told(told.decode()).get("nodes", 1)) > 1:
+            fields = fields_told(told.decode(errors="replace"))
+            if reason := not_ready_reason(fields):
+                raise _not_ready(f"The node does not serve: {reason}")
+            if "ready" not in fields and int(fields.get("nodes", 1)) > 1:  # release 0.2.0
                 told = await nodes.ask_node(nodes.host, nodes.port, "RESPKV.CLUSTER", "INFO")
                 if fields_told(told.decode())["cluster_slots_ok"] == "0":
                     raise _not_ready("No slot has a leader: most nodes do not answer")
@@ -77,6 +81,8 @@ async def status(request: Request) -> dict[str, Any]:
     return {
         "state": latest["state"],
         "reason": latest["reason"],
+        "problems": latest["problems"],
+        "failures_tolerated": latest["failures_tolerated"],
         "nodes": len(latest["nodes"]),
         "nodes_up": sum([node["up"] for node in latest["nodes"]]),
         "partitions": len(latest["partitions"]),
