@@ -8,14 +8,14 @@ import pytest
 from tests.applications import dramatiq_suite
 from tests.applications.job_queues import LOAD
 from tests.conftest import ServerProcess
-from tests.node_client.test_node_client import needs_npm, run_script
+from tests.node_client.test_node_client import run_script
 
-pytestmark = pytest.mark.ecosystem
+pytestmark = [
+    pytest.mark.ecosystem,
+    pytest.mark.parametrize("server", ["one node"], indirect=True),  # they take long
+]
 
-pytestmark = pytest.mark.parametrize("server", ["one node"], indirect=True)  # they take long
 
-
-@needs_npm
 def test_bullmq_under_load(server: ServerProcess) -> None:
     run_script(LOAD, server.port, 20)
 

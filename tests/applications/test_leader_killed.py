@@ -15,7 +15,7 @@ import rq
 from redis.sentinel import Sentinel
 
 from tests.applications import celery_jobs, dramatiq_jobs, huey_jobs, kombu_jobs
-from tests.node_client.test_node_client import needs_npm, run_script
+from tests.node_client.test_node_client import run_script
 from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.one_server import OneServer
 from tests.processes.ports import listening_port
@@ -93,7 +93,7 @@ DRAMATIQ = ("dramatiq", "tests.applications.dramatiq_jobs:broker", "--processes"
         pytest.param(put_in_rq, python("rq.cli", "worker", "--url", "URL"), id="RQ"),
         pytest.param(huey_jobs.put, python(*HUEY), id="huey"),
         pytest.param(dramatiq_jobs.put, python(*DRAMATIQ), id="dramatiq"),
-        pytest.param(put_in_bullmq, (*BULLMQ, "URL", "work"), id="BullMQ", marks=needs_npm),
+        pytest.param(put_in_bullmq, (*BULLMQ, "URL", "work"), id="BullMQ"),
     ],
 )
 def test_every_job_is_done_once(
@@ -165,12 +165,8 @@ NODE_COUNTING = ("node", str(HERE / "counting.mjs"))
     [
         pytest.param((*COUNTING, "django", "PORT", "TIMES"), 100, id="django-redis"),
         pytest.param((*COUNTING, "redis-py", "PORT", "TIMES"), 100, id="redis-py's Lock"),
-        pytest.param(
-            (*NODE_COUNTING, "ioredis", "PORT", "TIMES"), 1_000, id="ioredis", marks=needs_npm
-        ),
-        pytest.param(
-            (*NODE_COUNTING, "node-redis", "PORT", "TIMES"), 1_000, id="node-redis", marks=needs_npm
-        ),
+        pytest.param((*NODE_COUNTING, "ioredis", "PORT", "TIMES"), 1_000, id="ioredis"),
+        pytest.param((*NODE_COUNTING, "node-redis", "PORT", "TIMES"), 1_000, id="node-redis"),
         pytest.param(
             ("redis-cli", "-p", "PORT", "-r", "TIMES", "INCR", "counter"), 1_000, id="redis-cli"
         ),
@@ -234,7 +230,6 @@ def test_redis_py_follows_sentinel(server: OneServer) -> None:
         assert master.smembers("numbers") == {b"%d" % number for number in range(COUNT)}
 
 
-@needs_npm
 def test_ioredis_follows_sentinel(server: OneServer) -> None:
     ports = ",".join(map(str, sentinel_ports(server)))
     run_script(HERE / "sentinel_writes.mjs", ports, server.leader().process.pid, COUNT)

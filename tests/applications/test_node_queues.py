@@ -5,15 +5,13 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import ServerProcess
-from tests.node_client.test_node_client import needs_npm, run_script
+from tests.node_client.test_node_client import run_script
 from tests.processes.trio import Trio
 
 pytestmark = pytest.mark.ecosystem
 
 HERE = Path(__file__).parent
 RESQUE, BULLMQ = HERE / "node_resque.mjs", HERE / "bullmq.mjs"
-
-pytestmark = needs_npm
 
 
 def test_resque_takes_jobs_by_scripts(server: ServerProcess) -> None:
