@@ -130,6 +130,61 @@ BUGS = [
         "test_a_client_of_a_dead_node_takes_nothing_any_more",
     ),
     PlantedBug(
+        "a frozen node counts as up",
+        "node/failure_detector.py",
+        [("                self._on_state(peer, False)\n", "")],
+        test="tests/cluster/test_health.py::"
+        "test_a_frozen_node_is_unreachable_within_two_seconds_and_reachable_once_it_resumes",
+    ),
+    PlantedBug(
+        "quiet peers are not probed",
+        "node/failure_detector.py",
+        [("self._probe(peer)", "pass")],
+        test="tests/cluster/test_health.py::"
+        "test_nodes_that_share_no_partition_watch_each_other_too",
+    ),
+    PlantedBug(
+        "commands wait for a frozen node",
+        "node/health_monitor.py",
+        [("        self._calls.abandon_all_but(self._view.others_reached())\n", "")],
+        test="tests/cluster/test_health.py::"
+        "test_commands_for_all_nodes_do_not_wait_for_a_frozen_one",
+    ),
+    PlantedBug(
+        "a cut-off node keeps its subscribers",
+        "node/health_monitor.py",
+        [("node.close_soon(client)", "pass")],
+        test="tests/cluster/test_health.py::"
+        "test_a_node_that_is_cut_off_fails_readiness_and_notifies_subscribers_and_caches",
+    ),
+    PlantedBug(
+        "a cut-off node leaves caches valid",
+        "node/health_monitor.py",
+        [("if has_lost_replica or (", "if (")],
+        test="tests/cluster/test_health.py::"
+        "test_a_node_that_is_cut_off_fails_readiness_and_notifies_subscribers_and_caches",
+    ),
+    PlantedBug(
+        "ready before catching up",
+        "node/health_monitor.py",
+        [("state = CATCHING_UP", "pass")],
+        test="tests/cluster/test_health.py::"
+        "test_a_restarted_node_is_ready_only_once_it_has_what_it_missed",
+    ),
+    PlantedBug(
+        "PONG before the log is applied",
+        "node/process.py",
+        [("        await members.health.replay()\n", "")],
+        test="tests/cli/test_health.py::"
+        "test_a_restarted_member_answers_ping_only_once_it_has_applied_its_log",
+    ),
+    PlantedBug(
+        "healthcheck passes with a wrong password",
+        "cli/probe.py",
+        [('answer.startswith("NOAUTH ")', 'answer.startswith(("NOAUTH ", "WRONGPASS "))')],
+        test="tests/cli/test_health.py::test_healthcheck_fails_with_a_wrong_password",
+    ),
+    PlantedBug(
         "truncation without a conflict",
         "consensus/raft.py",
         [
