@@ -16,6 +16,13 @@ groups:
         annotations:
           summary: "{{ $value }} partitions have no leader"
           description: "Their keys can be neither read nor written: bring back a majority of the nodes."
+      - alert: RespkvAlarm
+        expr: respkv_alarms > 0
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value }} alarms"
+          description: "Run respkv cluster check, or see alarm_* in the node's INFO."
       - alert: RespkvLogNotWritable
         expr: redis_aof_last_write_status == 0
         for: 30s
