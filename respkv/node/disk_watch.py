@@ -31,8 +31,8 @@ class DiskWatch:
         limit_ms = 2 * node.config["cluster-election-timeout-ms"]
         self.is_stalled = self._pending_ms >= limit_ms and not node.runtime.wal.full
         if self.is_stalled:
-            seconds = self._pending_ms / 1000
-            node.alarms.set(ALARM, f"an fsync of the log has taken {seconds:.1f} s: check the disk")
+            text = f"an fsync of the log has taken {self._pending_ms / 1000:.1f} s: check the disk"
+            node.alarms.set(ALARM, text, blocks_serving=True)
         else:
             node.alarms.clear(ALARM)
         has_held_long = self._pending_ms >= limit_ms + node.config["cluster-hold-ms"]

@@ -17,7 +17,7 @@ def test_writes_resume_within_three_seconds_when_the_leaders_disk_hangs() -> Non
         assert [follower.call("INCR", "n") for _ in range(5)] == [1, 2, 3, 4, 5]
         assert cluster.world.now - began < 3 * SECOND
         assert "alarm disk_stalled: an fsync of the log has taken" in leader.log_text()
-        assert leader.info()["role"] == "slave"
+        assert (leader.info()["role"], leader.info()["ready"]) == ("slave", "0")
 
         cluster.advance(0.1)
         assert str(leader.call("GET", "n")).startswith("MASTERDOWN The disk of this node")
