@@ -6,6 +6,7 @@ if TYPE_CHECKING:
     from mypy_extensions import u64  # compiled, it wraps around; interpreted, the mask does that
 
 MASK: Final = (1 << 64) - 1
+_TIME_MAX_MS: Final = (1 << 63) - 1
 GAMMA: Final = 0x9E3779B97F4A7C15
 FIRST_MIXER: Final = 0xBF58476D1CE4E5B9
 SECOND_MIXER: Final = 0x94D049BB133111EB
@@ -45,6 +46,13 @@ class SeededChance:
         mixed = ((mixed ^ (mixed >> 27)) * SECOND_MIXER) & MASK
         number: int = mixed ^ (mixed >> 31)
         return number % bound
+
+
+def shifted_ms(time_ms: int, by_ms: int) -> int:
+    """Return the sum, limited to a signed 64-bit number: clients may name any time that fits one."""
+    if not by_ms:
+        return time_ms
+    return max(-_TIME_MAX_MS - 1, min(_TIME_MAX_MS, time_ms + by_ms))
 
 
 def seed_of(term: int, index: int, position: int) -> int:

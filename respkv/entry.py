@@ -15,12 +15,16 @@ FORWARDED: Final = 4  # commands of a follower's clients; the payload begins wit
 
 # What a logged command does is fixed by this number, and so is what the nodes of a cluster write and
 # say to each other; see "Semantics" in replica/DESIGN.md. This is the newest that we know.
-SEMANTICS: Final = 4
+SEMANTICS: Final = 5
 UNTOLD_SEMANTICS: Final = 3  # what a node knows that does not say so: the release before did not
+CLOCK_OFFSET_SEMANTICS: Final = 5  # nodes compare their clocks, and leaders log RESPKV.CLOCK
 
 
 class Entry:
-    """One position of a partition's log; `time_ms` is log time in Unix milliseconds."""
+    """One position of a partition's log; `time_ms` is log time, which never falls.
+
+    Its Unix time is `time_ms` plus `Keyspace.clock_offset_ms` once the entry is applied.
+    """
 
     __slots__ = ("index", "kind", "payload", "semantics", "term", "time_ms")
 

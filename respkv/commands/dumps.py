@@ -7,7 +7,7 @@ from respkv.commands.table import ASKING, DENYOOM, READONLY, VARIES, WEIGHED, WR
 from respkv.errors import BadSyntax, BusyKey, CommandError
 from respkv.keyspace.events import GENERIC
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.rdb.containers import neutral_of, value_of
+from respkv.keyspace.rdb.containers import neutral_of, shift_times, value_of
 from respkv.keyspace.rdb.payload import body_bytes, seal
 from respkv.keyspace.rdb.values import dump_value, load_value
 from respkv.wire.reply import OK
@@ -18,7 +18,9 @@ FREQUENCY_MAX: Final = 255
 @command(arity=2, flags=READONLY, group="generic", keys=(1, 1, 1), access="RO access", tips=VARIES)
 def dump(keyspace: Keyspace, argv: Argv) -> bytes | None:
     value = keyspace.lookup(argv[1])
-    return None if value is None else seal(dump_value(neutral_of(value)))
+    if value is None:
+        return None
+    return seal(dump_value(shift_times(neutral_of(value), keyspace.clock_offset_ms)))
 
 
 @command(arity=-4, flags=WRITE | DENYOOM | WEIGHED, group="generic", keys=(1, 1, 1),
@@ -31,12 +33,16 @@ def restore(keyspace: Keyspace, argv: Argv) -> str:
     ttl_ms = parse_int64(argv[2])
     if ttl_ms < 0:
         raise CommandError(b"ERR Invalid TTL value, must be >= 0")
-    value = value_of(load_value(argv[3], body_bytes(argv[3])))
-    deadline_ms = ttl_ms if options.absolute else keyspace.now_ms + ttl_ms
-    if ttl_ms and not keyspace.now_ms < deadline_ms <= INT64_MAX:  # Redis' clock would wrap around
+    neutral = load_value(argv[3], body_bytes(argv[3]))
+    value = value_of(shift_times(neutral, -keyspace.clock_offset_ms))
+    now_ms = keyspace.to_unix_ms(keyspace.now_ms)
+    deadline_ms = ttl_ms if options.absolute else now_ms + ttl_ms
+    if ttl_ms and not now_ms < deadline_ms <= INT64_MAX:  # Redis' clock would wrap around
         keyspace.delete(key)
         return OK
-    keyspace.store(keyspace.db_index, key, value, deadline_ms if ttl_ms else None)
+    keyspace.store(
+        keyspace.db_index, key, value, keyspace.to_log_ms(deadline_ms) if ttl_ms else None
+    )
     keyspace.notify(GENERIC, b"restore", key)
     if options.idle_seconds >= 0:
         keyspace.set_idle(key, options.idle_seconds * 1000)

@@ -18,13 +18,13 @@ _CONDITIONS: Final = {b"NX": _NX, b"XX": _XX, b"GT": _GT, b"LT": _LT}
 @command(arity=-3, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW update")
 def expire(keyspace: Keyspace, argv: Argv) -> int:
     """Count from the entry's time."""
-    return _expire(keyspace, argv, keyspace.now_ms, 1000, b"expire")
+    return _expire(keyspace, argv, keyspace.to_unix_ms(keyspace.now_ms), 1000, b"expire")
 
 
 @command(arity=-3, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW update")
 def pexpire(keyspace: Keyspace, argv: Argv) -> int:
     """Count from the entry's time."""
-    return _expire(keyspace, argv, keyspace.now_ms, 1, b"pexpire")
+    return _expire(keyspace, argv, keyspace.to_unix_ms(keyspace.now_ms), 1, b"pexpire")
 
 
 @command(arity=-3, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW update")
@@ -54,13 +54,13 @@ def pttl(keyspace: Keyspace, argv: Argv) -> int:
 
 @command(arity=2, flags=READONLY | FAST, group="generic", keys=(1, 1, 1), access="RO access")
 def expiretime(keyspace: Keyspace, argv: Argv) -> int:
-    deadline_ms = _deadline(keyspace, argv[1])
+    deadline_ms = _unix_deadline(keyspace, argv[1])
     return deadline_ms if deadline_ms < 0 else (deadline_ms + 500) // 1000
 
 
 @command(arity=2, flags=READONLY | FAST, group="generic", keys=(1, 1, 1), access="RO access")
 def pexpiretime(keyspace: Keyspace, argv: Argv) -> int:
-    return _deadline(keyspace, argv[1])
+    return _unix_deadline(keyspace, argv[1])
 
 
 @command(arity=2, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW update")
@@ -79,13 +79,18 @@ def _deadline(keyspace: Keyspace, key: bytes) -> int:
     return -1 if deadline_ms is None else deadline_ms
 
 
+def _unix_deadline(keyspace: Keyspace, key: bytes) -> int:
+    deadline_ms = _deadline(keyspace, key)
+    return deadline_ms if deadline_ms < 0 else keyspace.to_unix_ms(deadline_ms)
+
+
 def _left_ms(keyspace: Keyspace, key: bytes) -> int:
     deadline_ms = _deadline(keyspace, key)
     return deadline_ms if deadline_ms < 0 else max(deadline_ms - keyspace.leader_ms, 0)
 
 
 def _expire(keyspace: Keyspace, argv: Argv, base_ms: int, unit_ms: int, name: bytes) -> int:
-    """Set the deadline to base + argv[2] units; checks in the order of expireGenericCommand."""
+    """Set the deadline to Unix time base + argv[2] units; checks in the order of expireGenericCommand."""
     conditions = _parse_conditions(argv)
     when = parse_int64(argv[2])
     if unit_ms == 1000 and not INT64_MIN // 1000 < when <= INT64_MAX // 1000:
@@ -93,7 +98,7 @@ def _expire(keyspace: Keyspace, argv: Argv, base_ms: int, unit_ms: int, name: by
     deadline_ms = when * unit_ms
     if deadline_ms > INT64_MAX - base_ms:
         raise InvalidExpireTime(name)
-    deadline_ms += base_ms
+    deadline_ms = keyspace.to_log_ms(deadline_ms + base_ms)
     key = argv[1]
     if keyspace.lookup(key) is None:
         return 0

@@ -53,6 +53,13 @@ def databases(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
+@command(name="RESPKV.CLOCK", arity=2, flags=WRITE | INTERNAL, group="internal")
+def clock(keyspace: Keyspace, argv: Argv) -> str:
+    """Set the clock offset: from here on, Unix time is log time plus argv[1] milliseconds."""
+    keyspace.clock_offset_ms = int(argv[1])
+    return OK
+
+
 @command(name="RESPKV.LIBRARIES", arity=-3, flags=WRITE | INTERNAL, group="internal")
 def libraries(keyspace: Keyspace, argv: Argv) -> str:
     """Change the libraries of functions: the change's version, what it does, and to which.

@@ -42,7 +42,7 @@ def xinfo_stream(keyspace: Keyspace, argv: Argv) -> Reply:
     groups = [stream.groups[name] for name in sorted(stream.groups)]
     return _about(stream) | {
         b"entries": show_entries(stream.range(0, MAX_ID, count)),
-        b"groups": [_full_group(stream, group, count) for group in groups],
+        b"groups": [_full_group(keyspace, stream, group, count) for group in groups],
     }
 
 
@@ -113,22 +113,24 @@ def _progress(stream: Stream, group: Group) -> dict[bytes, Reply]:
     }
 
 
-def _full_group(stream: Stream, group: Group, count: int) -> dict[bytes, Reply]:
+def _full_group(keyspace: Keyspace, stream: Stream, group: Group, count: int) -> dict[bytes, Reply]:
     pending: list[Reply] = []
     for entry_id in group.pending.not_below(0, count):
         delivery = group.deliveries[hashed_id(entry_id)]
         name = delivery.consumer.name
-        pending.append([show_id(entry_id), name, delivery.time_ms, delivery.count])
+        pending.append(
+            [show_id(entry_id), name, keyspace.to_unix_ms(delivery.time_ms), delivery.count]
+        )
     consumers: list[Reply] = []
     for consumer in group.in_order():
         own: list[Reply] = []
         for entry_id in consumer.pending.not_below(0, count):
             delivery = group.deliveries[hashed_id(entry_id)]
-            own.append([show_id(entry_id), delivery.time_ms, delivery.count])
+            own.append([show_id(entry_id), keyspace.to_unix_ms(delivery.time_ms), delivery.count])
         consumers.append(
             {
                 b"name": consumer.name,
-                b"seen-time": consumer.seen_ms,
+                b"seen-time": keyspace.to_unix_ms(consumer.seen_ms),
                 b"pel-count": len(consumer.pending),
                 b"pending": own,
             }

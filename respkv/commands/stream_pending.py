@@ -61,7 +61,8 @@ def xpending(keyspace: Keyspace, argv: Argv) -> Reply:
 )
 def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     stream, group = _stream_and_group(keyspace, argv)
-    options = ClaimOptions(argv, keyspace.now_ms)
+    options = ClaimOptions(argv, keyspace.to_unix_ms(keyspace.now_ms))
+    time_ms = keyspace.to_log_ms(options.time_ms)
     group.last_id = max(group.last_id, options.last_id)
     claimed: list[Reply] = []
     for entry_id in options.ids:
@@ -78,10 +79,10 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
             keyspace, argv[1], group, argv[3]
         )  # not created without an entry for it
         if delivery is None:
-            delivery = Delivery(consumer, options.time_ms, 1)
+            delivery = Delivery(consumer, time_ms, 1)
             group.add(entry_id, delivery)
         group.give(entry_id, delivery, consumer)
-        delivery.time_ms = options.time_ms
+        delivery.time_ms = time_ms
         if options.retry_count >= 0:
             delivery.count = options.retry_count
         elif not options.just_id:
@@ -126,7 +127,7 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 class ClaimOptions:
-    """The ids and options of XCLAIM; `time_ms` becomes the time of delivery."""
+    """The ids and options of XCLAIM; `time_ms` is the Unix time of delivery."""
 
     def __init__(self, argv: Argv, now_ms: int) -> None:
         self.min_idle_ms: int = _parse_ms(argv[4], b"min-idle-time argument for XCLAIM")

@@ -33,7 +33,7 @@ def xadd(keyspace: Keyspace, argv: Argv) -> bytes | None:
     if stream is None and options.no_mkstream:
         return None
     last_id = 0 if stream is None else stream.last_id
-    entry_id = _new_id(last_id, options, keyspace.now_ms)
+    entry_id = _new_id(last_id, options, keyspace.to_unix_ms(keyspace.now_ms))
     if sum(map(len, items)) > ENTRY_BYTES_MAX:
         raise _too_large()
     if stream is None:

@@ -4,6 +4,7 @@ from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, parse_int64
 from respkv.errors import BadSyntax, InvalidExpireTime
+from respkv.keyspace.keyspace import Keyspace
 
 # Option -> (its unit in milliseconds, whether the time counts from now).
 _TIMES: Final = {
@@ -25,8 +26,8 @@ class StringOptions:
         self.time_option = b""
         self._time_text = b""
 
-    def deadline_ms(self, now_ms: int, command_name: bytes) -> int | None:
-        """Return the deadline in Unix milliseconds, None if no option sets one.
+    def deadline_ms(self, keyspace: Keyspace, command_name: bytes) -> int | None:
+        """Return the deadline in log time, None if no option sets one.
 
         Raises:
             NotAnInteger, InvalidExpireTime: the argument is no time, or not a positive one.
@@ -34,7 +35,7 @@ class StringOptions:
         if not self.time_option:
             return None
         unit_ms, relative = _TIMES[self.time_option]
-        return parse_deadline(self._time_text, unit_ms, now_ms if relative else 0, command_name)
+        return parse_deadline(keyspace, self._time_text, unit_ms, relative, command_name)
 
     def parse(self, argv: list[bytes], first: int, of_set: bool) -> None:
         """Read the options in argv[first:]: those of SET if `of_set`, else those of GETEX.
@@ -76,14 +77,18 @@ class StringOptions:
         return self.persist
 
 
-def parse_deadline(text: bytes, unit_ms: int, base_ms: int, command_name: bytes) -> int:
-    """Return base + text units, in milliseconds (getExpireMillisecondsOrReply).
+def parse_deadline(
+    keyspace: Keyspace, text: bytes, unit_ms: int, relative: bool, command_name: bytes
+) -> int:
+    """Return the log time `text` units after now or after 1970 (getExpireMillisecondsOrReply).
 
     Raises:
         NotAnInteger, InvalidExpireTime: `text` is no integer, or the time is not positive or
             beyond 64 bits.
     """
     number = parse_int64(text)
-    if number <= 0 or number * unit_ms + base_ms > INT64_MAX:
+    offset_ms = keyspace.clock_offset_ms
+    unix_ms = number * unit_ms + (keyspace.now_ms + offset_ms if relative else 0)
+    if number <= 0 or unix_ms > INT64_MAX:
         raise InvalidExpireTime(command_name)
-    return number * unit_ms + base_ms
+    return unix_ms - offset_ms

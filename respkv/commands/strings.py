@@ -29,7 +29,7 @@ def set_(keyspace: Keyspace, argv: Argv) -> Reply:
         return OK
     options = StringOptions()
     options.parse(argv, 3, of_set=True)
-    deadline_ms = options.deadline_ms(keyspace.now_ms, b"set")
+    deadline_ms = options.deadline_ms(keyspace, b"set")
     reply: Reply = None
     if options.get:
         reply = get(keyspace, argv)
@@ -58,12 +58,12 @@ def setnx(keyspace: Keyspace, argv: Argv) -> int:
 
 @command(arity=4, flags=WRITE | DENYOOM, group="string", keys=(1, 1, 1), access="OW update")
 def setex(keyspace: Keyspace, argv: Argv) -> str:
-    return _set_expiring(keyspace, argv, parse_deadline(argv[2], 1000, keyspace.now_ms, b"setex"))
+    return _set_expiring(keyspace, argv, parse_deadline(keyspace, argv[2], 1000, True, b"setex"))
 
 
 @command(arity=4, flags=WRITE | DENYOOM, group="string", keys=(1, 1, 1), access="OW update")
 def psetex(keyspace: Keyspace, argv: Argv) -> str:
-    return _set_expiring(keyspace, argv, parse_deadline(argv[2], 1, keyspace.now_ms, b"psetex"))
+    return _set_expiring(keyspace, argv, parse_deadline(keyspace, argv[2], 1, True, b"psetex"))
 
 
 def _set_expiring(keyspace: Keyspace, argv: Argv, deadline_ms: int) -> str:
@@ -81,7 +81,7 @@ def getex(keyspace: Keyspace, argv: Argv) -> Reply:
     value = get(keyspace, argv)
     if value is None:
         return None
-    deadline_ms = options.deadline_ms(keyspace.now_ms, b"getex")
+    deadline_ms = options.deadline_ms(keyspace, b"getex")
     if deadline_ms is not None:
         if deadline_ms <= keyspace.now_ms:
             keyspace.delete(key)

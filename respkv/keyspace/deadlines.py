@@ -17,7 +17,7 @@ STALE_WINDOWS_MAX: Final = 4_096
 
 
 class Deadlines:
-    """Absolute deadlines in Unix milliseconds; the order in a bucket is part of the state."""
+    """Absolute deadlines in log time; the order in a bucket is part of the state."""
 
     def __init__(self) -> None:
         self.by_key: dict[bytes, int] = {}

@@ -6,6 +6,7 @@ A chunk is one kind byte and a body, little endian throughout:
     strings    S  db u32, n u32, key length u32 each, value length u32 each, keys, values
     container  C  db u32, type code u8, key length u32, key, the type's own form
     deadlines  D  db u32, n u32, position u32 each, deadline u64 each
+    offset     O  Unix time minus log time, i64; missing when it is 0
     waiters    W  see `respkv.keyspace.waiters`; missing when nobody waits
     functions  F  see `respkv.keyspace.libraries`; missing where there has never been any
     users      U  see `respkv.keyspace.users`; missing where none was ever changed
@@ -39,6 +40,7 @@ PART_BYTES: Final = 1 << 30  # of one chunk
 CHUNK_BYTES_MAX: Final = (1 << 32) - 1  # files with chunks have 32-bit sizes
 
 _HEADER: Final = Struct("<sHQII")
+_OFFSET: Final = Struct("<sq")
 _COUNTED: Final = Struct("<sII")
 _CONTAINER: Final = Struct("<sIBI")
 _LONG: Final = Struct("<sII")
@@ -74,6 +76,17 @@ def read_header(chunk: bytes) -> tuple[int, int, list[int]]:
     if version != VERSION:
         raise InvariantViolation(f"a dump of format {version}, which this version cannot read")
     return now_ms, databases, list(unpack_from(f"<{count}Q", chunk, _HEADER.size))
+
+
+def clock_offset(offset_ms: int) -> bytes:
+    """Return the chunk for the clock offset."""
+    return _OFFSET.pack(b"O", offset_ms)
+
+
+def read_clock_offset(chunk: bytes) -> int:
+    """Return the offset that `clock_offset` wrote."""
+    offset_ms: int = _OFFSET.unpack(chunk)[1]
+    return offset_ms
 
 
 def database_chunks(db: int, database: Database, texts: SharedTexts | None) -> Iterator[bytes]:

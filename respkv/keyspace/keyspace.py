@@ -10,7 +10,7 @@ from itertools import chain
 from typing import Any, Final
 from zlib import crc32
 
-from respkv.clock import SeededChance, seed_of
+from respkv.clock import SeededChance, seed_of, shifted_ms
 from respkv.entry import SEMANTICS
 from respkv.errors import InvariantViolation, LogTimeBehind
 from respkv.keyspace import dump
@@ -54,6 +54,8 @@ class Keyspace:
     """See the module's text.
 
     `now_ms` is log time; `leader_ms` is the leader's clock while it serves a read, else log time.
+    Deadlines and all other stored times are in log time. Clients send and see Unix time, which is
+    log time plus `clock_offset_ms`: that is 0 until a clock has been corrected.
     A key has expired when now > deadline, strictly, as in Redis. While `applying`, a lookup that
     meets an expired key deletes it; otherwise nothing changes and the key is merely absent.
     """
@@ -64,6 +66,7 @@ class Keyspace:
         self.semantics: int = SEMANTICS  # version of the rules by which commands of this entry run
         self.now_ms: int = 0
         self.leader_ms: int = 0
+        self.clock_offset_ms: int = 0
         self.applying: bool = False
         self.may_park: bool = False  # False in transactions and scripts: no command may wait
         self.position: int = 0
@@ -294,8 +297,16 @@ class Keyspace:
 
     # --- deadlines ---------------------------------------------------------------------------
 
+    def to_unix_ms(self, log_ms: int) -> int:
+        """Return a log time as the Unix time that clients see, within 64 bits."""
+        return shifted_ms(log_ms, self.clock_offset_ms)
+
+    def to_log_ms(self, unix_ms: int) -> int:
+        """Return a client's Unix time as log time; a deadline may exceed 63 bits then."""
+        return unix_ms - self.clock_offset_ms
+
     def deadline(self, key: bytes) -> int | None:
-        """Return the deadline of `key` in Unix milliseconds, None when it never expires."""
+        """Return the deadline of `key` in log time, None when it never expires."""
         return self._deadlines.get(key)
 
     def set_deadline(self, key: bytes, deadline_ms: int) -> None:
@@ -666,6 +677,8 @@ class Keyspace:
 
     def _first_chunks(self) -> Iterator[bytes]:
         yield dump.header(self.now_ms, len(self.databases), self.counters)
+        if self.clock_offset_ms:
+            yield dump.clock_offset(self.clock_offset_ms)
         if self.waiters.by_id:
             yield self.waiters.dump()
         for everywhere in (self.libraries, self.users):
@@ -696,6 +709,8 @@ class Keyspace:
             elif whole := reader.join(chunk):
                 if whole[:1] == b"W":
                     keyspace.waiters.load(whole)
+                elif whole[:1] == b"O":
+                    keyspace.clock_offset_ms = dump.read_clock_offset(whole)
                 elif whole[:1] == b"F":
                     keyspace.libraries.load(whole)
                 elif whole[:1] == b"U":

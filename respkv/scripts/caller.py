@@ -238,7 +238,8 @@ def _echo(_: Keyspace, argv: Argv) -> Reply:
 
 
 def _time(keyspace: Keyspace, _: Argv) -> Reply:
-    return [b"%d" % (keyspace.leader_ms // 1000), b"%d" % (keyspace.leader_ms % 1000 * 1000)]
+    now_ms = keyspace.to_unix_ms(keyspace.leader_ms)
+    return [b"%d" % (now_ms // 1000), b"%d" % (now_ms % 1000 * 1000)]
 
 
 def _select(keyspace: Keyspace, argv: Argv) -> Reply:

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Any, Final
 
+from respkv.clock import shifted_ms
 from respkv.errors import BadDataFormat
 from respkv.keyspace.hash import Hash
 from respkv.keyspace.list import List
@@ -30,6 +31,17 @@ def neutral_of(value: Value) -> Neutral:
     if isinstance(value, Container):
         return value.type_name, _CONTENT_OF[value.type_name](value)
     return "string", bytes(value)
+
+
+def shift_times(neutral: Neutral, by_ms: int) -> Neutral:
+    """Move the times inside a value, in place: a payload has Unix time, and a keyspace log time."""
+    content = neutral[1]
+    if by_ms and isinstance(content, NeutralStream):
+        for group in content.groups:
+            group.consumers = [(name, shifted_ms(seen, by_ms)) for name, seen in group.consumers]
+            for pending in group.pending:
+                pending.time_ms = shifted_ms(pending.time_ms, by_ms)
+    return neutral
 
 
 def _string(text: bytes) -> Value:
