@@ -41,7 +41,7 @@ OTHERS = {
     "replica/": (
         *("forwarding", "handing_on", "log_clock", "log_writer", "peer_codec", "replica"),
         *("author", "fatal_entries", "refusals", "runtime", "transaction", "waiting_reads"),
-        "waits",
+        *("cluster_time", "waits"),
     ),
     "wire/": ("frames", "inline", "long_reply"),
 }

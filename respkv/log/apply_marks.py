@@ -2,6 +2,7 @@
 
 If applying an entry crashes the process, the next process knows which entry it was. Nothing is
 synced: after a restart of the machine no such entry is known, until it crashes a process again.
+The same memory lets the next process measure its downtime (`respkv.replica.log_clock`).
 """
 
 from typing import Final
@@ -21,6 +22,7 @@ PASSED: Final = 2  # the highest entry that any earlier process has applied
 FATAL: Final = 3  # the entry that the last process to get there has crashed in
 DEATHS: Final = 4  # how many processes have crashed in it
 DIFFERS: Final = 5  # 1: the state here differs from that of most voters
+LOG_TIME_ORIGIN: Final = 6  # log time minus the machine's monotonic clock; 0: unknown
 
 
 class ApplyMarks:
@@ -37,6 +39,7 @@ class ApplyMarks:
             file.close()
         if len(left) != _FILE_BYTES or left[:_MACHINE_START_BYTES] != machine_start:
             left = machine_start + bytes(_FILE_BYTES - _MACHINE_START_BYTES)
+        self._knows_boots = any(machine_start)
         try:
             memory = fs.share(path, _FILE_BYTES)
         except OSError:  # the node can serve without the file: the disk may be full
@@ -49,6 +52,8 @@ class ApplyMarks:
         place = min(partition, _PARTITIONS_MAX - 1)
         cells = self._cells[place * _CELLS : (place + 1) * _CELLS]
         _note_death(cells)
+        if not self._knows_boots:  # the monotonic clock may have started anew
+            cells[LOG_TIME_ORIGIN] = 0
         return cells
 
 

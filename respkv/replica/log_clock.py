@@ -1,34 +1,157 @@
-"""Log time: the clock a leader stamps its entries with, and judges expiry by."""
+"""Log time: the clock a leader stamps its entries with, and judges expiry by.
+
+Log time measures elapsed time. It never goes back, and it does not follow a jump of a wall clock:
+a key that has expired stays expired, and the others keep their remaining time. The replicated
+*clock offset* turns log time into Unix time. When cluster time jumps, the leader logs a new offset.
+"""
+
+import logging
+from typing import Final
 
 from respkv.clock import Clock
+from respkv.consensus.raft import LEADER, Raft
+from respkv.entry import CLOCK_OFFSET_SEMANTICS
+from respkv.keyspace.keyspace import Keyspace
+from respkv.log.apply_marks import LOG_TIME_ORIGIN, no_marks
+from respkv.replica.cluster_time import SKEW_MAX_MS, ClusterTime
+from respkv.wire.run import encode_command
+
+logger = logging.getLogger("respkv")
+
+# A smaller difference from cluster time is slewed away, and a larger one becomes a new offset. Two
+# leaders whose clocks both agree with a third node's may differ by this much.
+SLEW_MAX_MS: Final = 2 * SKEW_MAX_MS
+AGREEMENT_WAIT_MS: Final = 2_000  # how long a leader holds writes for the clocks of other nodes
 
 
 class LogClock:
-    """Never stands still, never goes back, and follows the wall clock gently.
+    """One replica's clock for log time.
 
-    It advances by the monotonic clock: at 9/10 speed while ahead of the wall clock and at 11/10
-    while behind, so neither a jump of the wall clock nor a leader whose clock was wrong makes
-    deadlines fire in a burst or stop firing.
+    It is *set* once in a process, from the wall clocks, which accounts for downtime. From then on
+    it advances by the monotonic clock, on followers too, so that a new leader needs no wall clock.
+    It runs at 9/10 or 11/10 speed to remove a small difference from cluster time.
+
+    Older semantics have no offset. There every new leader sets its clock, and slews any difference.
     """
 
-    def __init__(self, clock: Clock, last_entry_ms: int) -> None:
+    def __init__(self, clock: Clock, partition: int, raft: Raft) -> None:
+        self.cluster_time = ClusterTime(clock)
+        self.marks = no_marks()
+        self.is_set = False
         self._clock = clock
-        self._monotonic_ms = clock.monotonic_ms()
-        self._tenths_ms = 10 * max(last_entry_ms, clock.now_ms())
+        self._partition = partition
+        self._raft = raft
+        self._monotonic_ms = 0
+        self._tenths_ms = 0
+        self._offset_ms = 0
+        self._offset_index = 0  # of the last offset that this leader has proposed
+        self._inherited_index = 0  # of the last entry before this leader's term
+        self._leads_since_ms = 0
 
     def now_ms(self) -> int:
-        """Return log time in Unix milliseconds."""
+        """Return log time in milliseconds; before the clock `is_set`, an estimate for reads."""
+        if not self.is_set:
+            return max(self._estimate_ms(), self._raft.log_time_ms)
         monotonic_ms = self._clock.monotonic_ms()
         elapsed_ms = monotonic_ms - self._monotonic_ms
         if elapsed_ms > 0:
             self._monotonic_ms = monotonic_ms
-            wall_tenths = 10 * self._clock.now_ms()
-            if self._tenths_ms > wall_tenths:
-                self._tenths_ms += 9 * elapsed_ms
-            else:
-                # Caught up exactly where 11/10 speed would overshoot, so equal clocks stay equal.
-                self._tenths_ms = max(
-                    self._tenths_ms + 10 * elapsed_ms,
-                    min(self._tenths_ms + 11 * elapsed_ms, wall_tenths),
-                )
+            tenths_ms = self._tenths_ms + 10 * elapsed_ms
+            behind_tenths = 10 * (self.cluster_time.now_ms() - self._offset_ms) - tenths_ms
+            if abs(behind_tenths) <= 10 * SLEW_MAX_MS or not self._has_offsets():
+                tenths_ms += max(-elapsed_ms, min(elapsed_ms, behind_tenths))
+            self._tenths_ms = tenths_ms
         return self._tenths_ms // 10
+
+    def follow(self, keyspace: Keyspace, is_current: bool) -> None:
+        """Advance on a follower, once a tick. `is_current`: it has applied its leader's log."""
+        self._offset_ms = keyspace.clock_offset_ms
+        if not self._has_offsets():
+            self.is_set = False
+        elif self.is_set:
+            self._set(self.now_ms())
+        elif is_current and self.cluster_time.is_agreed:
+            estimate_ms = self._estimate_ms()
+            if estimate_ms >= self._raft.log_time_ms - SLEW_MAX_MS:  # else an offset is to come
+                self._set(estimate_ms)
+
+    def begin_term(self) -> None:
+        """This replica has become the leader."""
+        self._offset_index = 0
+        self._inherited_index = self._raft.last_index - 1
+        self._leads_since_ms = self._clock.monotonic_ms()
+        if not self._has_offsets():
+            self._set(self._clock.now_ms())
+        elif self.is_set:
+            self._set(self.now_ms())
+
+    def lead(self, keyspace: Keyspace, applied_index: int) -> bool:
+        """Return whether this leader may stamp entries; call it before each, and once a tick.
+
+        Proposes a new offset if cluster time has jumped, so that the next entry already has it.
+        """
+        raft = self._raft
+        if applied_index >= self._offset_index:
+            self._offset_ms = keyspace.clock_offset_ms
+        if not self.is_set:
+            # An entry that is not applied yet may change the offset.
+            if applied_index < self._inherited_index or self._awaits_clocks():
+                return False
+            self._set(self._estimate_ms())
+        now_ms = self.now_ms()
+        self._remember(now_ms)
+        jump_ms = self.cluster_time.now_ms() - self._offset_ms - now_ms
+        if (
+            abs(jump_ms) > SLEW_MAX_MS
+            and self._has_offsets()
+            and self.cluster_time.is_agreed
+            and raft.role == LEADER
+            and not raft.is_handing_over
+        ):
+            self._offset_ms += jump_ms
+            command = encode_command([b"RESPKV.CLOCK", b"%d" % self._offset_ms])
+            self._offset_index = raft.propose(now_ms, command).index
+            logger.warning(
+                "partition %d: the time has changed by %+.1f s; keys keep their remaining time, "
+                "and new deadlines follow the new time",
+                self._partition,
+                jump_ms / 1000,
+            )
+        return True
+
+    def _has_offsets(self) -> bool:
+        return self._raft.semantics >= CLOCK_OFFSET_SEMANTICS
+
+    def _awaits_clocks(self) -> bool:
+        time = self.cluster_time
+        if time.is_agreed or time.has_all_readings:
+            return False
+        return self._clock.monotonic_ms() - self._leads_since_ms < AGREEMENT_WAIT_MS
+
+    def _estimate_ms(self) -> int:
+        """Return log time by the wall clocks, unless they have jumped since the last process.
+
+        Only the monotonic clock tells such a jump from downtime, and only until the machine boots.
+        """
+        last_ms = self._raft.log_time_ms
+        by_wall_ms = self.cluster_time.estimate_ms(last_ms + self._offset_ms) - self._offset_ms
+        origin_ms: int = self.marks[LOG_TIME_ORIGIN]
+        by_monotonic_ms = origin_ms + self._clock.monotonic_ms()
+        if not origin_ms or by_monotonic_ms < last_ms - SLEW_MAX_MS:
+            return by_wall_ms
+        if by_wall_ms < last_ms or by_wall_ms > by_monotonic_ms + SLEW_MAX_MS:
+            return by_monotonic_ms
+        return by_wall_ms
+
+    def _set(self, now_ms: int) -> None:
+        """Run on from `now_ms`, or from the last entry's time if that is later."""
+        now_ms = max(now_ms, self._raft.log_time_ms)
+        if not self.is_set or now_ms != self._tenths_ms // 10:
+            self._tenths_ms = 10 * now_ms
+            self._monotonic_ms = self._clock.monotonic_ms()
+        self.is_set = True
+        self._remember(now_ms)
+
+    def _remember(self, now_ms: int) -> None:
+        """Leave the next process on this machine the means to measure its downtime."""
+        self.marks[LOG_TIME_ORIGIN] = max(0, now_ms - self._monotonic_ms)
