@@ -17,7 +17,6 @@ from respkv.log.apply_marks import APPLIED, APPLYING, DIFFERS
 from respkv.replica.batch import AWAITED_READ, LOCAL, Batch, count_commands
 from respkv.replica.forwarding import with_origin
 from respkv.replica.handing_on import HandingOn
-from respkv.replica.log_clock import LogClock
 from respkv.replica.replay import apply_entry
 from respkv.replica.transaction import execute
 
@@ -47,12 +46,24 @@ class Replica(HandingOn):
         # Commands may wait for what ends by time alone, such as a handover that nobody takes.
         if self.fatal.tick() or has_work or not self.is_settled:
             self._log_writer.touch(self)
+        self._keep_time()
         self._sweep_if_due()
         self._give_up_old_proposals()
         if self._forwarding is not None and self._forwarding.is_late():
             self._forward_again()
         if self._leading_term == 0 and self._waiting_reads.is_late():
             self._fail_reads()
+
+    def _keep_time(self) -> None:
+        raft = self.raft
+        if self._leading_term:
+            last_index = raft.last_index
+            self.log_clock.lead(self.keyspace, self.applied_index)
+            if raft.last_index != last_index:  # a new clock offset
+                self._log_writer.touch(self)
+        else:
+            is_current = self.follows and self.applied_index == raft.commit_index
+            self.log_clock.follow(self.keyspace, is_current)
 
     def snapshot_installed(self, keyspace: Keyspace, index: int, term: int) -> None:
         """Go on from a leader's snapshot whose file is durable here, and which is ahead of this replica.
@@ -94,6 +105,7 @@ class Replica(HandingOn):
     def take_marks(self, marks: memoryview) -> None:
         """Take over the marks that the last process has left; see `respkv.log.apply_marks`."""
         self.fatal.take_marks(marks, self.applied_index)
+        self.log_clock.marks = marks
         if self.is_distrusted:
             self.distrust()
 
@@ -166,6 +178,8 @@ class Replica(HandingOn):
         if self.raft.role != LEADER:
             self._tell_leader()  # clients refused below are redirected to it
         self._apply_committed()
+        if self._leading_term and not self.log_clock.is_set:
+            self._keep_time()
         self._serve_reads()
         self._follow_role()
         self._tell_leader()
@@ -238,6 +252,8 @@ class Replica(HandingOn):
             return self._forward(batch)
         if self._leading_term != self.raft.term or self._has_older or self._is_running():
             return False
+        if not self.log_clock.lead(self.keyspace, self.applied_index):
+            return False
         if batch.runs_first:
             return self._may_run_first() and self._is_announced(batch) and self._begin_run(batch)
         payload, kind, node = b"".join(batch.payload), COMMANDS, 0
@@ -273,8 +289,7 @@ class Replica(HandingOn):
             return
         self._leading_term = leading_term
         if leading_term:
-            last_ms = max(self.keyspace.now_ms, self.raft.log_time_ms)
-            self.log_clock = LogClock(self._runtime, last_ms)
+            self.log_clock.begin_term()
             self._has_older = any([batch.term for batch in self._proposed])
             if self._forwarding is not None:
                 self._forwarding.begin_leading()

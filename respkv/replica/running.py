@@ -82,6 +82,7 @@ class Running(Writing):
         return (
             self._run is None
             and self.raft.role == LEADER
+            and self.log_clock.is_set
             and not self.raft.is_handing_over
             and self.applied_index == self.raft.last_index
         )

@@ -45,7 +45,7 @@ class ReplicaState(Writer):
         self.applied_index, self.applied_term = applied
         self.refusals = Refusals()
         self.pending_bytes = 0
-        self.log_clock = LogClock(runtime, keyspace.now_ms)
+        self.log_clock = LogClock(runtime, partition, raft)
         self.snapshot_index = raft.log.base_index  # a durable snapshot covers the log up to here
         self._snapshot_peers: list[int] = []
         self._runtime = runtime
