@@ -30,6 +30,7 @@ from respkv.log.snapshot import remove_strays
 from respkv.network.peer_auth import CopiedNode, Malformed
 from respkv.network.peer_link import link_grace_ms
 from respkv.network.peer_network import PeerNetwork
+from respkv.node.clock_monitor import ClockMonitor
 from respkv.node.cluster_service import Follower, Link, Publications
 from respkv.node.forming import form
 from respkv.node.handing_over import HandingOver
@@ -354,6 +355,7 @@ class Cluster:
         calls = NodeCalls(node, self.view.own_number, partitions.send, self.membership.starts)
         has_joined = self.view.own_number > len(self.roster.genesis.members)
         UsersOfPeers(node, self.view, calls, has_joined)
+        self._clocks = ClockMonitor(node, self.view, calls)
         partitions.take_node_call = calls.take
         self.metadata = Metadata(
             self.register, partitions, calls, node.config, self.learn_register, self.newcomers
@@ -379,6 +381,7 @@ class Cluster:
         if self._one_server is not None:
             self._one_server.tick()
         if self.replacing is not None:
+            self._clocks.tick()
             self.replacing.tick()
             self.moving.tick(self.register)
             self._tell_of_copies()

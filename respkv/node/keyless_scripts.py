@@ -9,6 +9,7 @@ from respkv.keyspace.limits import Limits
 from respkv.keyspace.usage import Usage
 from respkv.node.loop import Loop
 from respkv.node.session import Session
+from respkv.replica.cluster_time import ClusterTime
 from respkv.replica.effects import EntryEffects
 from respkv.replica.runtime import Runtime
 from respkv.replica.transaction import LaterReply, execute
@@ -27,6 +28,7 @@ class KeylessScripts:
         self,
         loop: Loop,
         runtime: Runtime,
+        cluster_time: ClusterTime,
         limits: Limits,
         usage: Usage,
         answer: Callable[[Session, Reply], None],
@@ -35,6 +37,7 @@ class KeylessScripts:
     ) -> None:
         self._loop = loop
         self._runtime = runtime
+        self._cluster_time = cluster_time
         self._limits = limits
         self._usage = usage
         self._answer = answer
@@ -45,7 +48,7 @@ class KeylessScripts:
     def keyspace(self) -> Keyspace:
         """Return what a command without keys runs on."""
         keyspace = Keyspace(1)
-        keyspace.leader_ms = keyspace.now_ms = self._runtime.now_ms()
+        keyspace.leader_ms = keyspace.now_ms = self._cluster_time.now_ms()
         keyspace.limits = self._limits
         keyspace.usage = self._usage
         keyspace.libraries = self._libraries()

@@ -46,6 +46,7 @@ from respkv.node.snapshots import Snapshots
 from respkv.node.tracking import Tracking
 from respkv.node.waiting import Waiting
 from respkv.replica.client import Client
+from respkv.replica.cluster_time import ClusterTime
 from respkv.replica.memory_guard import MemoryGuard
 from respkv.replica.refusals import busy_text
 from respkv.replica.replica import Replica
@@ -103,6 +104,7 @@ class Node:
         """`run_id` tells this process from others; `clock` returns seconds, to time commands."""
         self.config = config
         self.runtime = runtime
+        self.cluster_time = ClusterTime(runtime)
         self.limits = Limits()  # one for all keyspaces, also those of partitions to come
         self.accesses: Accesses | None = None  # when and how often keys are used; one for all, too
         self._follows = ("", 0, 0)
@@ -170,6 +172,7 @@ class Node:
         self.keyless_scripts = KeylessScripts(
             loop,
             runtime,
+            self.cluster_time,
             self.limits,
             self.usage,
             self._answer,
@@ -370,6 +373,7 @@ class Node:
     def adopt(self, replica: Replica) -> None:
         """Give a new replica this node's options and statistics."""
         replica.sweeps = self.sweeps
+        replica.log_clock.cluster_time = self.cluster_time
         self._configure(replica)
         replica.keyspace.limits = self.limits
         replica.keyspace.usage = self.usage
