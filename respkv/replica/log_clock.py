@@ -126,6 +126,8 @@ class LogClock:
         time = self.cluster_time
         if time.is_agreed or time.has_all_readings:
             return False
+        if not time.peer_origins_ms and len(self._raft.voters) > 1:
+            return True  # nothing could commit, and this node's clock alone must not decide
         return self._clock.monotonic_ms() - self._leads_since_ms < AGREEMENT_WAIT_MS
 
     def _estimate_ms(self) -> int:
