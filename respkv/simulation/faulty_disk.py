@@ -175,8 +175,8 @@ class FaultyDisk:
         return memoryview(self._names[path].content)
 
     def machine_start(self) -> bytes:
-        """After a loss of power nothing is left of what is shared."""
-        return b""
+        """After a loss of power nothing is left of what is shared, so one name will do."""
+        return b"simulated"
 
     def rename(self, source: str, destination: str) -> None:
         """Rename, replacing what is there."""
