@@ -15,6 +15,7 @@ from tests.simulation.troubles import Troubles, profile_of
 from tests.simulation.users import User, Work
 from tests.simulation.waiting import WAITING_USERS, Waiting
 from tests.simulation.workload import Workload
+from tests.simulation.wrong_clocks import DeadlineChecks
 
 HEAL_SECONDS = 18  # of a run's end: by then everything has come back
 QUIET_SECONDS = 6  # of a run's end: by then the users have stopped
@@ -56,6 +57,8 @@ class Cluster(Machines[SimulatedNode]):
             works[-REPLACED_USERS:] = [self.waiting] * WAITING_USERS
         elif self.troubles.with_scripts:
             works[-SCRIPT_USERS:] = [self.scripts] * SCRIPT_USERS
+        if self.troubles.with_wrong_clock:
+            works += [DeadlineChecks(self.world)] * 2
         self.users = [User(self, number, work) for number, work in enumerate(works)]
         self.let_in: set[str] = set()  # ids of nodes that may take the places of others
         self.gone: set[int] = set()  # machines whose first node was removed

@@ -8,6 +8,7 @@ from respkv.replica.memory_guard import NO_EVICTION
 from respkv.replica.replica import Replica
 from respkv.simulation.world import MILLISECOND, SECOND
 from tests.simulation.limits import Limits
+from tests.simulation.wrong_clocks import skew_one_clock
 
 if TYPE_CHECKING:
     from tests.simulation.cluster import Cluster
@@ -48,6 +49,7 @@ class Troubles:
         self.wipes = pick(8) == 0  # one node comes back with an empty directory
         self.amnesia_tests = 0  # power losses of a node that has just voted
         self.skew_ms = 5000
+        self.with_wrong_clock = False
         self.drift_per_mille = 30
         self.sync_us = (50, 2000)
         self.quick_syncs = 200  # per mille
@@ -89,6 +91,8 @@ class Troubles:
             node.skew_ms = world.between(-self.skew_ms, self.skew_ms)
             node.speed_per_mille = 1000 + world.between(-self.drift_per_mille, self.drift_per_mille)
             node.sync_us = self.sync_us
+        if self.with_wrong_clock:
+            skew_one_clock(self.cluster)
         world.after(3 * SECOND, self._next)
         if self.stalls:
             world.after(3 * SECOND, self._stall_a_leader)
@@ -382,8 +386,13 @@ def _expiry(troubles: Troubles) -> None:
 
 
 def _clocks(troubles: Troubles) -> None:
-    """Wall clocks that agree on nothing."""
+    """Wall clocks that agree on nothing, or one that is wrong by days among right ones."""
     troubles.cluster.workload.families = b"rctttw"
+    if troubles.world.happens(500):
+        troubles.with_wrong_clock = True
+        troubles.shortages = 0  # nothing goes before its time
+        troubles.jumps = troubles.skew_ms = troubles.drift_per_mille = 0
+        return
     troubles.jumps = 150
     troubles.skew_ms = 60_000
     troubles.drift_per_mille = 60
