@@ -688,6 +688,58 @@ from respkv.wire.run import encode_command
         simulation=GROWTH,
     ),
     PlantedBug(
+        "clock: a node trusts its own",
+        "node/clock_monitor.py",
+        [("readings.values())) >= quorum", "readings.values())) >= 1")],
+        profile="clocks",
+    ),
+    PlantedBug(
+        "clock: a new leader takes its own",
+        "replica/log_clock.py",
+        [
+            (
+                "            self._set(self.now_ms())\n\n    def lead",
+                "            self._set(self._clock.now_ms())\n\n    def lead",
+            )
+        ],
+        profile="clocks",
+    ),
+    PlantedBug(
+        "clock: a correction is not logged",
+        "replica/log_clock.py",
+        [("abs(jump_ms) > SLEW_MAX_MS", "jump_ms > SLEW_MAX_MS")],
+        test="tests/replica/test_clock_corrections.py",
+    ),
+    PlantedBug(
+        "clock: a snapshot forgets the offset",
+        "keyspace/keyspace.py",
+        [("        if self.clock_offset_ms:\n", "        if False:\n")],
+        test="tests/replica/test_clock_corrections.py",
+    ),
+    PlantedBug(
+        "clock: a small lead is never shed",
+        "replica/log_clock.py",
+        [
+            (
+                "max(-elapsed_ms, min(elapsed_ms, behind_tenths))",
+                "max(0, min(elapsed_ms, behind_tenths))",
+            )
+        ],
+        test="tests/replica/test_clock_corrections.py",
+    ),
+    PlantedBug(
+        "clock: a jump is downtime after a restart",
+        "replica/log_clock.py",
+        [("= max(0, now_ms - self._monotonic_ms)", "= 0")],
+        test="tests/cluster/test_clocks.py",
+    ),
+    PlantedBug(
+        "clock: a jump is downtime after a reboot",
+        "replica/cluster_time.py",
+        [("self.now_ms() - self.recent_jump_ms", "self.now_ms()")],
+        test="tests/cluster/test_clocks.py",
+    ),
+    PlantedBug(
         "a deleted user, as no leader is asked",
         "node/node_users.py",
         [("if client.users_are != UNKNOWN:", "if client.users_are != UNKNOWN or client.rights:")],
