@@ -7,6 +7,8 @@ import pytest
 
 from respkv.clock import SeededChance
 from respkv.commands.arguments import INT64_MAX
+from respkv.commands.expiry import pexpiretime
+from respkv.keyspace.keyspace import Keyspace
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import HandClient, OneVoter
 
@@ -72,6 +74,12 @@ def test_new_deadlines_mean_what_the_client_said(corrected):
         assert corrected.call("PEXPIRETIME", "key") == at_ms, command
     corrected.call("PEXPIREAT", "key", corrected.now_ms())
     assert corrected.call("EXISTS", "key") == 0
+
+
+def test_a_snapshot_has_the_corrected_time(corrected):
+    corrected.tick()
+    loaded = Keyspace.load(corrected.replica.keyspace.dump())
+    assert pexpiretime(loaded, [b"PEXPIRETIME", b"old"]) == corrected.now_ms() + 4800
 
 
 def test_the_latest_deadline_survives_corrections_and_a_snapshot(corrected):
