@@ -21,6 +21,19 @@ class InvariantViolation(Exception):
     """The state is not what the code relies on: this replica stops rather than guess."""
 
 
+class CommittedEntryConflict(InvariantViolation):
+    """The leader's log lacks an entry that this replica knows to be committed."""
+
+    def __init__(self, leader_id: int, index: int) -> None:
+        super().__init__(
+            f"the leader (node number {leader_id}) lacks committed entry {index}: other nodes were "
+            "restored from older copies, or lost unsynced writes. This node stops and keeps its "
+            "log, which may be the only copy of acknowledged writes: respkv wal dump DIR lists it. "
+            "To rejoin without them, move the directory away, start again, and run the respkv "
+            "cluster replace command that the node then logs"
+        )
+
+
 class LogFailed(Exception):
     """The log could not be written or synced: this node stops, as its promises are void."""
 

@@ -31,7 +31,7 @@ from respkv.consensus.progress import Progress
 from respkv.consensus.read_rounds import ReadRounds
 from respkv.consensus.ready import Ready
 from respkv.entry import COMMANDS, CONFIGURATION, NOOP, SEMANTICS, VOID, Entry
-from respkv.errors import InvariantViolation, NotLeader, NotReady
+from respkv.errors import CommittedEntryConflict, InvariantViolation, NotLeader, NotReady
 
 FOLLOWER: Final = 0
 PRE_CANDIDATE: Final = 1
@@ -76,6 +76,7 @@ class Raft:
         self.semantics: int = SEMANTICS  # of its own entries; it stays while this `is_held`
         self._ready = Ready()
         self._handed_out_commit = snapshot_index
+        self._protected_index = 0  # known to be committed from before the start
         self._persisted_index = self.log.last_index
         self._transfer_to = 0  # the follower that leadership is being handed to
         self._transfer_ticks = 0
@@ -137,6 +138,24 @@ class Raft:
     def set_election_timeout(self, ticks: int) -> None:
         """Set this member's election timeout; members of a group may use different ones."""
         self._timer.set_timeout(ticks)
+
+    def protect_committed(self, term: int, index: int) -> None:
+        """Never truncate up to an entry that this member saw committed, in that term, before a start.
+
+        The entry may not have reached the disk. Earlier entries of the same term are then still a
+        prefix of the same leader's log, and so committed.
+        """
+        index = min(index, self.log.last_index)
+        if term and self.log.term_at(index) == term:
+            self._protected_index = max(self._protected_index, index)
+
+    def follower_restarted(self, peer: int) -> bool:
+        """Forget what a follower has acknowledged, and probe its log; return whether it follows."""
+        progress = self._followers.progress.get(peer)
+        if progress is not None:
+            progress.match = 0
+            progress.probe(self.log.last_index + 1)
+        return progress is not None
 
     def tick(self) -> bool:
         """Count one heartbeat interval; return whether `ready` has something new."""
@@ -350,6 +369,8 @@ class Raft:
         """
         if index <= self.commit_index:
             return False
+        if index <= self._protected_index and self.log.term_at(index) != term:
+            raise CommittedEntryConflict(self.leader_id, index)
         self.log_time_ms = max(self.log_time_ms, time_ms)
         as_of_it = configuration or self.configuration_at(index)
         self.log.restart(index, term)
@@ -767,6 +788,7 @@ class Raft:
 
     def _take_append(self, message: Message) -> None:
         self._follow(message.sender)
+        self._check_committed(message)
         if message.index < self.commit_index:
             # An old message: everything up to the commit index matches by now.
             self._reply_append(message.sender, self.commit_index)
@@ -779,8 +801,6 @@ class Raft:
             if entry.index <= self.log.last_index:
                 if self.log.term_at(entry.index) == entry.term:
                     continue  # held already: only a conflict may truncate
-                if entry.index <= self.commit_index:
-                    raise InvariantViolation(f"a leader replaces committed entry {entry.index}")
                 self.log.truncate(entry.index)
                 if self._configurations.truncate(entry.index):
                     self._configure()
@@ -792,6 +812,24 @@ class Raft:
         self._commit_to(min(message.commit, last_new))
         self._reply_append(message.sender, last_new)
         self._stand_if_asked()
+
+    def _check_committed(self, message: Message) -> None:
+        """Raise if an append contradicts a committed entry, which Raft rules out (paper 5.4.3).
+
+        By log matching it is enough to compare the last committed index that the append covers.
+        """
+        committed = max(self.commit_index, self._protected_index)
+        if message.index > committed:
+            return
+        count = min(committed - message.index, len(message.entries))
+        index = message.index + count
+        term = message.entries[count - 1].term if count else message.log_term
+        if index < self.log.base_index:  # compacted, but terms never fall along a log
+            conflicts = term > self.log.base_term
+        else:
+            conflicts = term != self.log.term_at(index)
+        if conflicts:
+            raise CommittedEntryConflict(message.sender, index)
 
     def _reply_append(self, leader_id: int, index: int) -> None:
         self._send(APPEND_REPLY, leader_id, index=index, after_sync=True)

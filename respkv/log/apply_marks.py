@@ -21,6 +21,8 @@ PASSED: Final = 2  # the highest entry that any earlier process has applied
 FATAL: Final = 3  # the entry that the last process to get there has crashed in
 DEATHS: Final = 4  # how many processes have crashed in it
 DIFFERS: Final = 5  # 1: the state here differs from that of most voters
+COMMITTED_TERM: Final = 6  # of an entry known to be committed (`node/rollback_guard.py`)
+COMMITTED_INDEX: Final = 7
 
 
 class ApplyMarks:

@@ -11,9 +11,15 @@ from typing import Final
 from respkv.consensus.messages import Message
 from respkv.consensus.raft import LEADER
 from respkv.entry import COMMANDS, FORWARDED, Entry
-from respkv.errors import CommandError, InvariantViolation, NotLeader, NotReady
+from respkv.errors import (
+    CommandError,
+    CommittedEntryConflict,
+    InvariantViolation,
+    NotLeader,
+    NotReady,
+)
 from respkv.keyspace.keyspace import Keyspace
-from respkv.log.apply_marks import APPLIED, APPLYING, DIFFERS
+from respkv.log.apply_marks import APPLIED, APPLYING, COMMITTED_INDEX, COMMITTED_TERM, DIFFERS
 from respkv.replica.batch import AWAITED_READ, LOCAL, Batch, count_commands
 from respkv.replica.forwarding import with_origin
 from respkv.replica.handing_on import HandingOn
@@ -33,7 +39,11 @@ class Replica(HandingOn):
         """Take one message of a peer."""
         if self._is_running():
             return  # as if the message were lost: the running batch has the next log index
-        self.raft.step(message)
+        try:
+            self.raft.step(message)
+        except CommittedEntryConflict as conflict:  # else only the peer's connection would end
+            self._runtime.fail(conflict)
+            return
         self._log_writer.touch(self)
 
     def tick(self) -> None:
@@ -261,6 +271,11 @@ class Replica(HandingOn):
             self.peers.send(message)
         if ready.committed:
             self._committed.extend(ready.committed)
+            last = ready.committed[-1]
+            if last.term == self.raft.term:  # see `Raft.protect_committed`
+                marks = self.fatal.marks
+                marks[COMMITTED_TERM] = last.term  # first: with the earlier index it is true too
+                marks[COMMITTED_INDEX] = last.index
         if ready.snapshot_peers:
             self._snapshot_peers.extend(ready.snapshot_peers)
         for number, read_index in ready.reads:

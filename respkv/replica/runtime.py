@@ -52,6 +52,10 @@ class Runtime(Clock):
         """Send what is in `client.replies` before the turn ends."""
         raise NotImplementedError
 
+    def fail(self, error: BaseException) -> None:
+        """Stop the node with this error."""
+        raise NotImplementedError
+
 
 class Peers:
     """The other nodes, as the replica of one partition sees them."""
