@@ -237,6 +237,12 @@ class PeerNetwork:
         for link in self.links.values():
             link.tell(announcement)
 
+    def tell(self, number: int, announcement: bytes) -> None:
+        """Send an announcement to one peer, if its link is open now."""
+        link = self.links.get(number)
+        if link is not None:
+            link.tell(announcement)
+
     async def forget_peer(self, number: int) -> None:
         """The node is no member any more: it is neither dialed nor let in."""
         self.heard.pop(number, None)

@@ -86,6 +86,11 @@ class SimulatedPeers:
         for number in self.links:
             self._wires.tell(number, announcement)
 
+    def tell(self, number: int, announcement: bytes) -> None:
+        """Send an announcement to one peer, unless the link is cut now."""
+        if number in self.links:
+            self._wires.tell(number, announcement)
+
     def send(self, partition: int, message: PeerMessage) -> None:
         """Queue a message for its recipient, until `flush`."""
         self._queues.setdefault(message.recipient, []).append((partition, message))
