@@ -73,8 +73,14 @@ def _grow(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
         client.ask("RESPKV.GROW")
     join = f"respkv server --cluster-join {target.host}:{target.port}"
     show("this server is the first of several now; its data and its clients stay")
-    show(f"start two more, each with a --dir, a --port and a password of its own: {join}")
+    show(f"start two more, each with a --dir and a --port of its own: {join}")
+    show("give them this server's requirepass and cluster-secret: without these they do not join")
     show("then run, for each of them: respkv cluster add HOST:PORT")
+    if not target.ask("RESPKV.MEMBERS").get("has_secret", True):
+        show(
+            "warning: cluster-secret is empty, so whoever reaches this server's ports can pose as a "
+            "node and needs no password. Restart it with --cluster-secret before you add nodes"
+        )
     return {"join": join}
 
 

@@ -17,6 +17,8 @@ from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.files import DirectoryLocked
 from respkv.node.declared_users import declared_users
 from respkv.node.log_lines import start_logging
+from respkv.node.membership import FILE as MEMBERSHIP_FILE
+from respkv.node.option_warnings import is_loopback, warn_of_appendfsync, warn_of_empty_secret
 from respkv.node.serving import serve
 from respkv.system import system
 
@@ -64,16 +66,14 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
         logging.getLogger("respkv").info("%s tells of a Service and is no option", variable)
     for warning in config.take_warnings():
         logging.getLogger("respkv").warning("%s", warning)
-    is_open = not config["cluster-secret"] and not _is_loopback(config)
-    if (config["cluster-peers"] or config["cluster-join"]) and is_open:
-        logging.getLogger("respkv").warning(
-            "cluster-secret is empty: whoever reaches this node's ports can pose as one of the "
-            "cluster; give all nodes the same with --cluster-secret or RESPKV_CLUSTER_SECRET"
-        )
+    warn_of_appendfsync(config)
     if system.hang_up:
         signal.signal(system.hang_up, signal.SIG_IGN)  # for the processes that this one starts
     is_closed = config["requirepass"] or (users is not None and b"default" in users.rules)
-    if not (config["protected-mode"] or is_closed or _is_loopback(config)):
+    # A server that has grown is a member by its directory alone.
+    if has_others(config) or os.path.exists(os.path.join(config["dir"], MEMBERSHIP_FILE)):
+        warn_of_empty_secret(config, bool(is_closed))
+    if not (config["protected-mode"] or is_closed or is_loopback(config)):
         logging.getLogger("respkv").warning(
             "there is no password: whoever reaches this port can read and change everything; set "
             "requirepass, or let only this machine reach it (docker run -p 127.0.0.1:6379:6379)"
@@ -83,6 +83,9 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
         if config["daemonize"] and config["supervised"] == "no":
             system.leave_terminal()
         serve(config)
+    except ConfigError as error:
+        logging.getLogger("respkv").critical("%s", error)
+        return 2
     except (
         DirectoryLocked,
         LogDamaged,
@@ -97,11 +100,6 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
         logging.getLogger("respkv").critical("%s", _advice(error))
         return 1
     return 0
-
-
-def _is_loopback(config: Config) -> bool:
-    addresses = [address.removeprefix("-") for address in config["bind"].split()]
-    return all(address.startswith("127.") or address == "::1" for address in addresses)
 
 
 def _advice(error: OSError) -> str:

@@ -7,10 +7,11 @@ If the others have formed their cluster already, the node is a newcomer (`joinin
 
 import hmac
 import json
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from hashlib import blake2b
 from typing import Final
 
+from respkv.cluster.authentication import OPEN, bootstrap_refusal, join_refusal
 from respkv.cluster.genesis import Genesis, Member, peers_digest
 from respkv.cluster.joining import FIELDS as JOINED_FIELDS
 from respkv.cluster.joining import Answer, Joining, Newcomers
@@ -25,6 +26,7 @@ STATUS: Final = b"STATUS"
 GENESIS: Final = b"GENESIS"
 CONFIRM: Final = b"CONFIRM"
 JOIN: Final = b"JOIN"
+AUTHENTICATION: Final = b"AUTHENTICATION"  # releases before 0.3.0 answer with an error
 # How many fields the replies have that are not a plain OK. To a node that says what it knows, STATUS
 # has two more: what the answering node knows, and its databases if the nodes are to look like one
 # server.
@@ -42,7 +44,11 @@ Question = tuple[bytes, bytes]  # what is asked, and the genesis or description 
 class FormingNode:
     """Decides what to ask and answer; its owner sends both."""
 
-    def __init__(self, kept: Kept, config: Config) -> None:
+    def __init__(
+        self, kept: Kept, config: Config, authentication: Callable[[], bytes] = lambda: OPEN
+    ) -> None:
+        """`authentication` returns one of the constants in `authentication.py` for this node."""
+        self._authentication = authentication
         self.kept = kept
         self.is_newcomer = False  # to a cluster that has formed
         self.missing: list[str] = []  # addresses that did not answer in the last round
@@ -83,7 +89,8 @@ class FormingNode:
         if self.kept.genesis is None:
             own = self._own_description(answers)
             if own is not None:
-                ways_in = self._joining.take(own, (yield _join_question(own)))
+                refusal, replies = yield from self._ask_to_join(own)
+                ways_in = [refusal] if refusal else self._joining.take(own, replies)
                 self.is_newcomer = bool(ways_in)
                 if ways_in or self.kept.is_confirmed:
                     return ways_in
@@ -113,6 +120,10 @@ class FormingNode:
             return [complaint]
         if not is_named:
             return [NOT_NAMED]
+        replies = yield AUTHENTICATION, b""
+        complaint = bootstrap_refusal(self._by_address(replies))
+        if complaint or None in replies:
+            return [complaint] if complaint else []
         if node_ids[0] != kept.node_id:
             return []  # the node with the first address does the rest
         complaint = self._disagreement(statuses)
@@ -143,13 +154,36 @@ class FormingNode:
     def _join(self) -> Generator[Question, list[Answer], list[str]]:
         """Ask the nodes of `cluster-join`, and all that they name."""
         member = self._as_announced()
-        answers = yield _join_question(member)
+        refusal, answers = yield from self._ask_to_join(member)
         self.is_newcomer = True
+        if refusal:
+            return [refusal]
         self._note_missing(answers)
         complaints = self._complaints(JOIN, answers)
         ways_in = self._joining.take(member, answers)
         self.peers = list(dict.fromkeys([*self._joins, *self._joining.members]))
         return ways_in or complaints
+
+    def _ask_to_join(
+        self, own: Member
+    ) -> Generator[Question, list[Answer], tuple[str, list[Answer]]]:
+        """Return why this node must not join, or else the peers' answers to JOIN.
+
+        A node that is refused here never sends JOIN, so no operator can add it.
+        """
+        replies = yield AUTHENTICATION, b""
+        refusal = join_refusal(self._authentication(), self._by_address(replies))
+        if refusal or all(reply is None for reply in replies):
+            return refusal, replies
+        answers = yield _join_question(own)
+        pairs = zip(replies, answers, strict=True)
+        return "", [None if reply is None else answer for reply, answer in pairs]
+
+    def _by_address(self, replies: list[Answer]) -> dict[str, bytes]:
+        pairs = zip(self.peers, replies, strict=True)
+        return {
+            _shown(peer): reply[0] for peer, reply in pairs if reply and isinstance(reply, list)
+        }
 
     def _note_missing(self, answers: list[Answer]) -> None:
         self.missing = [
@@ -259,6 +293,8 @@ class FormingNode:
             raise CommandError(b"ERR its cluster-secret is another one")
         if what == JOIN:
             return self.newcomers.answer(data, digest, now_ms, host)
+        if what == AUTHENTICATION:
+            return [self._authentication()]
         if digest != self._digest:
             shown = " ".join([_shown(peer) for peer in self.peers])
             raise CommandError(b"ERR its cluster-peers are %b" % shown.encode())

@@ -8,6 +8,7 @@ from typing import Any, Final
 from respkv.cluster.genesis import Genesis
 from respkv.cluster.register import Register
 from respkv.cluster.roster import Replacement, decode_replacements, encode_replacements
+from respkv.cluster.runs import RUNS_MAX, Position, decode_positions
 from respkv.cluster.view import has_others
 from respkv.config import Config
 from respkv.entry import SEMANTICS, UNTOLD_SEMANTICS
@@ -50,6 +51,9 @@ class Membership:
         self.semantics = UNTOLD_SEMANTICS  # the semantics in use, see replica/DESIGN.md
         self.register = ""
         self.left: dict[int, Left] = {}  # by partition
+        self.runs: list[Position] = []  # the latest, oldest first; see cluster/runs.py
+        self.configured: list[tuple[str, int]] = []  # cluster-peers and cluster-join, as last given
+        self.has_requirepass = False  # when the node last ran
         self._fs = fs
         self._directory = directory
         if FILE in fs.names(directory):
@@ -133,6 +137,26 @@ class Membership:
             self.peers[node_id] = said
             self._write(self.genesis, self.is_confirmed)
 
+    def forget_starts_of_peers(self) -> None:
+        """Accept any count of starts from each peer, if this directory has guarded them before."""
+        if self.runs:
+            self._keep("peers", {key: said | {"starts": 0} for key, said in self.peers.items()})
+
+    def begin_run(self, lsn: int) -> None:
+        """Add this run to `runs`, with the LSN at which the recovered log ends."""
+        self._keep("runs", [*self.runs, Position(self.starts, self.run_id, lsn)][-RUNS_MAX:])
+
+    def keep_options(self, configured: list[tuple[str, int]], has_requirepass: bool) -> None:
+        """Store what the next start is compared with (`member_options.py`)."""
+        if configured != self.configured:
+            self._keep("configured", configured)
+        self.keep_requirepass(has_requirepass)
+
+    def keep_requirepass(self, is_set: bool) -> None:
+        """Store whether the node has `requirepass`."""
+        if is_set != self.has_requirepass:
+            self._keep("has_requirepass", is_set)
+
     def keep_semantics(self, semantics: int) -> None:
         """Keep the semantics in use, which have risen."""
         self._keep("semantics", semantics)
@@ -166,6 +190,9 @@ class Membership:
                 int(partition): Left(*promised)
                 for partition, promised in fields.get("left", {}).items()
             }
+            self.runs = decode_positions(fields.get("runs", []))
+            self.configured = [(host, port) for host, port in fields.get("configured", [])]
+            self.has_requirepass = fields.get("requirepass", False)
             if self.semantics > SEMANTICS:
                 path = join(self._directory, FILE)
                 raise UnknownFormat(path, f"semantics {self.semantics}")
@@ -183,6 +210,9 @@ class Membership:
             "peers": self.peers,
             "semantics": self.semantics,
             "register": self.register,
+            "runs": self.runs,
+            "configured": self.configured,
+            "requirepass": self.has_requirepass,
             "left": {
                 partition: [left.term, left.vote, left.last_term, left.last_index]
                 for partition, left in self.left.items()

@@ -10,8 +10,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
+from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS
 from respkv.commands.table import NO_AUTH, SCRIPT, Argv, Command, resolve
-from respkv.config import Config
+from respkv.config import Config, ConfigError
 from respkv.config.words import to_bytes
 from respkv.errors import CommandError
 from respkv.keyspace.users import Users
@@ -54,6 +55,16 @@ REASONS_IN_EXEC: Final = {
 AHEAD_SECONDS: Final = 0.005  # until it looks again
 NOT_CURRENT: Final = (
     b"TRYAGAIN no leader has confirmed what this user may do now, and nothing was done"
+)
+EMPTY_FILE: Final = "aclfile %s declares no users: loading it removes all users"
+EMPTY_FILE_OPENS: Final = (
+    "aclfile {path} declares no users: loading it would remove all users, and let anybody in "
+    "without a password. Restore the file, or start without aclfile to keep the stored users. To "
+    "remove them on purpose, write this line into it: user default on nopass ~* &* +@all"
+)
+NOW_OPEN: Final = (
+    "the users have changed, and the user default no longer needs a password: whoever reaches this "
+    "port is let in. If that is a mistake, set a password with ACL SETUSER default or in the aclfile"
 )
 
 
@@ -130,6 +141,12 @@ class NodeUsers:
             return bool(self._config["requirepass"])
         return not user_of(self.rules[DEFAULT]).is_open
 
+    def authentication(self) -> bytes:
+        """Return how this node authenticates `default`; see `cluster/authentication.py`."""
+        if self.asks_password:
+            return ACL if DEFAULT in self.rules else REQUIREPASS
+        return OPEN if self._file is None else OPEN_BY_FILE
+
     def begin(self, client: Session) -> None:
         """Have a client be `default`, as everybody is at first."""
         user = self.find(DEFAULT)
@@ -152,7 +169,7 @@ class NodeUsers:
         """Go by the users of the last run, or of a file that is new here, until the data's are known.
 
         Raises:
-            ConfigError: the file is wrong.
+            ConfigError: the file is wrong, or it is empty and would remove the password.
         """
         self.rules = dict(kept)
         self._mark = self.rules.pop(MARK, b"")
@@ -163,8 +180,16 @@ class NodeUsers:
             self._config.declares_users = True
         self._file = declared_users(self._config)
         if self._file is not None and self._file.digest != digest:
+            asked_password = self.asks_password
             self.rules = self._file.rules
             self.are_in_doubt = True
+            opens = asked_password and not self.asks_password
+            if self._file.is_empty and self._config["aclfile"]:
+                if opens:
+                    raise ConfigError(EMPTY_FILE_OPENS.format(path=self._config.acl_path))
+                logger.warning(EMPTY_FILE, self._config.acl_path)
+            elif opens:
+                logger.warning(NOW_OPEN)
 
     def _place_of_lines(self) -> bytes:
         path = self._config.path
@@ -254,7 +279,10 @@ class NodeUsers:
         is_loaded = users.loads != self._loads and not is_first
         if users.version > self._version + 1:  # a user may have been deleted in between
             self._logins_confirmed = 0
+        asked_password = self.asks_password
         before, self.rules = self.rules, dict(users.rules)
+        if asked_password and not self.asks_password:
+            logger.warning(NOW_OPEN)
         self._version, self._loads = users.version, users.loads
         self._is_kept = self._is_kept and before == self.rules and not self.are_in_doubt
         self.are_in_doubt = False

@@ -25,6 +25,11 @@ class Declared:
         """
         return sha256(repr(sorted(self._words.items())).encode()).hexdigest()[:16].encode()
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether the file has no `user` line."""
+        return not self._words
+
     def add(self, where: bytes, number: int, words: list[bytes]) -> None:
         """Take the words of one line."""
         if len(words) < 2 or words[0] != b"user" or not words[1]:

@@ -27,6 +27,7 @@ from respkv.node.connection import Connection
 from respkv.node.declared_users import read_acl_file
 from respkv.node.dispatch import LATER
 from respkv.node.node import LOADING_TEXT
+from respkv.node.node_users import EMPTY_FILE
 from respkv.node.refusal_log import REASONS, Refused
 from respkv.users.commands import ORDERED, loading
 from respkv.users.file import read_acl_text
@@ -214,6 +215,8 @@ def load(session: Connection, argv: Argv) -> Reply:
         raise CommandError(_NOT_LOADED % file.errors)
 
     def finish() -> Reply:
+        if file.is_empty:
+            logger.warning(EMPTY_FILE, config.acl_path)
         session.node.users.has_file(file.digest)
         return OK
 

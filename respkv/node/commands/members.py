@@ -27,6 +27,7 @@ from respkv.node.commands.cluster import cluster_of
 from respkv.node.connection import Connection
 from respkv.node.dispatch import LATER
 from respkv.node.members_told import members_told, plan_of, replaced
+from respkv.node.option_warnings import warn_of_empty_secret
 from respkv.node.replacing import METADATA_SEMANTICS
 from respkv.wire.reply import OK, Reply, Verbatim
 
@@ -112,7 +113,8 @@ def orders(session: Connection, argv: Argv) -> Any:
         return json.dumps(plan_of(_formed(session).register)).encode()
     if len(argv) > 1:
         return order(session, [argv[1].upper(), *argv[2:]])
-    return json.dumps(members_told(_formed(session), session.entrance)).encode()
+    told = members_told(_formed(session), session.entrance)
+    return json.dumps({**told, "has_secret": bool(session.node.config["cluster-secret"])}).encode()
 
 
 @command(
@@ -191,4 +193,5 @@ def grow(session: Connection, argv: Argv) -> str:
     except OSError as error:
         raise CommandError(to_bytes(f"ERR {error}")) from None
     node.grow()
+    warn_of_empty_secret(node.config, node.users.asks_password)
     return OK

@@ -1,0 +1,42 @@
+"""Keeps a node without a password out of a cluster that has one (sans-io).
+
+ACL users are replicated, but `requirepass` is an option of each node. So before nodes bootstrap or
+join, they ask each other how they authenticate the user `default`. Passwords are not compared:
+nodes may have different ones, as they do while a password is being changed.
+"""
+
+from typing import Final
+
+REQUIREPASS: Final = b"requirepass"
+ACL: Final = b"acl"  # rules of `default` ask for a password, or switch the user off
+OPEN: Final = b"open"
+OPEN_BY_FILE: Final = b"open-by-file"  # and the node's file is about to replace all users
+
+
+def join_refusal(own: bytes, members: dict[str, bytes]) -> str:
+    """Return why a node must not join; empty if it may. `members` has each answer by address."""
+    for address, theirs in members.items():
+        if theirs == REQUIREPASS and own in (OPEN, OPEN_BY_FILE):
+            return (
+                f"this node does not join: {address} has requirepass, and this node would serve the "
+                "same data without a password. Start it with --requirepass or RESPKV_REQUIREPASS"
+            )
+        if theirs == ACL and own == OPEN_BY_FILE:
+            return (
+                f"this node does not join: its users would replace those of {address}, and leave "
+                "the user default without a password. Start it with the cluster's aclfile, or "
+                "without aclfile and user lines"
+            )
+    return ""
+
+
+def bootstrap_refusal(nodes: dict[str, bytes]) -> str:
+    """Return why nodes must not form a cluster; empty if they may."""
+    closed = [address for address, answer in nodes.items() if answer == REQUIREPASS]
+    opened = [address for address, answer in nodes.items() if answer in (OPEN, OPEN_BY_FILE)]
+    if not (closed and opened):
+        return ""
+    return (
+        f"requirepass is set at {' and '.join(closed)}, but {' and '.join(opened)} would serve the "
+        "same data without a password. Set requirepass on all nodes"
+    )

@@ -1,0 +1,42 @@
+"""Warnings about options that weaken durability or security, for the start and for later changes."""
+
+import logging
+from typing import Final
+
+from respkv.config import Config
+
+logger = logging.getLogger("respkv")
+
+_LOST_AT_POWER_LOSS: Final = {
+    "everysec": "about the last second of acknowledged writes",
+    "no": "all acknowledged writes that the operating system has not written yet",
+}
+NO_SECRET: Final = (
+    "cluster-secret is empty: whoever reaches this node's ports can pose as one of the cluster, "
+    "and read and change all data without a password; give all nodes the same with "
+    "--cluster-secret or RESPKV_CLUSTER_SECRET"
+)
+
+
+def warn_of_appendfsync(config: Config) -> None:
+    """Log what `appendfsync` gives up, unless it is `always`."""
+    policy = config["appendfsync"]
+    if policy != "always":
+        logger.warning(
+            "appendfsync %s acknowledges writes before they are synced: a power loss can lose %s. "
+            "Set appendfsync always to keep every acknowledged write",
+            policy,
+            _LOST_AT_POWER_LOSS[policy],
+        )
+
+
+def warn_of_empty_secret(config: Config, asks_password: bool) -> None:
+    """Log that the peer port is unprotected, unless the client port is as open to the same people."""
+    if not config["cluster-secret"] and (asks_password or not is_loopback(config)):
+        logger.warning(NO_SECRET)
+
+
+def is_loopback(config: Config) -> bool:
+    """Return whether only this machine can reach the node's ports."""
+    addresses = [address.removeprefix("-") for address in config["bind"].split()]
+    return all(address.startswith("127.") or address == "::1" for address in addresses)
