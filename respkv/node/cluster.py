@@ -27,12 +27,12 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.log.damage import ForeignDirectory
 from respkv.log.files import FileSystem
 from respkv.log.snapshot import remove_strays
-from respkv.network.peer_auth import CopiedNode, Malformed
 from respkv.network.peer_link import link_grace_ms
 from respkv.network.peer_network import PeerNetwork
 from respkv.node.cluster_service import Follower, Link, Publications
 from respkv.node.forming import form
 from respkv.node.handing_over import HandingOver
+from respkv.node.member_options import check_options, check_password
 from respkv.node.membership import Membership
 from respkv.node.metadata import Metadata
 from respkv.node.moving import Moving
@@ -41,6 +41,7 @@ from respkv.node.node_calls import NodeCalls
 from respkv.node.one_server import OneServer
 from respkv.node.partitions import Partitions
 from respkv.node.replacing import Replacing
+from respkv.node.rollback_guard import REPORT, RollbackGuard
 from respkv.node.router import ClusterRouter
 from respkv.node.upgrading import TOLD, Upgrading
 from respkv.node.users_of_peers import UsersOfPeers
@@ -69,7 +70,7 @@ class Cluster:
         """`adopt` is called with each replica before it takes part."""
         self.node = node
         self.membership = Membership(fs, directory)
-        self.forming = FormingNode(self.membership, node.config)
+        self.forming = FormingNode(self.membership, node.config, node.users.authentication)
         self.replacing: Replacing | None = None  # until this node takes part
         self.handing_over: HandingOver
         self._fs = fs
@@ -127,6 +128,7 @@ class Cluster:
                 "this node an empty directory, and it can join anew"
             )
         self.register = register
+        check_options(self.node, self.membership, register, self._directory)
         if genesis.databases:
             self.node.config.set("databases", str(genesis.databases), "the cluster")
         view = ClusterView(own_number, genesis.partitions, genesis.replication_factor)
@@ -140,6 +142,9 @@ class Cluster:
             if own_number not in voters:
                 view.set_leader(partition, view.preferred[partition], 0)  # it knows who leads
         self._take_view(view)
+        self._guard = RollbackGuard(
+            self.node, self.membership, self.partitions, self._fs, self._directory, self._tell_peers
+        )
         self.network = self._new_network(genesis, self._introduction())
         self.partitions.network = self.network
         self.network.gate = self.node.gate
@@ -182,6 +187,8 @@ class Cluster:
             "tls_links": has_tls_links(self.node.config),
             "starts": self.membership.starts,
             "run_id": self.membership.run_id,
+            "runs": self.membership.runs,
+            "requirepass": bool(self.node.config["requirepass"]),
             **TOLD,
         }
         _describe(self.view.own, self.members()[self.view.own_number], said)
@@ -191,6 +198,8 @@ class Cluster:
         """Tell clients and peers of announced options that CONFIG SET has changed."""
         if self._has_network:
             self.network.introduce(self._introduction())
+            with contextlib.suppress(OSError):  # a full disk
+                self.membership.keep_requirepass(bool(self.node.config["requirepass"]))
 
     def _new_network(self, genesis: Genesis, introduction: bytes) -> PeerNetwork:
         return PeerNetwork(
@@ -265,6 +274,7 @@ class Cluster:
             "node": self.view.own_number,
             "snapshots": self.comparing.told(),
             "semantics": self.view.semantics,
+            REPORT: self._guard.report(),
         }
         self.network.announce(json.dumps(told).encode())
 
@@ -349,6 +359,7 @@ class Cluster:
     def start(self) -> ClusterRouter | Replica:
         """Take part: stand for elections, or wait to hear who leads. Return what serves clients."""
         partitions, node = self.partitions, self.node
+        self._guard.start()
         partitions.start()
         self.handing_over = HandingOver(partitions, node.runtime)
         calls = NodeCalls(node, self.view.own_number, partitions.send, self.membership.starts)
@@ -376,6 +387,8 @@ class Cluster:
     def tick(self) -> None:
         """One heartbeat interval has passed."""
         self.partitions.tick()
+        self._guard.tick()
+        check_password(self.node, self.membership, self.register)
         if self._one_server is not None:
             self._one_server.tick()
         if self.replacing is not None:
@@ -404,22 +417,8 @@ class Cluster:
     def _take_introduction(
         self, node_id: str, introduction: bytes, connected: bytes, host: str
     ) -> None:
-        """Take a peer's introduction; refuse it if another process has the same node id."""
-        try:
-            said = json.loads(introduction)
-            starts, run_id = int(said["starts"]), str(said["run_id"])
-            other = json.loads(connected)["run_id"] if connected else run_id
-        except (ValueError, KeyError, TypeError):
-            raise Malformed("it does not say who it is") from None
-        if other != run_id:
-            raise CopiedNode(f"another process with node id {node_id} is connected")
-        known = self.membership.peers.get(node_id, {})
-        if (starts, run_id) != (known.get("starts"), known.get("run_id")) and starts <= known.get(
-            "starts", 0
-        ):
-            raise CopiedNode(
-                f"node {node_id} has been started {known['starts']} times, this directory {starts}"
-            )
+        """Take a peer's introduction; refuse it if its directory is a copy."""
+        said = self._guard.admit(node_id, introduction, connected)
         self._seen_at[node_id] = host
         self._note_peer(node_id, said)
 
@@ -439,6 +438,7 @@ class Cluster:
     def _take_announcement(self, body: bytes) -> None:
         try:
             told = json.loads(body)
+            self._guard.handle_report(told.get("node", 0), told.get(REPORT))
             if told.get("version", 0) > self.register.version:
                 self.learn_register(Register.decode(told["register"]))
             else:

@@ -34,6 +34,7 @@ from respkv.node.connection import Connection
 from respkv.node.dispatch import LATER
 from respkv.node.info import info_text, led_entries, master_of, replicas_of
 from respkv.node.open_files import clients_possible
+from respkv.node.option_warnings import warn_of_appendfsync
 from respkv.users.user import DEFAULT
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
@@ -124,6 +125,8 @@ def config_set(session: Connection, argv: Argv) -> Reply:
     _apply(session, names, before)
     for warning in config.take_warnings():
         logger.warning("CONFIG SET: %s", warning)
+    if "appendfsync" in names:
+        warn_of_appendfsync(config)
     if "requirepass" in names:
         session.node.users.password_changed()
     session.node.config_changed()
