@@ -14,6 +14,8 @@ from typing import Any, Self
 import redis
 
 from respkv.config import Config
+from respkv.errors import CommittedEntryConflict
+from respkv.log.damage import ForeignDirectory
 from respkv.replica.peer_codec import PeerMessage
 from respkv.scripts import engine
 from respkv.simulation import stand_ins
@@ -44,14 +46,15 @@ class _Machine(Machine):
         super().__init__(network, number, options)
         self.log: list[str] = []
         self._network = network
-        self._options = {**options, "port": str(PORT_BASE + number)}
+        self.may_exit = False  # a refusal to run is expected, and ends only this process
+        self.options = {**options, "port": str(PORT_BASE + number)}
         self._engine: engine.Engine | None = None
         self._looks = (0, 0)  # at which time, and how many
 
     def boot(self) -> None:
         """Start a new process, which has forgotten CONFIG SET and its scripts."""
         self.config = Config()
-        for name, text in self._options.items():
+        for name, text in self.options.items():
             self.config.set(name, text, "simulation")
         self._engine = None
         super().boot()
@@ -64,6 +67,10 @@ class _Machine(Machine):
         try:
             call()
         except Exception as error:
+            if self.may_exit and isinstance(error, ForeignDirectory | CommittedEntryConflict):
+                self.log.append(str(error))
+                self.crash(power_loss=False)
+                return
             network.failure = network.failure or error
             raise
         finally:
@@ -148,6 +155,18 @@ class SimulatedNode(Node):
 
     def launch(self) -> None:
         self.machine.boot()
+
+    def launch_until_exit(self) -> str:
+        """Start the node, wait until it refuses to run, and return its last log line."""
+        world = self._network.world
+        self.machine.may_exit = True
+        self.launch()
+        deadline = world.now + round(PATIENCE_SECONDS * 1000) * MILLISECOND
+        while self.is_running:
+            assert world.now < deadline, f"the node keeps running:\n{self.log_text()}"
+            world.run_until(world.now + POLL_INTERVAL)
+        self.machine.may_exit = False
+        return self.machine.log[-1]
 
     def kill(self) -> None:
         """End the process as kill -9 does."""
