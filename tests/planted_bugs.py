@@ -136,11 +136,9 @@ BUGS = [
             (
                 """                if self.log.term_at(entry.index) == entry.term:
                     continue  # held already: only a conflict may truncate
-                if entry.index <= self.commit_index:
 """,
                 """                if entry.index <= self.commit_index:
                     continue
-                if entry.index <= self.commit_index:
 """,
             )
         ],
@@ -698,6 +696,60 @@ from respkv.wire.run import encode_command
         "replica/replay.py",
         [("        handler = checked(handler, author, keyspace)\n", "")],
         simulation=REVOKING,
+    ),
+    PlantedBug(
+        "a node without the password joins",
+        "cluster/authentication.py",
+        [("theirs == REQUIREPASS and own in (OPEN, OPEN_BY_FILE)", "False")],
+        test="tests/cluster/test_passwords.py",
+    ),
+    PlantedBug(
+        "a member restarts without its password",
+        "node/member_options.py",
+        [("raise ForeignDirectory(NO_PASSWORD)", "pass")],
+        test="tests/cluster/test_passwords.py",
+    ),
+    PlantedBug(
+        "an emptied aclfile opens the server",
+        "users/file.py",
+        [("return not self._words", "return False")],
+        test="tests/users/test_empty_file.py",
+    ),
+    PlantedBug(
+        "appendfsync everysec without a warning",
+        "node/option_warnings.py",
+        [('if policy != "always":', 'if policy == "no":')],
+        test="tests/cluster/test_option_warnings.py::test_config_set_appendfsync_logs_what_is_lost",
+    ),
+    PlantedBug(
+        "a staging copy dials production",
+        "node/member_options.py",
+        [("if configured and not _overlaps(", "if False and not _overlaps(")],
+        test="tests/cluster/test_rollback.py",
+    ),
+    PlantedBug(
+        "a rolled-back directory is accepted",
+        "cluster/runs.py",
+        [("run.start > reported.start and run.lsn < reported.lsn", "False")],
+        test="tests/cluster/test_rollback.py",
+    ),
+    PlantedBug(
+        "a restart forgets what was committed",
+        "consensus/raft.py",
+        [("max(self.commit_index, self._protected_index)", "self.commit_index")],
+        test="tests/cluster/test_rollback.py",
+    ),
+    PlantedBug(
+        "a follower that lost its tail stays behind",
+        "node/rollback_guard.py",
+        [("            self._probe(number)\n", "            pass\n")],
+        test="tests/cluster/test_rollback.py",
+    ),
+    PlantedBug(
+        "an unsynced position is reported",
+        "node/rollback_guard.py",
+        [('"lsn": lsn,', '"lsn": self._node.runtime.wal.next_lsn - 1,')],
+        test="tests/cluster/test_rollback.py",
     ),
 ]
 

@@ -1,0 +1,39 @@
+"""An aclfile that a failed deployment left empty does not open a server."""
+
+from pathlib import Path
+
+import pytest
+
+from respkv.config import ConfigError
+from respkv.simulation.host import Host
+from respkv.simulation.world import World
+
+CLOSED = {b"default": b"off -@all", b"admin": b"on nopass ~* &* +@all"}
+
+
+def start(file: Path, text: str, stored: dict[bytes, bytes], **options: str) -> bool:
+    """Return whether a node with these stored users and this aclfile asks for a password."""
+    file.write_text(text)
+    users = Host(World(1), 1, {"aclfile": str(file), **options}).node.users
+    users.begin_with(stored)
+    return users.asks_password
+
+
+@pytest.mark.parametrize("text", ["", "\n# generated\n"])
+def test_a_start_is_refused_if_it_would_remove_the_password(tmp_path: Path, text: str) -> None:
+    with pytest.raises(ConfigError, match="declares no users"):
+        start(tmp_path / "acl", text, CLOSED)
+
+
+def test_the_line_that_the_error_names_opens_the_server(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    assert not start(tmp_path / "acl", "user default on nopass ~* &* +@all", CLOSED)
+    assert "no longer needs a password" in caplog.text
+
+
+def test_behind_requirepass_it_is_loaded_with_a_warning(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    assert start(tmp_path / "acl", "", CLOSED, requirepass="secret")
+    assert "removes all users" in caplog.text
