@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.patience import wait_until
+from tests.patience import PATIENCE_SECONDS, wait_until
 from tests.processes.trio import Trio, TrioProcess
 
 pytestmark = pytest.mark.system
@@ -188,12 +188,16 @@ def test_a_directory_of_another_cluster_is_refused(tmp_path: Path) -> None:
     for name in ("first", "second"):
         (tmp_path / name).mkdir()
     with Trio(tmp_path / "first") as first:
-        directory = first.nodes[0].directory
+        directory, old_peers = first.nodes[0].directory, first.nodes[0].peers
     with Trio(tmp_path / "second") as second:
         node = second.nodes[0]
         node.kill()
         shutil.rmtree(node.directory)
         shutil.copytree(directory, node.directory)
+        node.launch()
+        assert node.process.wait(PATIENCE_SECONDS) == 1
+        assert "the options name only" in node.log_text()
+        node.peers = old_peers
         node.launch()
         for other in second.nodes[1:]:
             wait_for_log(other, "is not reached")
