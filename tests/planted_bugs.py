@@ -701,13 +701,15 @@ from respkv.wire.run import encode_command
         "a node without the password joins",
         "cluster/authentication.py",
         [("theirs == REQUIREPASS and own in (OPEN, OPEN_BY_FILE)", "False")],
-        test="tests/cluster/test_passwords.py",
+        test="tests/cluster/test_passwords.py::"
+        "test_a_node_cannot_ask_to_join_until_it_has_a_password",
     ),
     PlantedBug(
         "a member restarts without its password",
         "node/member_options.py",
         [("raise ForeignDirectory(NO_PASSWORD)", "pass")],
-        test="tests/cluster/test_passwords.py",
+        test="tests/cluster/test_passwords.py::"
+        "test_a_password_is_introduced_and_changed_node_by_node_but_not_lost",
     ),
     PlantedBug(
         "an emptied aclfile opens the server",
@@ -725,31 +727,35 @@ from respkv.wire.run import encode_command
         "a staging copy dials production",
         "node/member_options.py",
         [("if configured and not _overlaps(", "if False and not _overlaps(")],
-        test="tests/cluster/test_rollback.py",
+        test="tests/cluster/test_rollback.py::"
+        "test_a_copy_with_the_addresses_of_another_cluster_stops",
     ),
     PlantedBug(
         "a rolled-back directory is accepted",
         "cluster/runs.py",
         [("run.start > reported.start and run.lsn < reported.lsn", "False")],
-        test="tests/cluster/test_rollback.py",
+        test="tests/cluster/test_rollback.py::test_no_number_of_starts_gets_a_rolled_back_node_in",
     ),
     PlantedBug(
         "a restart forgets what was committed",
         "consensus/raft.py",
         [("max(self.commit_index, self._protected_index)", "self.commit_index")],
-        test="tests/cluster/test_rollback.py",
+        test="tests/cluster/test_rollback.py::"
+        "test_the_only_node_with_acknowledged_writes_stops_and_keeps_them",
     ),
     PlantedBug(
         "a follower that lost its tail stays behind",
         "node/rollback_guard.py",
         [("            self._probe(number)\n", "            pass\n")],
-        test="tests/cluster/test_rollback.py",
+        test="tests/cluster/test_rollback.py::"
+        "test_a_follower_that_lost_its_unsynced_tail_catches_up",
     ),
     PlantedBug(
         "an unsynced position is reported",
         "node/rollback_guard.py",
         [('"lsn": lsn,', '"lsn": self._node.runtime.wal.next_lsn - 1,')],
-        test="tests/cluster/test_rollback.py",
+        test="tests/cluster/test_rollback.py::"
+        "test_a_follower_that_lost_its_unsynced_tail_catches_up",
     ),
 ]
 
