@@ -12,7 +12,7 @@ from respkv.log.files import FileSystem, join
 NAME: Final = "applying"
 _MACHINE_START_BYTES: Final = 64
 _PARTITIONS_MAX: Final = 1025  # the last is for the metadata group, whose number is higher
-_CELLS: Final = 8  # of 64 bits, for each partition
+_CELLS: Final = 8  # of 64 bits, for each partition; earlier releases read the same layout
 _FILE_BYTES: Final = _MACHINE_START_BYTES + _PARTITIONS_MAX * _CELLS * 8
 
 # The cells of a partition.
@@ -23,6 +23,7 @@ FATAL: Final = 3  # the entry that the last process to get there has crashed in
 DEATHS: Final = 4  # how many processes have crashed in it
 DIFFERS: Final = 5  # 1: the state here differs from that of most voters
 LOG_TIME_ORIGIN: Final = 6  # log time minus the machine's monotonic clock; 0: unknown
+COMMITTED: Final = 7  # the last entry in this log known to be committed (`node/rollback_guard.py`)
 
 
 class ApplyMarks:

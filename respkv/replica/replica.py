@@ -11,9 +11,14 @@ from typing import Final
 from respkv.consensus.messages import Message
 from respkv.consensus.raft import LEADER
 from respkv.entry import COMMANDS, FORWARDED, Entry
-from respkv.errors import CommandError, InvariantViolation, NotLeader, NotReady
+from respkv.errors import (
+    CommandError,
+    InvariantViolation,
+    NotLeader,
+    NotReady,
+)
 from respkv.keyspace.keyspace import Keyspace
-from respkv.log.apply_marks import APPLIED, APPLYING, DIFFERS
+from respkv.log.apply_marks import APPLIED, APPLYING, COMMITTED, DIFFERS
 from respkv.replica.batch import AWAITED_READ, LOCAL, Batch, count_commands
 from respkv.replica.forwarding import with_origin
 from respkv.replica.handing_on import HandingOn
@@ -32,7 +37,11 @@ class Replica(HandingOn):
         """Take one message of a peer."""
         if self._is_running():
             return  # as if the message were lost: the running batch has the next log index
-        self.raft.step(message)
+        try:
+            self.raft.step(message)
+        except InvariantViolation as violation:  # else only the peer's connection would end
+            self._runtime.fail(violation)
+            return
         self._log_writer.touch(self)
 
     def tick(self) -> None:
@@ -178,6 +187,8 @@ class Replica(HandingOn):
             self._propose_batch()
         self._start_round()
         self._drain_raft()
+        if self.raft.stored_commit_index > self.fatal.marks[COMMITTED]:
+            self.fatal.marks[COMMITTED] = self.raft.stored_commit_index
         if self.raft.role != LEADER:
             self._tell_leader()  # clients refused below are redirected to it
         self._apply_committed()
