@@ -1,7 +1,9 @@
 """The scripts a node knows by name, for EVALSHA; each node has its own, as in Redis."""
 
+from collections import OrderedDict
 from contextlib import suppress
 from sys import getsizeof
+from typing import Final
 
 from respkv.commands.table import READONLY, Argv, Command, lookup
 from respkv.errors import CommandError, InvariantViolation
@@ -11,14 +13,22 @@ from respkv.scripts.engine import engine
 from respkv.scripts.program import COMPATIBLE, NO_WRITES, flags_of, sha_of
 from respkv.wire.reply import Reply
 
+EVAL_SCRIPTS_MAX: Final = 500  # as in Redis 7.4
+
 
 class ScriptCache:
-    """Texts by their SHA1, in lower case."""
+    """Script sources by their SHA1, in lower case.
+
+    Scripts from SCRIPT LOAD are pinned until SCRIPT FLUSH. Those that only EVAL has sent are
+    evicted, least recently used first, beyond `EVAL_SCRIPTS_MAX`.
+    """
 
     def __init__(self) -> None:
         self._texts: dict[bytes, bytes] = {}
-        self._known: set[bytes] = set()  # the texts themselves
+        self._pinned: set[bytes] = set()  # sources, so that EVAL need not compute a SHA1
+        self._evictable: OrderedDict[bytes, bytes] = OrderedDict()  # source → SHA1, oldest first
         self.bytes = 0
+        self.evicted = 0
         self._read, self._write = _by_name(b"EVAL_RO"), _by_name(b"EVAL")
         # The handlers that run for EVALSHA, with the names that clients have used.
         self.handlers = {self._read.handler: "evalsha_ro", self._write.handler: "evalsha"}
@@ -27,16 +37,21 @@ class ScriptCache:
         return len(self._texts)
 
     def load(self, text: bytes) -> bytes:
-        """Keep a script and return its name.
+        """Pin a script and return its SHA1.
 
         Raises:
             CommandError: it does not compile.
         """
+        sha = self._add(text)
+        self._evictable.pop(text, None)
+        self._pinned.add(self._texts[sha])
+        return sha
+
+    def _add(self, text: bytes) -> bytes:
         sha = sha_of(text)
         if sha not in self._texts:
             engine().script(text)
             self._texts[sha] = text
-            self._known.add(text)
             self.bytes += getsizeof(sha) + getsizeof(text)
         return sha
 
@@ -47,12 +62,20 @@ class ScriptCache:
     def flush(self) -> None:
         """Forget all scripts."""
         self._texts.clear()
-        self._known.clear()
+        self._pinned.clear()
+        self._evictable.clear()
         self.bytes = 0
 
     def text_of(self, sha: bytes) -> bytes | None:
-        """Return the script of that name."""
-        return self._texts.get(sha) or self._texts.get(sha.lower())
+        """Return the script of that name, which counts as a use of it."""
+        text = self._texts.get(sha) or self._texts.get(sha.lower())
+        if text is not None and text in self._evictable:
+            self._evictable.move_to_end(text)
+        return text
+
+    def is_pinned(self, text: bytes) -> bool:
+        """Return whether the script came from SCRIPT LOAD."""
+        return text in self._pinned
 
     def with_text(self, command: Command, argv: Argv) -> tuple[Command, Argv]:
         """Return the command that runs for EVAL or EVALSHA: EVAL with the script's text.
@@ -84,9 +107,16 @@ class ScriptCache:
 
     def load_if_correct(self, text: bytes) -> None:
         """Keep the text of an EVAL; if it does not compile, EVAL itself tells the client."""
-        if text not in self._known:
+        if text in self._evictable:
+            self._evictable.move_to_end(text)
+        elif text not in self._pinned:
             with suppress(CommandError):
-                self.load(text)
+                self._evictable[text] = self._add(text)
+            if len(self._evictable) > EVAL_SCRIPTS_MAX:
+                oldest, sha = self._evictable.popitem(last=False)
+                del self._texts[sha]
+                self.bytes -= getsizeof(sha) + getsizeof(oldest)
+                self.evicted += 1
 
     def by_text(self, command: Command, argv: Argv, text: bytes) -> tuple[Command, Argv]:
         """Return EVAL of a text in place of EVALSHA."""
