@@ -188,6 +188,7 @@ def _stats(node: Node) -> Fields:
         "expired_keys": sum([keyspace.expired for keyspace in keyspaces]),
         "evicted_keys": sum([keyspace.evicted for keyspace in keyspaces]),
         "evicted_clients": 0,
+        "evicted_scripts": node.scripts.evicted,
         "keyspace_hits": sum([keyspace.hits for keyspace in keyspaces]),
         "keyspace_misses": sum([keyspace.misses for keyspace in keyspaces]),
         "pubsub_channels": len(node.pubsub.subscribers[CHANNEL]),

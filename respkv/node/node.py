@@ -435,6 +435,7 @@ class Node:
         self.usage.reset()
         self.errors.clear()
         self.error_replies = 0
+        self.scripts.evicted = 0
         for replica in self.replicas():
             keyspace = replica.keyspace
             keyspace.hits = keyspace.misses = keyspace.expired = keyspace.evicted = 0

@@ -5,6 +5,7 @@ answer soon is left out.
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 from respkv.commands.table import SCRIPT, Command, resolve
@@ -28,6 +29,7 @@ PAUSE_AGAIN_SECONDS: Final = 0.05  # while there is no leader
 
 # What nodes ask and tell each other, besides the commands below.
 SCRIPT_TEXT: Final = b"SCRIPT-TEXT"
+WITH_PIN: Final = b"WITH-PIN"  # its option: a pinned script comes in an array; 0.2.0 ignores it
 PAUSED_NODES: Final = b"PAUSED-NODES"
 STATE: Final = b"STATE"
 SUBSCRIBERS: Final = b"SUBSCRIBERS"
@@ -215,13 +217,16 @@ class OneServer:
             for text in texts.values():
                 if isinstance(text, bytes):
                     scripts.load_if_correct(text)
+                elif isinstance(text, list) and isinstance(text[0], bytes):
+                    with suppress(CommandError):
+                        scripts.load(text[0])
             self._sought_in_vain = b"" if scripts.knows(name) else name
             client.go_on()
             self._sought_in_vain = b""
 
         self._node.usage.call(command.display_name, -1)  # it is counted again when it runs
         client.wait_with([argv])
-        self._ask(self._view.others_reached(), [SCRIPT_TEXT, name], told)
+        self._ask(self._view.others_reached(), [SCRIPT_TEXT, name, WITH_PIN], told)
         return True
 
     # --- questions ---------------------------------------------------------------------------
@@ -230,7 +235,9 @@ class OneServer:
         """Run a command for a node, perhaps this one."""
         verb = argv[0]
         if verb == SCRIPT_TEXT:
-            answered(self._node.scripts.text_of(argv[1]))
+            text = self._node.scripts.text_of(argv[1])
+            is_pinned = text is not None and self._node.scripts.is_pinned(text)
+            answered([text] if is_pinned and argv[2:] == [WITH_PIN] else text)
         elif verb == SUBSCRIBERS:
             self._news.take(node, int(argv[1]), argv[2] == b"1", argv[3:])
         elif verb == SUBSCRIBERS_WANTED:
