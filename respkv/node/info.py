@@ -382,6 +382,7 @@ def _respkv(node: Node) -> Fields:
         "publications_sent": published.sent,
         "publications_received": published.received,
         "publications_dropped": published.dropped,
+        **node.alarms.info_fields(),
         **{
             f"follower_{found.node}": f"partitions={found.partitions},"
             f"lag_entries={found.lag_entries},lag_seconds={found.lag_seconds}"

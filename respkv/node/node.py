@@ -22,6 +22,7 @@ from respkv.keyspace.libraries import Function, Libraries
 from respkv.keyspace.limits import Limits
 from respkv.keyspace.usage import Usage
 from respkv.network.gate import Gate
+from respkv.node.alarms import Alarms
 from respkv.node.asker import Asker
 from respkv.node.audience import Audience
 from respkv.node.certificates import Certificates
@@ -134,6 +135,7 @@ class Node:
         self.client_ids: Iterator[int] = count(1)
         self._answering: list[Session] = []
         self.loop = loop
+        self.alarms = Alarms()
         self.gate = Gate()
         self.pubsub = PubSub()
         self.scripts = ScriptCache()

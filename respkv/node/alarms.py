@@ -1,0 +1,39 @@
+"""Conditions of a node that need an operator: logged when they change, and shown in INFO.
+
+`respkv cluster check`, `respkv cluster status` and the HTTP status report every alarm of every
+node as a problem.
+"""
+
+import logging
+from typing import Final
+
+logger = logging.getLogger("respkv")
+
+INFO_PREFIX: Final = "alarm_"
+
+
+class Alarms:
+    """The active alarms of one node. Setting and clearing are cheap enough for every tick."""
+
+    def __init__(self) -> None:
+        self.active: dict[str, str] = {}  # text by name
+
+    def set(self, name: str, text: str) -> None:
+        """Raise an alarm, or update its text. Only raising it is logged.
+
+        `name` is a lowercase identifier such as `disk_stalled`. `text` names the cause and a next
+        step, and may hold a number that changes. Tools show it after the node's address.
+        """
+        if name not in self.active:
+            logger.warning("alarm %s: %s", name, text)
+        self.active[name] = text
+
+    def clear(self, name: str) -> None:
+        """End an alarm; do nothing if it is not active."""
+        if self.active.pop(name, None) is not None:
+            logger.info("alarm %s cleared", name)
+
+    def info_fields(self) -> dict[str, object]:
+        """Return the fields for INFO: `alarms` counts them, and `alarm_NAME` holds each text."""
+        texts = {INFO_PREFIX + name: text for name, text in sorted(self.active.items())}
+        return {"alarms": len(texts), **texts}
