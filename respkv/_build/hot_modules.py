@@ -28,7 +28,7 @@ OTHERS = {
         *("dump", "hash", "limits", "list", "list_block", "order", "set", "slots", "stream"),
         *("values", "waiters", "zset"),
     ),
-    "log/": ("direct", "partition", "records", "segment", "wal"),
+    "log/": ("batch_reader", "direct", "entry_index", "partition", "records", "segment", "wal"),
     "network/": (
         *("gate", "outlet", "peer_link", "peer_network", "peer_protocol", "peer_queue"),
         *("publications", "tls_transport"),

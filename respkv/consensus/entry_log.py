@@ -1,17 +1,41 @@
-"""The log in memory: the entries after the last snapshot, and how many of them went to the disk."""
+"""Raft's view of the log: the term of every entry after the snapshot, and the newest entries.
+
+Older entries are evicted from memory. Raft never reads them back: its owner does.
+"""
+
+from bisect import bisect_left
+from typing import Final
 
 from respkv.entry import Entry
 from respkv.errors import InvariantViolation
 
+ENTRY_OVERHEAD_BYTES: Final = 200  # the object, its numbers and the header of its payload
+
 
 class EntryLog:
-    """Entries `first_index` .. `last_index`; (base_index, base_term) is the one before them."""
+    """Entries `first_index` .. `last_index`; (base_index, base_term) is the one before them.
 
-    def __init__(self, base_index: int, base_term: int, entries: list[Entry]) -> None:
+    Those after `evicted_index` are cached in memory.
+    """
+
+    def __init__(
+        self, base_index: int, base_term: int, entries: list[Entry], on_disk: bool = False
+    ) -> None:
+        """With `on_disk` nothing is cached, and `entries` need only hold the last of each term."""
         self.base_index = base_index
         self.base_term = base_term
-        self._entries = entries
-        self._handed_over = base_index + len(entries)  # last index that `take_unwritten` returned
+        self.evicted_index = base_index
+        self.cached_bytes = 0
+        self._entries: list[Entry] = []
+        # The evicted entries as runs of one term: the last index of each run, and its term.
+        self._run_ends: list[int] = []
+        self._run_terms: list[int] = []
+        for entry in entries:
+            if on_disk:
+                self._note_evicted(entry.index, entry.term)
+            else:
+                self.append(entry)
+        self._handed_over = self.last_index  # last index that `take_unwritten` returned
 
     @property
     def first_index(self) -> int:
@@ -21,45 +45,48 @@ class EntryLog:
     @property
     def last_index(self) -> int:
         """Index of the last entry."""
-        return self.base_index + len(self._entries)
+        return self.evicted_index + len(self._entries)
 
     @property
     def last_term(self) -> int:
         """Term of the last entry."""
-        return self._entries[-1].term if self._entries else self.base_term
+        return self._entries[-1].term if self._entries else self.term_at(self.evicted_index)
 
     def term_at(self, index: int) -> int:
         """Return the term of the entry at `index`, 0 when it is not held."""
-        if index == self.base_index:
-            return self.base_term
-        position = index - self.base_index - 1
-        return self._entries[position].term if 0 <= position < len(self._entries) else 0
+        position = index - self.evicted_index - 1
+        if position >= 0:
+            return self._entries[position].term if position < len(self._entries) else 0
+        if index <= self.base_index:
+            return self.base_term if index == self.base_index else 0
+        return self._run_terms[bisect_left(self._run_ends, index)]
 
     def slice(self, first: int, last: int) -> list[Entry]:
-        """Return entries first..last, both included."""
-        base = self.base_index + 1
+        """Return the cached entries first..last, both included."""
+        base = self.evicted_index + 1
+        if first < base:
+            raise InvariantViolation(f"entry {first} is not in memory; {base} is the first")
         return self._entries[first - base : last - base + 1]
-
-    def batch(self, first: int, entries_max: int, bytes_max: int) -> tuple[list[Entry], int]:
-        """Return entries from `first` on, and their payload bytes; a single one may be larger."""
-        entries: list[Entry] = []
-        size = 0
-        for entry in self.slice(first, first + entries_max - 1):
-            size += len(entry.payload)
-            if entries and size > bytes_max:
-                return entries, size - len(entry.payload)
-            entries.append(entry)
-        return entries, size
 
     def append(self, entry: Entry) -> None:
         """Add an entry at the end."""
         self._entries.append(entry)
+        self.cached_bytes += _bytes_of(entry)
 
     def truncate(self, index: int) -> None:
         """Drop the entries from `index` on: they conflict with a newer leader's log."""
         if index <= self.base_index:
             raise InvariantViolation(f"truncating {index}, which a snapshot covers")
-        del self._entries[index - self.base_index - 1 :]
+        position = max(index - self.evicted_index - 1, 0)
+        for entry in self._entries[position:]:
+            self.cached_bytes -= _bytes_of(entry)
+        del self._entries[position:]
+        if index <= self.evicted_index:
+            term = self.term_at(index - 1)
+            kept = bisect_left(self._run_ends, index - 1)
+            del self._run_ends[kept:]
+            del self._run_terms[kept:]
+            self._note_evicted(index - 1, term)
         self._handed_over = min(self._handed_over, index - 1)
 
     def take_unwritten(self) -> list[Entry]:
@@ -68,15 +95,34 @@ class EntryLog:
         self._handed_over = self.last_index
         return entries
 
+    def evict(self, last: int, bytes_max: int) -> None:
+        """Evict the oldest entries until `bytes_max` are cached, but none after index `last`."""
+        count = 0
+        for entry in self._entries:
+            if entry.index > last or self.cached_bytes <= bytes_max:
+                break
+            self.cached_bytes -= _bytes_of(entry)
+            self._note_evicted(entry.index, entry.term)
+            count += 1
+        del self._entries[:count]
+
     def compact(self, index: int) -> None:
         """Drop the entries up to `index`, which becomes the base."""
         if index <= self.base_index:
             return
         if index > self.last_index:
             raise InvariantViolation(f"compacting {index} of a log that ends at {self.last_index}")
-        base_term = self.term_at(index)
-        del self._entries[: index - self.base_index]
-        self.base_index, self.base_term = index, base_term
+        self.base_index, self.base_term = index, self.term_at(index)
+        count = index - self.evicted_index
+        if count > 0:
+            for position in range(count):
+                self.cached_bytes -= _bytes_of(self._entries[position])
+            del self._entries[:count]
+            self.evicted_index = index
+        if self._run_ends:
+            covered = bisect_left(self._run_ends, index + 1)
+            del self._run_ends[:covered]
+            del self._run_terms[:covered]
         self._handed_over = max(self._handed_over, index)
 
     def restart(self, index: int, term: int) -> None:
@@ -85,5 +131,20 @@ class EntryLog:
             self.compact(index)
             return
         self._entries = []
+        self._run_ends = []
+        self._run_terms = []
+        self.cached_bytes = 0
         self.base_index, self.base_term = index, term
-        self._handed_over = index
+        self.evicted_index = self._handed_over = index
+
+    def _note_evicted(self, index: int, term: int) -> None:
+        if self._run_terms and self._run_terms[-1] == term:
+            self._run_ends[-1] = index
+        else:
+            self._run_ends.append(index)
+            self._run_terms.append(term)
+        self.evicted_index = index
+
+
+def _bytes_of(entry: Entry) -> int:
+    return len(entry.payload) + ENTRY_OVERHEAD_BYTES

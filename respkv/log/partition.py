@@ -1,7 +1,11 @@
 """What the log says about one partition: when it is read back, and while it is written."""
 
-from respkv.entry import CONFIGURATION, Entry
+from bisect import bisect_left
+
+from respkv.entry import CONFIGURATION, NOOP, VOID, Entry
 from respkv.errors import InvariantViolation
+from respkv.log.batch_reader import SegmentFile
+from respkv.log.entry_index import EntryIndex
 from respkv.log.records import (
     Batch,
     Checkpoint,
@@ -34,36 +38,58 @@ def _forget_before(known: Configurations, snapshot_index: int) -> None:
         del known[0]
 
 
-class RecoveredPartition:
-    """One partition's durable state; `entries` follow its snapshot without a gap."""
+def _index_of(entry: Entry) -> int:
+    return entry.index
 
-    def __init__(self) -> None:
+
+class RecoveredPartition:
+    """One partition's durable state. Its entries follow the snapshot without a gap, on disk."""
+
+    def __init__(self, partition: int) -> None:
         self.term = 0
         self.vote = 0
         self.snapshot_index = 0
         self.snapshot_term = 0
-        self.entries: list[Entry] = []
-        self.base_index = 0  # index of the entry before `entries[0]`
+        self.entry_index = EntryIndex(partition)
+        # What Raft must know of the entries: those of the kinds CONFIGURATION and VOID, and the
+        # last one of each term, without its payload.
+        self.outline: list[Entry] = []
         self.configurations: Configurations = []
+
+    @property
+    def base_index(self) -> int:
+        """Index of the entry before the first."""
+        return self.entry_index.base_index
 
     @property
     def last_index(self) -> int:
         """Index of the last entry."""
-        return self.base_index + len(self.entries)
+        return self.entry_index.last_index
+
+    @property
+    def entries(self) -> list[Entry]:
+        """All entries, read from disk at once: for tools, not for a server."""
+        return list(self.entry_index.read_all(self.base_index + 1, self.last_index))
+
+    def term_at(self, index: int) -> int:
+        """Return the term of the entry at `index`, 0 if the log does not hold it."""
+        if not self.base_index < index <= self.last_index:
+            return 0
+        return self.outline[bisect_left(self.outline, index, key=_index_of)].term
 
     @property
     def lacks_entries(self) -> bool:
         """Whether entries after the snapshot were in segments that are gone."""
         return self.base_index > self.snapshot_index
 
-    def apply(self, record: Record) -> None:
-        """Take one record, in LSN order.
+    def apply(self, record: Record, segment: SegmentFile, offset: int) -> None:
+        """Take one record of the batch at `offset`, in LSN order.
 
         Raises:
             ValueError: the record contradicts an earlier one.
         """
         if isinstance(record, LoggedEntry):
-            self._append(record.entry)
+            self._append(record.entry, segment, offset)
         elif isinstance(record, HardState):
             self.term, self.vote = record.term, record.vote
         elif isinstance(record, SnapshotMark):
@@ -74,41 +100,46 @@ class RecoveredPartition:
             _put(self.configurations, record.index, record.payload)
             _forget_before(self.configurations, self.snapshot_index)
 
-    def _append(self, entry: Entry) -> None:
-        if entry.index > self.last_index + 1 or entry.index <= self.snapshot_index:
-            raise ValueError(f"entry {entry.index} does not follow {self.last_index}")
-        if entry.index <= self.base_index:
-            # The entry replaces others whose segment was recycled, or was copied forward out of it.
-            self.base_index = entry.index - 1
-            self.entries = []
-        del self.entries[entry.index - self.base_index - 1 :]
-        _take_back(self.configurations, entry.index)
+    def _append(self, entry: Entry, segment: SegmentFile, offset: int) -> None:
+        index, outline = entry.index, self.outline
+        if index > self.last_index + 1 or index <= self.snapshot_index:
+            raise ValueError(f"entry {index} does not follow {self.last_index}")
+        if index <= self.last_index:
+            # Also before the base: the entry replaces others whose segment was recycled, or was
+            # copied forward out of it.
+            term = self.term_at(index - 1)
+            del outline[bisect_left(outline, index, key=_index_of) :]
+            if term and not (outline and outline[-1].index == index - 1):
+                outline.append(Entry(term, index - 1, 0, b"", NOOP))
+        if outline and outline[-1].kind == NOOP and outline[-1].term == entry.term:
+            outline.pop()
+        outline.append(entry if entry.kind in (CONFIGURATION, VOID) else entry.without_payload())
+        self.entry_index.add(index, segment, offset)
+        _take_back(self.configurations, index)
         if entry.kind == CONFIGURATION:
-            self.configurations.append((entry.index, entry.payload))
-        self.entries.append(entry)
+            self.configurations.append((index, entry.payload))
 
     def _cover(self, mark: SnapshotMark) -> None:
         if mark.restarts:
-            self.entries = []
+            self.outline = []
             self.configurations = []
-            self.base_index = mark.index
+            self.entry_index.restart(mark.index)
         elif mark.index > self.base_index:
-            position = mark.index - self.base_index - 1
-            if position >= len(self.entries) or self.entries[position].term != mark.term:
+            if mark.index > self.last_index or self.term_at(mark.index) != mark.term:
                 raise ValueError(f"a snapshot of {mark.term}.{mark.index}, which is not an entry")
-            del self.entries[: position + 1]
-            self.base_index = mark.index
+            del self.outline[: bisect_left(self.outline, mark.index + 1, key=_index_of)]
+            self.entry_index.compact(mark.index)
         if mark.index > self.snapshot_index:
             self.snapshot_index, self.snapshot_term = mark.index, mark.term
             _forget_before(self.configurations, mark.index)
 
     def _check(self, checkpoint: Checkpoint) -> None:
         """Start from a checkpoint, or compare it with the state replayed up to here."""
-        if not (self.base_index or self.entries or self.term or self.snapshot_index):
+        if not (self.last_index or self.term or self.snapshot_index):
             self.term, self.vote = checkpoint.term, checkpoint.vote
             self.snapshot_index = checkpoint.snapshot_index
             self.snapshot_term = checkpoint.snapshot_term
-            self.base_index = checkpoint.last_index
+            self.entry_index.restart(checkpoint.last_index)
             return
         said = (
             checkpoint.term,
@@ -122,7 +153,9 @@ class RecoveredPartition:
             raise ValueError(f"a checkpoint says {said}, the log before it {found}")
 
 
-def replay(partitions: dict[int, RecoveredPartition], batch: Batch) -> list[Record]:
+def replay(
+    partitions: dict[int, RecoveredPartition], segment: SegmentFile, batch: Batch
+) -> list[Record]:
     """Apply a batch's records to their partitions, and return them.
 
     Raises:
@@ -138,13 +171,13 @@ def replay(partitions: dict[int, RecoveredPartition], batch: Batch) -> list[Reco
             continue
         partition = partitions.get(number)
         if partition is None:
-            partition = partitions[number] = RecoveredPartition()
-        partition.apply(record)
+            partition = partitions[number] = RecoveredPartition(number)
+        partition.apply(record, segment, batch.offset)
     return records
 
 
 class LoggedPartition:
-    """What the next checkpoint says of a partition; of its entries only the terms are kept."""
+    """What the next checkpoint says of a partition; of its entries only terms and places."""
 
     def __init__(self, partition: int, recovered: RecoveredPartition) -> None:
         self.partition = partition
@@ -152,14 +185,17 @@ class LoggedPartition:
         self.vote = recovered.vote
         self.snapshot_index = recovered.snapshot_index
         self.snapshot_term = recovered.snapshot_term
-        self.last_index = recovered.base_index
+        self.last_index = recovered.last_index
+        self.entry_index = recovered.entry_index.copy()
         self.added_index = 0  # last index added to the next batch, 0: none
         self.dropped = False  # the next batch drops the partition
         self._base_index = recovered.base_index
         self._runs: list[tuple[int, int]] = []  # (first index, term) where the term changes
         self._configurations: Configurations = list(recovered.configurations)
-        if recovered.entries:
-            self.take_entries(recovered.entries)
+        first = recovered.base_index + 1
+        for entry in recovered.outline:
+            self._runs.append((first, entry.term))
+            first = entry.index + 1
 
     def checkpoint(self) -> list[bytes]:
         """Return the records that describe the current state."""
@@ -199,8 +235,8 @@ class LoggedPartition:
             )
         self.added_index = entries[-1].index
 
-    def take_entries(self, entries: list[Entry]) -> None:
-        """Add entries; they replace all from the first one's index on."""
+    def take_entries(self, entries: list[Entry], segment: SegmentFile, offset: int) -> None:
+        """Add entries of the batch at `offset`; they replace all from the first one's index on."""
         first = entries[0].index
         runs = self._runs
         if first <= self._base_index:
@@ -215,6 +251,7 @@ class LoggedPartition:
         self.last_index = entries[-1].index
         _take_back(self._configurations, first)
         for entry in entries:
+            self.entry_index.add(entry.index, segment, offset)
             if entry.kind == CONFIGURATION:
                 self._configurations.append((entry.index, entry.payload))
 
@@ -225,6 +262,8 @@ class LoggedPartition:
             self.last_index = index
             self._runs = []
             self._configurations = []
+            self.entry_index.restart(index)
+        self.entry_index.compact(index)
         self._base_index = max(self._base_index, index)
         if index > self.snapshot_index:
             self.snapshot_index, self.snapshot_term = index, term

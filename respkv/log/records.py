@@ -203,13 +203,16 @@ class Batch:
         self.count = count
 
 
-def unpack_batch(data: bytes, offset: int, salt: int) -> Batch | None:
-    """Return the batch at `offset` of a segment's bytes, None if there is no valid one."""
-    start = offset + BATCH_HEADER.size
+def unpack_batch(data: bytes, offset: int, salt: int, data_at: int = 0) -> Batch | None:
+    """Return the batch at `offset` of a segment, None if there is no valid one.
+
+    `data` holds the segment's bytes from `data_at` on.
+    """
+    start = offset - data_at + BATCH_HEADER.size
     if start > len(data):
         return None
     magic, checksum, batch_salt, lsn, durable_lsn, size, count = BATCH_HEADER.unpack_from(
-        data, offset
+        data, offset - data_at
     )
     if magic != BATCH_MAGIC or batch_salt != salt or start + size > len(data):
         return None
@@ -217,7 +220,7 @@ def unpack_batch(data: bytes, offset: int, salt: int) -> Batch | None:
     checked = _BATCH_CHECKED.pack(offset, salt, lsn, durable_lsn, size, count)
     if checksum != crc32(records, crc32(checked)):
         return None
-    end = start + size + (-size % BATCH_ALIGNMENT)
+    end = data_at + start + size + (-size % BATCH_ALIGNMENT)
     return Batch(offset, end, lsn, durable_lsn, records, count)
 
 
@@ -228,12 +231,24 @@ def unpack_records(data: bytes) -> list[Record]:
         ValueError: this version does not know a record's type, or a record is malformed.
     """
     try:
-        return _unpack_records(data)
+        return _unpack_records(data, -1)
     except struct.error as error:
         raise ValueError(f"a record is longer than its batch: {error}") from error
 
 
-def _unpack_records(data: bytes) -> list[Record]:
+def entries_of(data: bytes, partition: int) -> list[Entry]:
+    """Return a partition's entries in a batch's records, without those that the batch replaces."""
+    entries: list[Entry] = []
+    for record in _unpack_records(data, partition):
+        if isinstance(record, LoggedEntry):
+            while entries and entries[-1].index >= record.entry.index:
+                entries.pop()
+            entries.append(record.entry)
+    return entries
+
+
+def _unpack_records(data: bytes, entries_only_of: int) -> list[Record]:
+    """Skip the entries of other partitions, unless `entries_only_of` is -1."""
     records: list[Record] = []
     at = 0
     while at < len(data):
@@ -243,6 +258,9 @@ def _unpack_records(data: bytes) -> list[Record]:
                 ENTRY_HEAD.unpack_from(data, at)
             )
             at += ENTRY_HEAD.size
+            if entries_only_of >= 0 and partition != entries_only_of:
+                at += size
+                continue
             payload = data[at : at + size]
             if len(payload) != size:
                 raise ValueError(f"entry {index} is longer than its batch")

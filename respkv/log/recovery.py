@@ -3,6 +3,7 @@
 The rules are those of `DESIGN.md` beside this file.
 """
 
+from respkv.log.batch_reader import SegmentFile
 from respkv.log.damage import LogDamaged
 from respkv.log.files import FileSystem, join
 from respkv.log.partition import RecoveredPartition, replay
@@ -63,8 +64,9 @@ class Recovery:
         for batch in (*segment.batches, *segment.later):
             self.durable_lsn = max(self.durable_lsn, batch.durable_lsn)
         if self._cut is None and segment.batches and self._continues(segment):
+            file = SegmentFile(self._fs, path, segment.salt)
             for batch in segment.batches:
-                self._replay(segment, batch, path)
+                self._replay(segment, batch, file)
             self.segments.append(segment)
         else:
             self.unused.append(name)
@@ -83,9 +85,9 @@ class Recovery:
         self._cut = (join(self._directory, last.name), last.end)
         return False
 
-    def _replay(self, segment: Segment, batch: Batch, path: str) -> None:
+    def _replay(self, segment: Segment, batch: Batch, file: SegmentFile) -> None:
         try:
-            for record in replay(self.partitions, batch):
+            for record in replay(self.partitions, file, batch):
                 number = record.partition
                 if isinstance(record, LoggedEntry):
                     entry = record.entry
@@ -98,7 +100,7 @@ class Recovery:
                 ):
                     self._forget(segment, number)
         except ValueError as error:
-            raise LogDamaged(path, batch.offset, f"batch {batch.lsn}: {error}") from error
+            raise LogDamaged(file.path, batch.offset, f"batch {batch.lsn}: {error}") from error
         self.last_lsn = batch.lsn
 
     def _forget(self, segment: Segment, partition: int) -> None:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from respkv.entry import NOOP
+from respkv.log.batch_reader import SegmentFile
 from respkv.log.damage import LogDamaged
 from respkv.log.directory import has_identity, write_identity
 from respkv.log.files import FileSystem, join
@@ -155,9 +156,10 @@ def _keep(fs: FileSystem, directory: str, names: list[str], plan: SalvagePlan) -
         segment = mend_segment(fs, directory, name)
         if not segment.batches or (next_lsn and segment.first_lsn != next_lsn):
             break
+        file = SegmentFile(fs, join(directory, name), segment.salt)
         for position, batch in enumerate(segment.batches):
             try:
-                replay(partitions, batch)
+                replay(partitions, file, batch)
             except ValueError:
                 segment.end = batch.offset
                 segment.later = [*segment.batches[position:], *segment.later]
@@ -193,10 +195,7 @@ def _mark(
     if not names or names[-1].index < found.base_index:
         return None
     newest = names[-1]
-    behind = newest.index - found.base_index
-    fits = behind == 0 or (
-        behind <= len(found.entries) and found.entries[behind - 1].term == newest.term
-    )
+    fits = newest.index == found.base_index or found.term_at(newest.index) == newest.term
     return SnapshotMark(number, newest.index, newest.term, restarts=not fits)
 
 

@@ -2,10 +2,13 @@
 
 import struct
 from collections.abc import Iterator
+from contextlib import closing
 from typing import Final
 
 from respkv.entry import VOID, Entry
+from respkv.log.batch_reader import BatchReader, SegmentFile
 from respkv.log.damage import LogDamaged
+from respkv.log.entry_index import EntryIndex
 from respkv.log.files import FileSystem, join
 from respkv.log.records import (
     BATCH_ALIGNMENT,
@@ -14,10 +17,9 @@ from respkv.log.records import (
     SALT_AT,
     SEGMENT_HEADER,
     Batch,
-    LoggedEntry,
     SegmentHeader,
+    entries_of,
     unpack_batch,
-    unpack_records,
     unpack_segment_header,
 )
 
@@ -151,22 +153,32 @@ def _later_batches(data: bytes, after: int, salt: int) -> Iterator[Batch]:
         at = data.find(needle, at + 1)
 
 
-def read_closed(fs: FileSystem, directory: str, names: list[str]) -> Iterator[Segment]:
-    """Yield closed segments, all of which were synced, with one in memory at a time.
+def _closed_batches(
+    fs: FileSystem, directory: str, names: list[str]
+) -> Iterator[tuple[SegmentFile, Batch]]:
+    """Yield the batches of closed segments, all of which were synced, one in memory at a time.
 
     Raises:
-        LogDamaged: a batch is missing.
+        LogDamaged: a batch before the last segment's is missing.
     """
     expected_lsn = 0
+    end = (directory, 0)  # of the batches so far
     for name in names:
-        segment = read_segment(fs, directory, name)
         path = join(directory, name)
-        if segment.later or not segment.batches:
-            raise LogDamaged(path, segment.end, "a batch of a closed segment does not fit")
-        if expected_lsn and segment.first_lsn != expected_lsn:
-            raise LogDamaged(path, 0, f"it begins with batch {segment.first_lsn}")
-        expected_lsn = segment.batches[-1].lsn + 1
-        yield segment
+        file = fs.open(path)
+        header = unpack_segment_header(file.read_at(0, SEGMENT_HEADER.size))
+        file.close()
+        if header is None or header.number != segment_number(name):
+            raise LogDamaged(path, 0, "its header is not readable")
+        if expected_lsn and header.first_lsn != expected_lsn:
+            raise LogDamaged(*end, f"batch {expected_lsn} of a closed segment does not fit")
+        expected_lsn, offset = header.first_lsn, FIRST_BATCH_AT
+        segment = SegmentFile(fs, path, header.salt)
+        with closing(BatchReader(segment)) as reader:
+            while (batch := reader.batch_at(offset)) is not None and batch.lsn == expected_lsn:
+                yield segment, batch
+                expected_lsn, offset = expected_lsn + 1, batch.end
+        end = (path, offset)
 
 
 def read_entries(
@@ -185,54 +197,23 @@ def read_entries(
     Raises:
         LogDamaged: the segments lack some of these entries.
     """
-    final_lsns: list[int] = []  # for each index after `after_index`, the batch that holds its entry
-    voids: list[tuple[int, int, int]] = []  # VOID entries: index, LSN, the index they void
-    for segment in read_closed(fs, directory, names):
-        for batch in segment.batches:
-            for entry in _entries_of(batch, partition):
-                position = entry.index - after_index - 1
-                if entry.kind == VOID:
-                    voids.append((position, batch.lsn, int(entry.payload)))
-                del final_lsns[max(0, position) :]
-                if position < 0:
-                    continue
-                if position == len(final_lsns):
-                    final_lsns.append(batch.lsn)
-                else:  # of a log that was dropped or restarted: the needed entries come later
-                    final_lsns.clear()
-    if after_index + len(final_lsns) < up_to_index:
-        last = after_index + len(final_lsns)
-        raise LogDamaged(directory, 0, f"the closed segments end at entry {last}")
-    left_out = {
-        index for position, lsn, index in voids if position >= 0 and final_lsns[position] == lsn
-    }
-    next_index = after_index + 1
-    for segment in read_closed(fs, directory, names):
-        for batch in segment.batches:
-            for entry in _last_of_each(_entries_of(batch, partition)):
-                if next_index > up_to_index:
-                    return
-                if (
-                    entry.index == next_index
-                    and batch.lsn == final_lsns[next_index - after_index - 1]
-                ):
-                    next_index += 1
-                    yield entry.without_payload() if entry.index in left_out else entry
-
-
-def _entries_of(batch: Batch, partition: int) -> list[Entry]:
-    return [
-        record.entry
-        for record in unpack_records(batch.records)
-        if isinstance(record, LoggedEntry) and record.partition == partition
-    ]
-
-
-def _last_of_each(entries: list[Entry]) -> list[Entry]:
-    """Return a batch's entries without those that a later entry of the batch replaces."""
-    kept: list[Entry] = []
-    for entry in entries:
-        while kept and kept[-1].index >= entry.index:
-            kept.pop()
-        kept.append(entry)
-    return kept
+    if up_to_index <= after_index:
+        return
+    index = EntryIndex(partition)
+    voids: list[Entry] = []
+    end = (directory, 0)
+    for segment, batch in _closed_batches(fs, directory, names):
+        end = (segment.path, batch.end)
+        for entry in entries_of(batch.records, partition):
+            index.add(entry.index, segment, batch.offset)
+            while voids and voids[-1].index >= entry.index:
+                voids.pop()
+            if entry.kind == VOID:
+                voids.append(entry)
+    if index.base_index > after_index:
+        raise LogDamaged(directory, 0, f"the closed segments begin after entry {index.base_index}")
+    if index.last_index < up_to_index:
+        raise LogDamaged(*end, f"the closed segments end at entry {index.last_index}")
+    left_out = {int(void.payload) for void in voids if void.index > index.base_index}
+    for entry in index.read_all(after_index + 1, up_to_index):
+        yield entry.without_payload() if entry.index in left_out else entry

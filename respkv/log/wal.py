@@ -11,12 +11,14 @@ from typing import Final, NoReturn
 
 from respkv.entry import Entry
 from respkv.errors import InvariantViolation
+from respkv.log.batch_reader import SegmentFile
 from respkv.log.directory import (
     has_identity,
     refuse_missing_log,
     remove_unfinished,
     write_identity,
 )
+from respkv.log.entry_index import READ_BYTES_MAX
 from respkv.log.files import File, FileSystem, join
 from respkv.log.partition import LoggedPartition, RecoveredPartition
 from respkv.log.records import (
@@ -44,6 +46,7 @@ from respkv.steps import Steps, finish
 
 SEGMENT_BYTES: Final = 16 << 20
 FIRST_SEGMENT_BYTES: Final = 1 << 20  # of a new log, which nobody has prepared: it is soon there
+CACHE_BYTES: Final = 4 << 20  # of committed entries that a node's replicas keep in memory
 _SEGMENT_BYTES_MIN: Final = 2 * FIRST_BATCH_AT
 _UNFINISHED: Final = "segment.new"
 _NONE: Final[list[Entry]] = []
@@ -65,6 +68,7 @@ class Wal:
         self.durable_lsn = 0
         self.when_full: Callable[[], None] = lambda: None  # called when the disk turns out full
         self.sync_file: File
+        self.cache_bytes = CACHE_BYTES
         self._fs = fs
         self._directory = directory
         self._segment_bytes = segment_bytes
@@ -76,7 +80,7 @@ class Wal:
         self._added: list[_Added] = []
         self._configurations: list[tuple[LoggedPartition, int, bytes]] = []  # not written yet
         self._segments: list[Segment] = []  # oldest first; the last one is written to
-        self._salt = 0
+        self._current = SegmentFile(fs, directory, 0)  # the last segment, once there is one
         self._offset = 0
         self._file_bytes = 0
         self._unwritten = b""  # a packed batch that found no room where the disk had promised some
@@ -140,7 +144,8 @@ class Wal:
         if self._segments:
             last = self._segments[-1]
             self.sync_file = fs.open_log(join(directory, last.name))
-            self._salt, self._offset, self._file_bytes = last.salt, last.end, last.size
+            self._current = SegmentFile(fs, join(directory, last.name), last.salt)
+            self._offset, self._file_bytes = last.end, last.size
         else:
             self._begin_segment(1, 0)
             self.sync()
@@ -290,7 +295,7 @@ class Wal:
     def _partition(self, partition: int) -> LoggedPartition:
         state = self._partitions.get(partition)
         if state is None:
-            state = LoggedPartition(partition, RecoveredPartition())
+            state = LoggedPartition(partition, RecoveredPartition(partition))
             self._partitions[partition] = state
         if state.dropped:
             raise InvariantViolation(f"partition {partition} is being dropped by the next batch")
@@ -303,7 +308,7 @@ class Wal:
 
     def _write_batch(self, records: list[bytes], count: int, stage: bool) -> None:
         self._unwritten = pack_batch(
-            self._offset, self._salt, self.next_lsn, self.durable_lsn, records, count
+            self._offset, self._current.salt, self.next_lsn, self.durable_lsn, records, count
         )
         self._put_batch(stage)
 
@@ -340,7 +345,7 @@ class Wal:
         kind, state, first, second, entries, position = added
         state.added_index = 0
         if kind == ENTRY:
-            state.take_entries(entries)
+            state.take_entries(entries, self._current, self._offset)
             if entries[0].index == state.snapshot_index + 1:
                 self._release(state.partition, lsn)  # everything needed follows from here on
             self._segments[-1].note_entries(state.partition, state.last_index, first)
@@ -360,6 +365,25 @@ class Wal:
         for segment in self._segments:
             segment.forget(partition)
         self._release_lsn = lsn
+
+    # --- reading -----------------------------------------------------------------------------
+
+    def read(self, partition: int, first: int, last: int) -> list[Entry]:
+        """Read some durable entries from `first` on, none after `last`.
+
+        The list is empty only if a snapshot has replaced the first one.
+
+        Raises:
+            LogDamaged: they have changed on disk since they were written.
+        """
+        index = self._partitions[partition].entry_index
+        if first <= index.base_index:
+            return []
+        return index.read(first, last, min(READ_BYTES_MAX, self.cache_bytes))
+
+    def cache_share(self) -> int:
+        """Return how many bytes of committed entries each partition may keep in memory."""
+        return self.cache_bytes // (len(self._partitions) or 1)
 
     # --- segments ----------------------------------------------------------------------------
 
@@ -423,7 +447,8 @@ class Wal:
             self._segments[-1].end = self._offset
         self.sync_file = file
         self._segments.append(segment)
-        self._salt, self._offset, self._file_bytes = segment.salt, FIRST_BATCH_AT, size
+        self._current = SegmentFile(fs, path, segment.salt)
+        self._offset, self._file_bytes = FIRST_BATCH_AT, size
         self._write_batch(records, len(records), False)
 
     def _make_segment(self, path: str, size: int) -> None:

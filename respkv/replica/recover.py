@@ -28,13 +28,13 @@ def recovering_replica(
 ) -> Steps[Replica]:
     """Return the partition's replica with its snapshot loaded, a chunk of it each step.
 
-    Raft then hands out the entries after the snapshot. `voters` are those that the partition was
-    created with.
+    The replica reads the entries after the snapshot from disk once they are known to be committed.
+    `voters` are those that the partition was created with.
 
     Raises:
         LogDamaged: the snapshot that the log relies on is missing or altered.
     """
-    found = wal.recovered.get(partition) or RecoveredPartition()
+    found = wal.recovered.get(partition) or RecoveredPartition(partition)
     keyspace, index, term = Keyspace(databases), 0, 0
     if found.snapshot_index:
         keyspace, index, term = yield from load_latest(
@@ -54,9 +54,10 @@ def recovering_replica(
         found.vote,
         found.snapshot_index,
         found.snapshot_term,
-        found.entries,
+        found.outline,
         runtime.chance,
         _configuration(found),
+        on_disk=True,
     )
     raft.log_time_ms = max(raft.log_time_ms, keyspace.now_ms)
     return Replica(partition, raft, keyspace, (index, term), log_writer, runtime, peers)

@@ -16,7 +16,7 @@ from respkv.log.segment import read_entries
 from respkv.log.snapshot import SnapshotWriter, read_snapshot, snapshots
 from respkv.replica.replay import apply_entry
 from respkv.replica.script_marks import ScriptMarks
-from respkv.steps import Steps, finish
+from respkv.steps import FREED_AT_ONCE, Steps, finish
 
 ENTRIES_PER_STEP: Final = 64
 
@@ -58,6 +58,8 @@ def build_snapshot(
     marks = None if mark is None else ScriptMarks(partition, mark)
     for entry in read_entries(fs, directory, segments, partition, at, index):
         apply_entry(keyspace, entry, marks)
+        while keyspace.free_some(FREED_AT_ONCE):  # else deleted data would stay until the end
+            pass
         at, last_term = entry.index, entry.term
         if at % ENTRIES_PER_STEP == 0:
             yield

@@ -103,6 +103,7 @@ class SnapshotKeeper:
         self._is_installing = False
         self._is_rebuilding = False
         self.snapshot_index = replica.raft.log.base_index
+        self._log_begins_after = self.snapshot_index  # also counts a record that is not durable yet
         self.is_wanted = False  # as soon as possible: a follower needs it, or states are compared
         self.leader_begun = 0  # the entry that the leader's newest snapshot is taken at
         self.pace = Pace()  # that of the node, for copies that move
@@ -178,6 +179,10 @@ class SnapshotKeeper:
         if job is None or not (ok and self.needs(job)) or self._replica.is_distrusted:
             then()
             return
+        if self._replica.applied_index < job.index:  # a rebuild still reads the entries before it
+            then()
+            return
+        self._log_begins_after = job.index
 
         def covered() -> None:
             self._covered(job.index)
@@ -207,7 +212,8 @@ class SnapshotKeeper:
             len(replica.keyspace.databases),
         )
         self._is_rebuilding = False
-        if not self._is_closed:
+        # If a newer snapshot has replaced the entries after this one, the next tick loads that.
+        if not self._is_closed and index >= self._log_begins_after:
             replica.state_rebuilt(keyspace, index, term)
 
     # --- sending -----------------------------------------------------------------------------
@@ -331,6 +337,7 @@ class SnapshotKeeper:
             return
         replica.snapshot_installed(keyspace, chunk.index, chunk.log_term)
         self.installed += 1
+        self._log_begins_after = max(self._log_begins_after, chunk.index)
 
         def durable() -> None:
             replica.snapshot_recorded()
