@@ -47,8 +47,9 @@ class Group:
             if ready.entries:
                 raft.persisted(ready.entries[-1].term, ready.entries[-1].index)
             self._mail.extend(ready.messages_after_sync)
-            if ready.committed:
-                raft.compact(ready.committed[0].index - 1)
+            raft.compact(
+                min(raft.commit_index, raft.last_index - max(raft.lags().values(), default=0))
+            )
             ready = raft.ready()
 
 

@@ -2,7 +2,7 @@
 
 `DESIGN.md` beside this file maps sections of both to the functions here. The owner calls `step`,
 `tick` and `propose`, then drains `ready()`: it writes the entries, sends the messages (some only
-once the write is durable), applies what is committed, and reports `persisted`.
+once the write is durable), applies up to `commit_index`, and reports `persisted`.
 """
 
 from typing import Final
@@ -47,6 +47,8 @@ class Raft:
     """A voter or learner; `vote` and `leader_id` are 0 for none, so node ids start at 1.
 
     `configuration` is the one in the snapshot; None: the group still has its first `voters`.
+    With `on_disk`, `entries` is only an outline of the log: the last entry of each term, and those
+    of the kinds CONFIGURATION and VOID.
     """
 
     def __init__(
@@ -60,13 +62,14 @@ class Raft:
         entries: list[Entry],
         chance: Chance,
         configuration: Configuration | None = None,
+        on_disk: bool = False,
     ) -> None:
         self.node_id = node_id
         self.term = term
         self.vote = vote
         self.role = FOLLOWER
         self.leader_id = 0
-        self.log = EntryLog(snapshot_index, snapshot_term, entries)
+        self.log = EntryLog(snapshot_index, snapshot_term, entries, on_disk)
         self.commit_index = snapshot_index
         self.log_time_ms = max((entry.time_ms for entry in entries), default=0)
         self.elections_started = 0
@@ -75,7 +78,6 @@ class Raft:
         self.paired = False  # `PairHeartbeats` sends its heartbeats while it is at rest
         self.semantics: int = SEMANTICS  # of its own entries; it stays while this `is_held`
         self._ready = Ready()
-        self._handed_out_commit = snapshot_index
         self._persisted_index = self.log.last_index
         self._transfer_to = 0  # the follower that leadership is being handed to
         self._transfer_ticks = 0
@@ -118,7 +120,7 @@ class Raft:
         return self.log.last_index
 
     def term_at(self, index: int) -> int:
-        """Return the term of the entry at `index`, 0 when it is not in memory."""
+        """Return the term of the entry at `index`, 0 when the log does not hold it."""
         return self.log.term_at(index)
 
     def matching(self, index: int) -> int:
@@ -340,6 +342,16 @@ class Raft:
         self._configurations.compact(index)
         self._keep_voids(index + 1, self.log.last_index)
 
+    def evict(self, bytes_max: int) -> None:
+        """Shrink the cache of entries to `bytes_max`; only durable, committed ones are evicted."""
+        self.log.evict(min(self._persisted_index, self.commit_index), bytes_max)
+
+    def send_stored(self, peer: int, entries: list[Entry]) -> None:
+        """Send a follower the entries that the owner has just read for `Ready.lagging`."""
+        progress = self._followers.progress[peer]
+        while entries and progress.may_send():
+            entries = entries[self._send_append(peer, progress, entries) :]
+
     def install_snapshot(
         self, index: int, term: int, time_ms: int, configuration: Configuration | None = None
     ) -> bool:
@@ -357,7 +369,6 @@ class Raft:
         self._keep_voids(index + 1, self.log.last_index)
         self._configure()
         self.commit_index = index
-        self._handed_out_commit = index
         self._persisted_index = max(self._persisted_index, index)
         if self.log.last_index == index:
             self._persisted_index = index
@@ -382,9 +393,6 @@ class Raft:
             self._hand_over()
         ready = self._ready
         ready.entries = self.log.take_unwritten()
-        if self._handed_out_commit < self.commit_index:
-            ready.committed = self.log.slice(self._handed_out_commit + 1, self.commit_index)
-            self._handed_out_commit = self.commit_index
         if ready.is_empty():
             return None
         self._ready = Ready()
@@ -742,20 +750,39 @@ class Raft:
                 return
             if progress.next > self.log.last_index and not progress.probing:
                 return  # the next append or heartbeat carries the commit index
-            entries, size = self.log.batch(progress.next, APPEND_ENTRIES_MAX, APPEND_BYTES_MAX)
-            self._ready.messages.append(
-                Message(
-                    APPEND,
-                    self.node_id,
-                    peer,
-                    self.term,
-                    index=previous,
-                    log_term=self.log.term_at(previous),
-                    commit=self.commit_index,
-                    entries=entries,
-                )
+            if progress.next > self.log.evicted_index:
+                cached = self.log.slice(progress.next, previous + APPEND_ENTRIES_MAX)
+                self._send_append(peer, progress, cached)
+            elif progress.probing:
+                self._send_append(peer, progress, [])  # no disk reads for a follower that is down
+            else:
+                self._ready.lagging.append((peer, progress.next))
+                return
+
+    def _send_append(self, peer: int, progress: Progress, entries: list[Entry]) -> int:
+        """Send as many of the follower's next entries as fit into one append; return how many."""
+        count = size = 0
+        for entry in entries:
+            is_too_large = count > 0 and size + len(entry.payload) > APPEND_BYTES_MAX
+            if is_too_large or count == APPEND_ENTRIES_MAX:
+                break
+            count += 1
+            size += len(entry.payload)
+        previous = progress.next - 1
+        self._ready.messages.append(
+            Message(
+                APPEND,
+                self.node_id,
+                peer,
+                self.term,
+                index=previous,
+                log_term=self.log.term_at(previous),
+                commit=self.commit_index,
+                entries=entries[:count],
             )
-            progress.sent(previous + len(entries), size)
+        )
+        progress.sent(previous + count, size)
+        return count
 
     def _follow(self, leader_id: int) -> None:
         """Accept the sender as leader of the current term."""

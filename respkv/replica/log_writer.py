@@ -62,6 +62,11 @@ class LogWriter:
         self._when_written: list[Callable[[], None]] = []
 
     @property
+    def wal(self) -> Wal:
+        """The log, from which replicas read the entries that they have evicted."""
+        return self._wal
+
+    @property
     def idle(self) -> bool:
         """Whether nothing waits to be written or synced."""
         return self._in_flight is None and not self._has_records and not self._touched

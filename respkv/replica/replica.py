@@ -5,7 +5,6 @@ and nothing uncommitted to hide. Batches with scripts are the exception, see `ba
 Clients' commands come through `submit_*`; the node calls `step`, `tick`, `flush` and `persisted`.
 """
 
-from collections import deque
 from typing import Final
 
 from respkv.consensus.messages import Message
@@ -22,6 +21,7 @@ from respkv.replica.replay import apply_entry
 from respkv.replica.transaction import execute
 
 APPLY_COMMANDS_PER_TURN: Final = 5_000  # about 10 ms of work, then the loop serves others
+DISK_READ_COMMANDS: Final = 1_250  # what one read of the log counts as: at most four a turn
 LEFT_OUT: Final = b"ERR this has ended the process of every node that ran it, and is left out"
 SWEEP_KEYS: Final = 500  # expired keys one entry removes: a millisecond or two to apply
 
@@ -75,7 +75,6 @@ class Replica(HandingOn):
             self._resolve_unproposed()
         if term > self.applied_term:
             self._take_back_lost(term)
-        self._committed = deque(entry for entry in self._committed if entry.index > index)
         self._run = None
         self._go_on_from(keyspace, index, term)
         self._abandon_parked()  # this node cannot tell how their calls ended
@@ -88,7 +87,6 @@ class Replica(HandingOn):
     def state_rebuilt(self, keyspace: Keyspace, index: int, term: int) -> None:
         """After `lost_state`, go on from this node's own snapshot and the log entries after it."""
         if self.lost_state:  # else a leader's snapshot has come first
-            self._committed.extendleft(reversed(self.raft.log.slice(index + 1, self.applied_index)))
             self._go_on_from(keyspace, index, term)
 
     def take_marks(self, marks: memoryview) -> None:
@@ -122,6 +120,7 @@ class Replica(HandingOn):
         self.keyspace = keyspace
         self._tell_changed(None)
         self.applied_index, self.applied_term = index, term
+        self._committed.clear()
         self.fatal.moved_to(index)
         self.fatal.marks[DIFFERS] = 0
         self.lost_state = self.raft.lost_state = False
@@ -201,21 +200,22 @@ class Replica(HandingOn):
         return not (self._proposed or self._arrived or self._batch.items or self._without_room)
 
     def take_snapshot_peers(self) -> list[int]:
-        """Return the followers whose next entry is no longer in memory, each once."""
+        """Return the followers whose next entry is no longer in the log, each once."""
         peers, self._snapshot_peers = self._snapshot_peers, []
         return peers
 
     def _compact_memory(self) -> None:
         """Forget entries that nobody will ask for: a sole voter's once applied, others' once a
-        durable snapshot can stand in for them.
+        durable snapshot can stand in for them. Evict others beyond the cache's size.
         """
-        if self.lost_state:
-            return  # the keyspace is rebuilt from them
         covered = self.applied_index
         if not self._sole_voter:
             covered = min(covered, self.snapshot_index)
         if covered > self.raft.log.base_index:
             self.raft.compact(covered)
+        share = self._log_writer.wal.cache_share()
+        if self.raft.log.cached_bytes > share:
+            self.raft.evict(share * 3 // 4)  # many at once: each call moves the rest of the list
 
     def _propose_batch(self) -> None:
         if self.raft.is_handing_over:
@@ -259,8 +259,11 @@ class Replica(HandingOn):
             self._log_writer.add(self, ready)
         for message in ready.messages:
             self.peers.send(message)
-        if ready.committed:
-            self._committed.extend(ready.committed)
+        for peer, index in ready.lagging:
+            stored = self._log_writer.wal.read(self.partition, index, self.raft.log.evicted_index)
+            if stored:  # else Raft is about to learn of the snapshot that has replaced them
+                self.raft.send_stored(peer, stored)
+                self._log_writer.touch(self)
         if ready.snapshot_peers:
             self._snapshot_peers.extend(ready.snapshot_peers)
         for number, read_index in ready.reads:
@@ -289,10 +292,14 @@ class Replica(HandingOn):
 
     def _apply_committed(self) -> None:
         applied_commands = 0
-        while self._committed and not (self.lost_state or self._awaits_record):
+        while self.applied_index < self.raft.commit_index:
+            if self.lost_state or self._awaits_record or self.is_paused:
+                return
             if applied_commands >= APPLY_COMMANDS_PER_TURN:
                 self._log_writer.touch(self)
                 return
+            if not self._committed:
+                applied_commands += self._load_committed()
             entry = self._committed[0]
             if self.raft.voids or entry.index == self.fatal.stands_before:
                 allowed = self.fatal.allowed(entry)
@@ -311,6 +318,18 @@ class Replica(HandingOn):
             marks[APPLYING] = entry.index
             applied_commands += self._apply(entry)
             marks[APPLIED] = entry.index
+
+    def _load_committed(self) -> int:
+        """Fetch the next entries to apply; return what that cost, counted in commands."""
+        first, last, log = self.applied_index + 1, self.raft.commit_index, self.raft.log
+        if first > log.evicted_index:
+            self._committed.extend(log.slice(first, last))
+            return 0
+        stored = self._log_writer.wal.read(self.partition, first, min(last, log.evicted_index))
+        if not stored:
+            raise InvariantViolation(f"entry {first} is needed, but a snapshot has replaced it")
+        self._committed.extend(stored)
+        return DISK_READ_COMMANDS
 
     def _apply(self, entry: Entry) -> int:
         if entry.index != self.applied_index + 1:

@@ -81,6 +81,7 @@ class Running(Writing):
         """Return whether the keyspace has applied the whole log, so that a batch may run on it."""
         return (
             self._run is None
+            and not self.wants_pause
             and self.raft.role == LEADER
             and not self.raft.is_handing_over
             and self.applied_index == self.raft.last_index

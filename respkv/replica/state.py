@@ -65,7 +65,8 @@ class ReplicaState(Writer):
         self._proposed: deque[Batch] = deque()
         self._without_room: deque[tuple[Client, int, int]] = deque()  # a write's size and weight
         self._has_unproposed = False  # some of these batches have no entry yet
-        self._committed: deque[Entry] = deque()
+        self._committed: deque[Entry] = deque()  # the next few entries after `applied_index`
+        self.wants_pause = False  # see `is_paused`
         # The batch that runs, or has run and is not committed: the keyspace is ahead of the log.
         self._run: BatchRun | None = None
         self._run_began_ms = 0  # or resumed
@@ -103,6 +104,14 @@ class ReplicaState(Writer):
     def serving(self) -> bool:
         """Whether this leader has applied an entry of its own term, so its reads are current."""
         return self._leading_term != 0 and self.applied_term == self._leading_term
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether nothing changes the keyspace, as a snapshot of it is being written.
+
+        The pause begins once a batch that has run ahead of the log is committed or lost.
+        """
+        return self.wants_pause and self._run is None
 
     @property
     def is_ahead(self) -> bool:

@@ -30,6 +30,7 @@ from respkv.steps import Steps, finish
 DIRECTORY = "data"
 SEGMENT_BYTES = 16 << 10
 LOG_BYTES_BETWEEN_SNAPSHOTS = 64 << 10
+LOG_CACHE_BYTES = 1 << 10  # a few entries: whoever lags at all is served from the disk
 DISK_FULL = b"MISCONF no room for another segment of the log"
 ASK_AGAIN = 50 * MILLISECOND
 NEWCOMER_ASKS_AGAIN = 500 * MILLISECOND
@@ -128,6 +129,7 @@ class Machine(Host):
 
     def _open(self, opening: Steps[Wal]) -> None:
         self.wal = finish(opening)
+        self.wal.cache_bytes = LOG_CACHE_BYTES
         self.log_writer = LogWriter(self.wal, self, wait_for_sync=True)
         self.wal.when_full = self._refuse_writes_when_full
         self._form()

@@ -37,6 +37,7 @@ class Member:
         self.snapshot = (0, 0)  # index, term
         self.configuration: Configuration | None = None  # as of the snapshot
         self.entries = entries_of(terms)
+        self._applied_by: dict[Raft, int] = {}
         # Written, not yet synced; each with the messages that wait for it.
         self.unsynced: list[Ready] = []
         self.start()
@@ -57,13 +58,16 @@ class Member:
         messages: list[Message] = []
         while (ready := self.raft.ready()) is not None:
             messages += ready.messages
-            self.applied += ready.committed
             self.reads += ready.reads
             self.snapshot_peers += ready.snapshot_peers
             if ready.entries or ready.hard_state or self.unsynced:
                 self.unsynced.append(ready)
             else:
                 messages += ready.messages_after_sync
+        raft = self.raft
+        first = max(self._applied_by.get(raft, 0), raft.log.base_index) + 1
+        self.applied += raft.log.slice(first, raft.commit_index)
+        self._applied_by = {raft: raft.commit_index}  # a restarted member applies all again
         return messages
 
     def sync(self) -> list[Message]:

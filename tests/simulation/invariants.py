@@ -5,6 +5,7 @@ from zlib import crc32
 
 from respkv.cluster.register import METADATA
 from respkv.consensus.configuration import Configuration, decode_configuration
+from respkv.consensus.entry_log import EntryLog
 from respkv.consensus.raft import LEADER
 from respkv.entry import Entry
 from respkv.log.partition import RecoveredPartition
@@ -125,8 +126,7 @@ class PartitionInvariants:
                 first = max(one.first_index, other.first_index)
                 for index in range(min(one.last_index, other.last_index), first, -1):
                     if one.term_at(index) == other.term_at(index):
-                        mine, theirs = one.slice(first, index), other.slice(first, index)
-                        if mine != theirs:
+                        if not _are_equal(one, other, first, index):
                             raise Violation(f"logs agree at {index} but not before")
                         break
 
@@ -136,6 +136,14 @@ class PartitionInvariants:
         if index == 0:
             return True
         return held is not None and _holds(held, index, self.applied[index][0])
+
+
+def _are_equal(one: EntryLog, other: EntryLog, first: int, last: int) -> bool:
+    """Compare terms, and cached entries; `check_entry` compares the others when they are applied."""
+    cached = max(one.evicted_index, other.evicted_index) + 1
+    if cached <= last and one.slice(cached, last) != other.slice(cached, last):
+        return False
+    return all(one.term_at(index) == other.term_at(index) for index in range(first, last))
 
 
 def _latest_on(copies: list[RecoveredPartition | None]) -> list[Configuration]:
@@ -150,7 +158,7 @@ def _latest_on(copies: list[RecoveredPartition | None]) -> list[Configuration]:
 def _holds(held: RecoveredPartition, index: int, term: int) -> bool:
     if index <= held.snapshot_index:
         return True
-    return held.last_index >= index and held.entries[index - held.last_index - 1].term == term
+    return held.term_at(index) == term
 
 
 class Invariants:
