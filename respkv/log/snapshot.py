@@ -89,7 +89,12 @@ class SnapshotWriter:
         head = _HEAD.pack(_MAGIC, partition, index, term, 0)[:-4]
         self._offset = 0
         self._unsynced = 0
-        self._put(head + struct.pack("<I", crc32(head)))
+        self._is_open = True
+        try:
+            self._put(head + struct.pack("<I", crc32(head)))
+        except OSError:
+            self.close()
+            raise
 
     def write(self, chunk: bytes) -> None:
         """Append one chunk (not empty)."""
@@ -100,10 +105,16 @@ class SnapshotWriter:
         """Sync the file, give it its name, and sync the directory."""
         self._put(_CHUNK.pack(0, crc32(struct.pack("<Q", self._offset))))
         self._file.datasync()
-        self._file.close()
+        self.close()
         path = join(self._directory, self._name)
         self._fs.rename(path + ".new", path)
         self._fs.sync_directory(self._directory)
+
+    def close(self) -> None:
+        """Close the file, if `finish` has not; `remove_unfinished` deletes it."""
+        if self._is_open:
+            self._is_open = False
+            self._file.close()
 
     def _put(self, data: bytes) -> None:
         self._file.write_at(self._offset, data)

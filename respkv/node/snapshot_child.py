@@ -22,6 +22,7 @@ from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.script_mark import IN_SNAPSHOT, ScriptMark
 from respkv.log.spares import is_no_room
+from respkv.node.snapshot_fallback import OUT_OF_MEMORY_STATUS
 from respkv.replica.snapshot_builder import build_snapshot
 
 
@@ -34,6 +35,7 @@ def main(arguments: list[str], fs: FileSystem) -> None:
     """
     gc.disable()
     server, directory, databases, niceness, jobs, *segments = arguments
+    system.volunteer_for_oom_kill()  # the server can do without this process
     system.lower_priority(int(niceness))
     mark = ScriptMark(fs, directory, IN_SNAPSHOT)
     try:
@@ -57,6 +59,8 @@ def main(arguments: list[str], fs: FileSystem) -> None:
         mark.remove()
     except BrokenPipeError:
         sys.exit(1)
+    except MemoryError:
+        os._exit(OUT_OF_MEMORY_STATUS)  # an orderly exit may need memory
     except Exception as error:
         if not system.has_parent(int(server)):
             sys.exit(1)

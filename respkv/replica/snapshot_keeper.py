@@ -16,6 +16,7 @@ from respkv.log.snapshot import (
     snapshots,
 )
 from respkv.log.wal import Wal
+from respkv.replica import live_snapshot
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
@@ -104,6 +105,7 @@ class SnapshotKeeper:
         self._is_rebuilding = False
         self.snapshot_index = replica.raft.log.base_index
         self._log_begins_after = self.snapshot_index  # also counts a record that is not durable yet
+        self._saved_bytes = self.data_bytes()  # when the last snapshot was loaded or recorded
         self.is_wanted = False  # as soon as possible: a follower needs it, or states are compared
         self.leader_begun = 0  # the entry that the leader's newest snapshot is taken at
         self.pace = Pace()  # that of the node, for copies that move
@@ -156,6 +158,30 @@ class SnapshotKeeper:
         self.job = SnapshotJob(replica.partition, index, term, segments)
         return self.job
 
+    def data_bytes(self) -> int:
+        """Return about how much memory the partition's keys take."""
+        return self._replica.keyspace.used_bytes()
+
+    def copy_bytes(self) -> int:
+        """Return about how much data the builder holds: the last snapshot's, later today's."""
+        return max(self.data_bytes(), self._saved_bytes)
+
+    def writing_live(self) -> Steps[bool]:
+        """Write the snapshot from the replica's own keyspace; return whether its file is durable.
+
+        A step that yields 0 only waits. The replica applies nothing until `ended` is called.
+
+        Raises:
+            OSError: the file cannot be written.
+        """
+        replica = self._replica
+        is_ready = yield from live_snapshot.pausing(replica)
+        if not is_ready or self._is_closed or not self.has_news():
+            return False
+        self.leader_begun = 0
+        self.start([])
+        return (yield from live_snapshot.writing(replica, self._fs, self._directory))
+
     def _serves_as_well(self, index: int) -> bool:
         """Return whether a snapshot at an earlier entry frees about as much of the log."""
         replica = self._replica
@@ -172,6 +198,8 @@ class SnapshotKeeper:
     def ended(self, ok: bool, then: Callable[[], None]) -> None:
         """The job's file is durable, or has failed; `then` is called once the log says so too."""
         job, self.job = self.job, None
+        if self._replica.wants_pause and not self._is_closed:
+            live_snapshot.resume(self._replica, self._log_writer)
         if self._is_closed:
             self._when_built()
         elif job is not None and not ok:
@@ -195,6 +223,7 @@ class SnapshotKeeper:
         if index <= self.snapshot_index or self._is_closed:
             return
         self.snapshot_index = index
+        self._saved_bytes = self.data_bytes()
         self._wal.recycle()
         self._replica.snapshot_index = index
         self._log_writer.touch(self._replica)  # it may forget what the snapshot covers

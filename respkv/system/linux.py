@@ -10,8 +10,10 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from typing import Final
 
+from respkv.system import cgroup
 from respkv.system.portable import ONLY_WHEN_IDLE
 from respkv.system.posix import Posix
 
@@ -49,6 +51,18 @@ class Linux(Posix):
             with suppress(OSError):  # a sandbox may refuse it
                 os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
 
+    def volunteer_for_oom_kill(self) -> None:
+        with suppress(OSError), open("/proc/self/oom_score_adj", "wb") as file:
+            file.write(b"1000")
+
+    def cpu_seconds_of(self, process_id: int) -> float | None:
+        try:
+            with open(f"/proc/{process_id}/stat", "rb") as file:
+                fields = file.read().rpartition(b")")[2].split()
+        except OSError:
+            return None
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
     def use_ascii_letters(self) -> None:
         if locale.getencoding() != "UTF-8":
             locale.setlocale(locale.LC_CTYPE, "C.UTF-8")
@@ -62,6 +76,13 @@ class Linux(Posix):
                 return file.read(64).strip()
         except OSError:
             return b""
+
+    def memory_headroom(self) -> int | None:
+        try:
+            membership = Path("/proc/self/cgroup").read_text()
+        except OSError:
+            return None
+        return cgroup.memory_headroom(Path("/sys/fs/cgroup"), membership)
 
     def resident_bytes(self) -> int:
         with open("/proc/self/statm", "rb") as file:

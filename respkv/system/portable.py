@@ -98,6 +98,9 @@ class System(ABC):
     def lower_priority(self, niceness: int) -> None:
         """Let other processes go first."""
 
+    def volunteer_for_oom_kill(self) -> None:
+        """Have the system kill this process before others when memory runs out."""
+
     def leave_terminal(self) -> None:
         """Go on as a process that no terminal and no shell waits for."""
         raise OSError("daemonize: this system has no fork; start respkv as a service")
@@ -123,6 +126,10 @@ class System(ABC):
         """Return user and system time of this process, and then of the children that have ended."""
         return os.times()[:4]
 
+    def cpu_seconds_of(self, process_id: int) -> float | None:
+        """Return the user and system time of another process; None: unknown."""
+        return None
+
     def machine_start(self) -> bytes:
         """Return bytes that identify this start of the machine; empty: unknown."""
         return b""
@@ -130,6 +137,10 @@ class System(ABC):
     def memory_bytes(self) -> int:
         """Return how much memory the machine has; 0: unknown."""
         return 0
+
+    def memory_headroom(self) -> int | None:
+        """Return how many more bytes this container or service may allocate; None: no limit."""
+        return None
 
     def resident_bytes(self) -> int:
         """Return how much memory this process holds; 0: unknown."""

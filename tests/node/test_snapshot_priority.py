@@ -23,7 +23,7 @@ os._exit(0)  # on a busy machine an orderly end would take long
     ("megabytes", "is_awaited", "is_cramped", "niceness", "policy"),
     [
         (128, False, False, 19, os.SCHED_IDLE),
-        (128, True, False, 19, os.sched_getscheduler(0)),
+        (128, True, False, os.nice(0), os.sched_getscheduler(0)),
         (1, False, False, 19, os.sched_getscheduler(0)),
         (128, False, True, os.nice(0), os.sched_getscheduler(0)),
     ],
