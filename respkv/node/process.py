@@ -115,7 +115,13 @@ class Process:
         node.grow = self._grow
         node.on_config_changed = self._config_changed
         node.snapshots = Snapshots(
-            config, self._runtime, lambda: node.keepers(), self.spawn, fs, snapshot_child
+            config,
+            self._runtime,
+            lambda: node.keepers(),
+            self.spawn,
+            fs,
+            snapshot_child,
+            node.alarms,
         )
         self._sentinel = Sentinel(node)
         node.on_leader_changed = self._sentinel.leader_changed

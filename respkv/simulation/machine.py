@@ -31,6 +31,7 @@ DIRECTORY = "data"
 SEGMENT_BYTES = 16 << 10
 LOG_BYTES_BETWEEN_SNAPSHOTS = 64 << 10
 LOG_CACHE_BYTES = 1 << 10  # a few entries: whoever lags at all is served from the disk
+LIVE_SNAPSHOT_ONE_IN = 4  # is written by the server, as after its process was killed for memory
 DISK_FULL = b"MISCONF no room for another segment of the log"
 ASK_AGAIN = 50 * MILLISECOND
 NEWCOMER_ASKS_AGAIN = 500 * MILLISECOND
@@ -345,11 +346,32 @@ class Machine(Host):
         )
         if due:
             self._saving = True
+            if self.world.between(1, LIVE_SNAPSHOT_ONE_IN) == 1:
+                self.log_writer.call_when_written(lambda: self._begin_live(due[0]))
+                return
             child = self.new_child()
             self._saved = {keeper.partition: keeper for keeper in due}
             begin_snapshots(
                 due, self.wal, self.log_writer, lambda jobs: self._build_next(jobs, child)
             )
+
+    def _begin_live(self, keeper: SnapshotKeeper) -> None:
+        self.wal.roll()
+        self.later(MILLISECOND, partial(self._write_live, keeper, keeper.writing_live()))
+
+    def _write_live(self, keeper: SnapshotKeeper, steps: Steps[bool]) -> None:
+        try:
+            next(steps)
+        except StopIteration as end:
+            ok = end.value
+        except OSError:
+            ok = False
+        else:
+            delay = self.world.between(100, 20 * MILLISECOND)
+            self.later(delay, partial(self._write_live, keeper, steps))
+            return
+        self.world.count("snapshots written by the server", ok)
+        keeper.ended(ok, partial(setattr, self, "_saving", False))
 
     def _build_next(self, jobs: list[SnapshotJob] | None, child: Run) -> None:
         """One partition after the other, as the child process does beside the running server."""

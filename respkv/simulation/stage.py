@@ -27,7 +27,9 @@ class NoSnapshots(Snapshots):
     """INFO asks about them; a simulated node makes its own when they are due."""
 
     def __init__(self, machine: Any) -> None:
-        super().__init__(machine.config, machine, list, lambda _: None, machine.disk, "")
+        super().__init__(
+            machine.config, machine, list, lambda _: None, machine.disk, "", machine.node.alarms
+        )
         self._machine = machine
 
     def start(self, then: Callable[[bool], None] | None = None) -> None:

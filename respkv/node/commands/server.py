@@ -294,7 +294,7 @@ def lastsave(session: Connection, argv: Argv) -> Reply:
 @command(arity=1, flags=CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI, group="server")
 def save(session: Connection, argv: Argv) -> Reply:
     """Like BGSAVE, but this client waits for the end; others are served meanwhile."""
-    if session.node.snapshots.running:
+    if session.node.snapshots.is_requested:  # one that began by itself is waited for
         raise CommandError(b"ERR Background save already in progress")
     session.wait()
 
