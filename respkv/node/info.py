@@ -102,6 +102,7 @@ def _memory(node: Node) -> Fields:
         "maxmemory_human": _human(memory.limit_bytes),
         "maxmemory_policy": memory.policy,
         "mem_fragmentation_ratio": f"{resident / max(1, used):.2f}",
+        "mem_log_cache": sum([replica.raft.log.cached_bytes for replica in node.replicas()]),
         "mem_allocator": "cpython",
         "lazyfree_pending_objects": 0,
     }
