@@ -1,0 +1,182 @@
+"""A long run of three real nodes, which fails unless memory and file descriptors stay flat.
+
+    python -m tests.processes.soak --minutes 60
+
+The data keeps its size, while clients connect and leave, cancel blocking calls, and send scripts
+that never repeat. Leaders are killed, except node 1, which is only paused: a restart would hide
+its leaks. For each process, the last quarter of the run is compared with the second; the first is
+for caches to fill.
+"""
+
+import argparse
+import contextlib
+import itertools
+import random
+import statistics
+import sys
+import tempfile
+import time
+from collections import Counter, defaultdict
+from pathlib import Path
+
+from tests.patience import wait_until
+from tests.processes.one_server import OneServer
+from tests.processes.trio import TrioProcess, reset
+from tests.processes.usage import SNAPSHOT_PROCESS, Usage, usages
+from tests.reports import write_report
+
+MEGABYTES_GROWTH_MAX = 6.0  # allocators and caches move by a few
+DESCRIPTORS_GROWTH_MAX = 4  # a snapshot's pipe, a spare segment, a link that is being replaced
+FAULT_SECONDS_MAX = 60.0
+FAULTS_MIN = 8
+KEYS = 100
+BLOCKING_CALLS = (
+    "BLPOP jobs 0",
+    "BLMOVE jobs taken LEFT RIGHT 0",
+    "BZPOPMIN ranked 0",
+    "XREAD BLOCK 0 STREAMS events $",
+)
+CANCELLATIONS = ("close", "reset", "kill", "unblock")
+
+Samples = dict[str, list[tuple[float, Usage]]]  # by process: the share of the run so far, and usage
+
+
+class Workload:
+    """Rounds of client work; no connection outlives its round."""
+
+    def __init__(self, seed: int) -> None:
+        self.done: Counter[str] = Counter()
+        self._random = random.Random(seed)
+        self._numbers = itertools.count()
+
+    def round(self, node: TrioProcess) -> None:
+        """Do one of everything at this node."""
+        self._write(node)
+        self._run_scripts(node)
+        self._subscribe(node)
+        for cancellation in CANCELLATIONS:
+            self._cancel(node, cancellation)
+
+    def _write(self, node: TrioProcess) -> None:
+        commands: list[list[bytes | str]] = [
+            ["SET", f"key:{self._random.randrange(KEYS)}", bytes(self._random.randrange(20_000))]
+            for _ in range(20)
+        ]
+        commands.append(["SET", f"expiring:{next(self._numbers)}", "1", "PX", "100"])
+        self.done["writes"] += node.pipeline(*commands).count(b"OK")
+
+    def _run_scripts(self, node: TrioProcess) -> None:
+        scripts = [
+            f"return redis.call('SET', KEYS[1], '{next(self._numbers):01000}')" for _ in range(10)
+        ]
+        replies = node.pipeline(*[["EVAL", script, "1", "scripted"] for script in scripts])
+        self.done["scripts"] += replies.count(b"OK")
+
+    def _subscribe(self, node: TrioProcess) -> None:
+        name = f"name:{next(self._numbers)}"
+        with node.raw_client(resp=3) as client:
+            client.pipeline("CLIENT TRACKING ON", f"WATCH {name}", f"SUBSCRIBE {name}")
+        self.done["subscribers that left"] += 1
+
+    def _cancel(self, node: TrioProcess, cancellation: str) -> None:
+        with node.raw_client() as client:
+            client_id = str(client.call("CLIENT", "ID"))
+            client.send_all(self._random.choice(BLOCKING_CALLS))
+            if self._random.randrange(2):  # else the cancellation races with the call's commit
+                node.call("SET", "barrier", "1")
+            if cancellation == "reset":
+                reset(client.socket)
+            elif cancellation == "kill":
+                node.call("CLIENT", "KILL", "ID", client_id)
+            elif cancellation == "unblock":
+                node.call("CLIENT", "UNBLOCK", client_id)
+        self.done["cancelled blocking calls"] += 1
+
+
+def depose_leader(cluster: OneServer) -> str:
+    """Kill the leader and start it again, or pause node 1 until another leads; say which."""
+    leader = cluster.leader()
+    if leader is not cluster.nodes[0]:
+        leader.kill()
+        cluster.wait_ready()
+        cluster.start(leader)
+        return "leaders killed"
+    leader.pause()
+    others = cluster.nodes[1:]
+    wait_until(lambda: any(node.info("replication")["role"] == "master" for node in others))
+    cluster.resume(leader)
+    return "leaders paused"
+
+
+def soak(cluster: OneServer, seconds: float, workload: Workload) -> Samples:
+    """Run the workload and the faults; return what the processes held between rounds."""
+    samples: Samples = defaultdict(list)
+    fault_seconds = min(FAULT_SECONDS_MAX, seconds / FAULTS_MIN)
+    began = last_fault = time.monotonic()
+    while (share := (time.monotonic() - began) / seconds) < 1:
+        for number, node in enumerate(cluster.nodes, 1):
+            if not node.is_running:
+                raise SystemExit(f"node {number} has ended:\n{node.log_text()[-4000:]}")
+            with contextlib.suppress(ConnectionError):  # an unknown outcome closes the connection
+                workload.round(node)
+            for usage in usages(node.process.pid):
+                samples[f"node {number} {usage.role}"].append((share, usage))
+        if time.monotonic() - last_fault >= fault_seconds:
+            workload.done[depose_leader(cluster)] += 1
+            last_fault = time.monotonic()
+    return samples
+
+
+def judge(samples: Samples) -> tuple[list[str], bool]:
+    """Return a table of the processes, and whether all of them are flat."""
+    lines = ["| process | MB before | MB after | files before | files after | |"]
+    lines.append("|---|--:|--:|--:|--:|---|")
+    all_flat = True
+    for name, series in sorted(samples.items()):
+        before = [usage for share, usage in series if 0.25 <= share < 0.5]
+        after = [usage for share, usage in series if share >= 0.75]
+        is_transient = name.endswith(SNAPSHOT_PROCESS)
+        if not (before and after):
+            lines.append(f"| {name} | | | | | too few samples |")
+            all_flat = all_flat and is_transient
+            continue
+        typical = max if is_transient else statistics.median  # each one starts from nothing
+        megabytes = [typical([usage.megabytes for usage in part]) for part in (before, after)]
+        files = [typical([usage.descriptors for usage in part]) for part in (before, after)]
+        is_flat = (
+            megabytes[1] - megabytes[0] <= MEGABYTES_GROWTH_MAX
+            and files[1] - files[0] <= DESCRIPTORS_GROWTH_MAX
+        )
+        all_flat = all_flat and is_flat
+        lines.append(
+            f"| {name} | {megabytes[0]:.1f} | {megabytes[1]:.1f} | {files[0]:.0f} | {files[1]:.0f} "
+            f"| {'flat' if is_flat else 'GROWS'} |"
+        )
+    return lines, all_flat
+
+
+def main() -> int:
+    """Print the table; return 1 unless every process is flat."""
+    parser = argparse.ArgumentParser(prog="python -m tests.processes.soak")
+    parser.add_argument("--minutes", type=float, default=60)
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--report", type=Path, help="file for the table, as Markdown")
+    arguments = parser.parse_args()
+    workload = Workload(arguments.seed)
+    options = ("--snapshot-log-bytes", "48mb")
+    with (
+        tempfile.TemporaryDirectory(prefix="respkv-soak-") as directory,
+        OneServer(Path(directory), *options, default_timeout=True) as cluster,
+    ):
+        samples = soak(cluster, arguments.minutes * 60, workload)
+    lines, all_flat = judge(samples)
+    has_worked = workload.done["writes"] > 0 and workload.done["scripts"] > 0
+    lines += ["", ", ".join(f"{count:,} {what}" for what, count in workload.done.items())]
+    print("\n".join(lines))
+    if arguments.report is not None:
+        write_report(arguments.report, parser.prog, "Soak", lines)
+    return 0 if all_flat and has_worked else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,38 @@
+"""What a server's processes hold, from Linux's /proc."""
+
+import contextlib
+import os
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+SNAPSHOT_PROCESS = "snapshot_child"
+
+
+@dataclass
+class Usage:
+    """One process at one moment; `role` is "server" or the module that a child runs."""
+
+    pid: int
+    role: str
+    megabytes: float  # resident, and backed by no file
+    descriptors: int
+
+
+def usages(server_pid: int) -> list[Usage]:
+    """Return the server's usage and that of its children; one that is ending is left out."""
+    pids = [server_pid]
+    for listed in Path(f"/proc/{server_pid}/task").glob("*/children"):
+        with contextlib.suppress(OSError):
+            pids += map(int, listed.read_text().split())
+    found = []
+    for pid in pids:
+        with contextlib.suppress(OSError):
+            status = Path(f"/proc/{pid}/status").read_text()
+            kilobytes = re.findall(r"^Rss(?:Anon|Shmem):\s*(\d+)", status, re.MULTILINE)
+            module = re.search(r"respkv\.[a-z_.]+", Path(f"/proc/{pid}/cmdline").read_text())
+            if kilobytes and (pid == server_pid or module):
+                role = module[0].rpartition(".")[2] if module and pid != server_pid else "server"
+                descriptors = len(os.listdir(f"/proc/{pid}/fd"))
+                found.append(Usage(pid, role, sum(map(int, kilobytes)) / 1024, descriptors))
+    return found
