@@ -6,6 +6,7 @@ has not synced, just as a machine that loses power does.
 """
 
 import errno
+import io
 import mmap
 import os
 from typing import Final
@@ -15,7 +16,7 @@ from respkv.system import system
 
 BLOCK: Final = 4096  # bytes; what disks and file systems ask direct writes to be aligned to
 STAGED_BYTES_MAX: Final = 64 << 10  # larger writes go through the page cache
-READ_BYTES: Final = 16 << 20  # at once, a whole segment; the buffer takes this besides the result
+READ_BYTES: Final = 1 << 20  # at once; the buffer takes this besides the result
 NO_DIRECT_WRITES: Final = (errno.EINVAL, errno.EOPNOTSUPP)  # opening raises these if unsupported
 
 
@@ -124,7 +125,7 @@ def read_past_cache(path: str, size: int) -> bytes:
     Raises:
         OSError: direct reads are not supported (`NO_DIRECT_WRITES`), or reading fails.
     """
-    parts: list[bytes] = []
+    content = io.BytesIO(bytes(size))  # filled in place, and returned without a copy
     memory = mmap.mmap(-1, min(READ_BYTES, -(-size // BLOCK) * BLOCK) or BLOCK)
     fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC | system.direct_flag)
     try:
@@ -132,11 +133,11 @@ def read_past_cache(path: str, size: int) -> bytes:
             count = os.preadv(fd, [memory], at)
             if count < min(len(memory), size - at):
                 raise OSError(errno.EIO, os.strerror(errno.EIO), path)
-            parts.append(memory[:count])
+            content.write(memory[:count])
     finally:
         os.close(fd)
         memory.close()
-    return b"".join(parts)
+    return content.getvalue()
 
 
 def write_blocks(fd: int, offset: int, blocks: memoryview) -> None:

@@ -8,7 +8,7 @@ from respkv.log.damage import LogDamaged
 from respkv.log.files import FileSystem, join
 from respkv.log.partition import RecoveredPartition, replay
 from respkv.log.records import Batch, Dropped, LoggedEntry, SnapshotMark
-from respkv.log.segment import Segment, read_segment, segment_names, segment_number
+from respkv.log.segment import Segment, scan_segment, segment_names, segment_number
 from respkv.steps import Steps, finish
 
 
@@ -55,25 +55,30 @@ class Recovery:
 
     def _take(self, name: str) -> int:
         """Read the next segment, replay its batches, and return its size."""
-        segment = read_segment(self._fs, self._directory, name)
+        segment, batches = scan_segment(self._fs, self._directory, name)
         path = join(self._directory, name)
         if segment.stray_lsn > self.last_lsn:
             raise LogDamaged(path, 0, f"its header is gone, its batch {segment.stray_lsn} is not")
         if segment.salt:
             self.durable_lsn = max(self.durable_lsn, segment.first_lsn - 1)
-        for batch in (*segment.batches, *segment.later):
+        file = SegmentFile(self._fs, path, segment.salt)
+        has_batches = is_used = False
+        for batch in batches:
+            if not has_batches:
+                has_batches = True
+                is_used = self._cut is None and self._continues(segment)
             self.durable_lsn = max(self.durable_lsn, batch.durable_lsn)
-        if self._cut is None and segment.batches and self._continues(segment):
-            file = SegmentFile(self._fs, path, segment.salt)
-            for batch in segment.batches:
+            if is_used:
                 self._replay(segment, batch, file)
+        for batch in segment.later:
+            self.durable_lsn = max(self.durable_lsn, batch.durable_lsn)
+        if is_used:
             self.segments.append(segment)
         else:
             self.unused.append(name)
-        if self._cut is None and (segment.later or not segment.batches):
+        if self._cut is None and (segment.later or not has_batches):
             self._cut = (path, segment.end)
-            self.torn = segment if segment.batches else None
-        segment.batches = []
+            self.torn = segment if has_batches else None
         segment.later = []
         return segment.size
 

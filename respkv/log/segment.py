@@ -84,6 +84,16 @@ def read_segment(fs: FileSystem, directory: str, name: str) -> Segment:
     Raises:
         LogDamaged: a crash cannot leave a file like this.
     """
+    segment, batches = scan_segment(fs, directory, name)
+    segment.batches = list(batches)
+    return segment
+
+
+def scan_segment(fs: FileSystem, directory: str, name: str) -> tuple[Segment, Iterator[Batch]]:
+    """Do what `read_segment` does, but unpack one batch at a time: small ones take much memory.
+
+    The segment's `end` and `later` are complete once the iterator is exhausted.
+    """
     path = join(directory, name)
     data = fs.read_disk(path)
     segment = Segment(name, len(data))
@@ -98,11 +108,10 @@ def read_segment(fs: FileSystem, directory: str, name: str) -> Segment:
         salt = _SALT.unpack_from(data, FIRST_BATCH_AT + SALT_AT)[0]
         stray = unpack_batch(data, FIRST_BATCH_AT, salt)
         segment.stray_lsn = stray.lsn if stray is not None else 0
-        return segment
+        return segment, iter([])
     if header.size != len(data):
         raise LogDamaged(path, len(data), f"it should have {header.size} bytes")
-    _find_batches(segment, data, header)
-    return segment
+    return segment, _find_batches(segment, data, header)
 
 
 def mend_segment(fs: FileSystem, directory: str, name: str) -> Segment:
@@ -123,18 +132,22 @@ def mend_segment(fs: FileSystem, directory: str, name: str) -> Segment:
                 header = SegmentHeader(segment.number, salt, len(data), batch.lsn)
     if header is not None:
         segment.size = header.size
-        _find_batches(segment, data, header)
+        segment.batches = list(_find_batches(segment, data, header))
     return segment
 
 
-def _find_batches(segment: Segment, data: bytes, header: SegmentHeader) -> None:
-    segment.salt = header.salt
-    segment.first_lsn = expected_lsn = header.first_lsn
+def _find_batches(segment: Segment, data: bytes, header: SegmentHeader) -> Iterator[Batch]:
+    segment.salt, segment.first_lsn = header.salt, header.first_lsn
+    return _batches_in_order(segment, data)
+
+
+def _batches_in_order(segment: Segment, data: bytes) -> Iterator[Batch]:
+    expected_lsn = segment.first_lsn
     while True:
         batch = unpack_batch(data, segment.end, segment.salt)
         if batch is None or batch.lsn != expected_lsn:
             break
-        segment.batches.append(batch)
+        yield batch
         segment.end = batch.end
         expected_lsn += 1
     segment.later = list(_later_batches(data, segment.end, segment.salt))
