@@ -254,7 +254,7 @@ from respkv.wire.run import encode_command
                 """        batch = unpack_batch(data, segment.end, segment.salt)
         if batch is None or batch.lsn != expected_lsn:
             break
-        segment.batches.append(batch)
+        yield batch
         segment.end = batch.end
         expected_lsn += 1
 """,
@@ -263,7 +263,7 @@ from respkv.wire.run import encode_command
         batch = unpack_batch(data, segment.end, salt)
         if batch is None:
             break
-        segment.batches.append(batch)
+        yield batch
         segment.end = batch.end
         expected_lsn = batch.lsn + 1
 """,
@@ -698,6 +698,48 @@ from respkv.wire.run import encode_command
         "replica/replay.py",
         [("        handler = checked(handler, author, keyspace)\n", "")],
         simulation=REVOKING,
+    ),
+    PlantedBug(
+        "a replaced entry is read back from disk",
+        "log/entry_index.py",
+        [(" and self._offset_of(index) == offset:", ":")],
+        test="tests/log/test_reading_back.py",
+    ),
+    PlantedBug(
+        "an entry is evicted before it is written",
+        "consensus/raft.py",
+        [("evict(min(self._persisted_index, self.commit_index),", "evict(self.last_index,")],
+    ),
+    PlantedBug(
+        "the log cache is never evicted",
+        "replica/replica.py",
+        [("if self.raft.log.cached_bytes > share:", "if False:")],
+        test="tests/cluster/test_memory.py",
+    ),
+    PlantedBug(
+        "entries are applied during a live snapshot",
+        "replica/replica.py",
+        [(" or self.is_paused:", ":")],
+    ),
+    PlantedBug(
+        "EVAL scripts are never evicted",
+        "scripts/cache.py",
+        [("if len(self._evictable) > EVAL_SCRIPTS_MAX:", "if False:")],
+        test="tests/cluster/test_memory.py",
+    ),
+    PlantedBug(
+        "a killed snapshot process is restarted",
+        "node/snapshots.py",
+        [("if self._lacks_memory(keepers):", "if False:")],
+        test="tests/node/test_memory_of_processes.py::"
+        "test_the_server_writes_snapshots_itself_once_their_process_is_killed",
+    ),
+    PlantedBug(
+        "a starved snapshot process is waited for",
+        "node/snapshots.py",
+        [("is_starved = niceness > 0 and await", "is_starved = False and await")],
+        test="tests/node/test_memory_of_processes.py::"
+        "test_save_replaces_an_automatic_snapshot_that_gets_no_cpu",
     ),
 ]
 
