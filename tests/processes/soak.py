@@ -3,9 +3,9 @@
     python -m tests.processes.soak --minutes 60
 
 The data keeps its size, while clients connect and leave, cancel blocking calls, and send scripts
-that never repeat. Leaders are killed, except node 1, which is only paused: a restart would hide
-its leaks. For each process, the last quarter of the run is compared with the second; the first is
-for caches to fill.
+that never repeat. Leaders are paused and killed. A restart hides leaks, so only one node is ever
+killed. For each process, the last quarter of the run is compared with the second; the first is for
+caches to fill.
 """
 
 import argparse
@@ -93,25 +93,32 @@ class Workload:
         self.done["cancelled blocking calls"] += 1
 
 
-def depose_leader(cluster: OneServer) -> str:
-    """Kill the leader and start it again, or pause node 1 until another leads; say which."""
+def depose_leader(cluster: OneServer, victim: TrioProcess, done: Counter[str]) -> None:
+    """Pause the leader until another node leads; if that is the victim, kill it in turn."""
     leader = cluster.leader()
-    if leader is not cluster.nodes[0]:
-        leader.kill()
-        cluster.wait_ready()
-        cluster.start(leader)
-        return "leaders killed"
+    others = [node for node in cluster.nodes if node is not leader]
     leader.pause()
-    others = cluster.nodes[1:]
-    wait_until(lambda: any(node.info("replication")["role"] == "master" for node in others))
-    cluster.resume(leader)
-    return "leaders paused"
+    wait_until(lambda: any(map(_leads, others)))
+    done["leaders paused"] += 1
+    if victim in others and _leads(victim):
+        victim.kill()
+        leader.resume()
+        cluster.wait_ready()
+        cluster.start(victim)
+        done["leaders killed"] += 1
+    else:
+        cluster.resume(leader)
+
+
+def _leads(node: TrioProcess) -> bool:
+    return node.info("replication")["role"] == "master"
 
 
 def soak(cluster: OneServer, seconds: float, workload: Workload) -> Samples:
     """Run the workload and the faults; return what the processes held between rounds."""
     samples: Samples = defaultdict(list)
     fault_seconds = min(FAULT_SECONDS_MAX, seconds / FAULTS_MIN)
+    victim = cluster.followers()[0]
     began = last_fault = time.monotonic()
     while (share := (time.monotonic() - began) / seconds) < 1:
         for number, node in enumerate(cluster.nodes, 1):
@@ -122,7 +129,7 @@ def soak(cluster: OneServer, seconds: float, workload: Workload) -> Samples:
             for usage in usages(node.process.pid):
                 samples[f"node {number} {usage.role}"].append((share, usage))
         if time.monotonic() - last_fault >= fault_seconds:
-            workload.done[depose_leader(cluster)] += 1
+            depose_leader(cluster, victim, workload.done)
             last_fault = time.monotonic()
     return samples
 
