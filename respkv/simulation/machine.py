@@ -370,8 +370,13 @@ class Machine(Host):
             delay = self.world.between(100, 20 * MILLISECOND)
             self.later(delay, partial(self._write_live, keeper, steps))
             return
-        self.world.count("snapshots written by the server", ok)
+        if ok:
+            self.live_snapshot_written(keeper.partition)
         keeper.ended(ok, partial(setattr, self, "_saving", False))
+
+    def live_snapshot_written(self, partition: int) -> None:
+        """The server has written one itself; the replica is still paused."""
+        self.world.count("snapshots written by the server")
 
     def _build_next(self, jobs: list[SnapshotJob] | None, child: Run) -> None:
         """One partition after the other, as the child process does beside the running server."""

@@ -16,11 +16,14 @@ from respkv.replica.forwarding import REFUSED, Forward, ForwardAnswer
 from respkv.replica.peer_codec import PeerMessage
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Audience
+from respkv.replica.snapshot_builder import load_latest
 from respkv.replica.snapshot_keeper import SnapshotJob
 from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
 from respkv.simulation.machine import DIRECTORY, Machine, Run
 from respkv.simulation.machines import addresses_of
+from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND
+from respkv.steps import finish
 from tests.simulation.fatal import EndedByEntry, FatalMarks
 from tests.simulation.process import Process
 
@@ -241,6 +244,16 @@ class SimulatedNode(Machine):
         answer = super().answer(argv)
         self.simulation.invariants.told(self)
         return answer
+
+    def live_snapshot_written(self, partition: int) -> None:
+        """The file must hold the state that the paused replica has."""
+        super().live_snapshot_written(partition)
+        replica = self.groups.get(partition)
+        if replica is not None:
+            loading = load_latest(self.disk, DIRECTORY, partition, replica.applied_index, 1)
+            keyspace, index, _ = finish(loading)
+            if index != replica.applied_index or keyspace.digest() != replica.keyspace.digest():
+                raise Violation(f"node {self.id} changed its state during snapshot {index}")
 
     def snapshot_built(self, job: SnapshotJob, digest: bytes) -> None:
         """Compare it with the others."""
