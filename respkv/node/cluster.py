@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from respkv.cluster.addresses import node_info, set_addresses
 from respkv.cluster.client_ids import client_ids
 from respkv.cluster.forming import FormingNode
 from respkv.cluster.genesis import Genesis, Member
@@ -141,7 +142,7 @@ class Cluster:
             self.node.config.set("databases", str(genesis.databases), "the cluster")
         view = ClusterView(own_number, genesis.partitions, genesis.replication_factor)
         for number, each in register.members.items():
-            view.nodes[number] = _node_info(each.member)
+            view.nodes[number] = node_info(each.member)
         self._first_voters = dict(enumerate(map(list, genesis.placement()[0])))
         self._first_voters[METADATA] = register.founders
         view.voters, view.preferred = register.placement()
@@ -199,7 +200,7 @@ class Cluster:
             "requirepass": bool(self.node.config["requirepass"]),
             **TOLD,
         }
-        _describe(self.view.own, self.members()[self.view.own_number], said)
+        set_addresses(self.view.own, self.members()[self.view.own_number], said)
         return json.dumps(said).encode()
 
     def announce_changes(self) -> None:
@@ -255,7 +256,7 @@ class Cluster:
             self._forget_peer(number)
         for number, member in members.items():
             if number not in self.view.nodes:
-                self.view.nodes[number] = _node_info(member)
+                self.view.nodes[number] = node_info(member)
                 self.view.nodes[number].up = False
             if number != self.view.own_number:
                 self._dial(number)
@@ -296,7 +297,7 @@ class Cluster:
         """Keep a link to a node at the address that it announces, and put that into the view."""
         member = self.register.members[number].member
         said = self.membership.peers.get(member.node_id, {})
-        _describe(self.view.nodes[number], member, said, self._seen_at.get(member.node_id, ""))
+        set_addresses(self.view.nodes[number], member, said, self._seen_at.get(member.node_id, ""))
         # The host as cluster-peers names it: the announced one may be for clients only.
         host = member.peer_host or member.host
         bus_port = said.get("bus_port") or member.bus_port
@@ -542,20 +543,3 @@ class Cluster:
         if not self._has_network:
             return []
         return [Link(*connection) for connection in self.network.connections()]
-
-
-def _describe(node: NodeInfo, member: Member, said: dict[str, Any], seen_at: str = "") -> None:
-    """Set a node's addresses to those it has announced, or else to those it joined with.
-
-    A node that formed a cluster alone may not have known its own: it is where it connects from.
-    """
-    node.host = said.get("host") or member.host or seen_at
-    node.port = said.get("port") or member.port
-    node.bus_port = said.get("bus_port") or member.bus_port
-    node.hostname = said.get("hostname", "")
-    node.tls_port = said.get("tls_port", 0)
-    node.listeners = [(host, port) for host, port in said.get("listeners", ())]
-
-
-def _node_info(member: Member) -> NodeInfo:
-    return NodeInfo(member.node_id, member.host, member.port, member.bus_port, "", member.zone)

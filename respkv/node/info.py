@@ -102,6 +102,7 @@ def _memory(node: Node) -> Fields:
         "maxmemory_human": _human(memory.limit_bytes),
         "maxmemory_policy": memory.policy,
         "mem_fragmentation_ratio": f"{resident / max(1, used):.2f}",
+        "mem_log_cache": sum([replica.raft.log.cached_bytes for replica in node.replicas()]),
         "mem_allocator": "cpython",
         "lazyfree_pending_objects": 0,
     }
@@ -188,6 +189,7 @@ def _stats(node: Node) -> Fields:
         "expired_keys": sum([keyspace.expired for keyspace in keyspaces]),
         "evicted_keys": sum([keyspace.evicted for keyspace in keyspaces]),
         "evicted_clients": 0,
+        "evicted_scripts": node.scripts.evicted,
         "keyspace_hits": sum([keyspace.hits for keyspace in keyspaces]),
         "keyspace_misses": sum([keyspace.misses for keyspace in keyspaces]),
         "pubsub_channels": len(node.pubsub.subscribers[CHANNEL]),
