@@ -233,7 +233,7 @@ def test_a_node_that_starts_without_a_quorum_is_not_ready(nodes: SimulatedCluste
 def test_a_restarted_node_is_ready_only_once_it_has_what_it_missed(nodes: SimulatedCluster) -> None:
     leader, node, _ = leader_first(nodes)
     node.kill()
-    for _ in range(20):
+    for _ in range(150):  # more entries than one append holds
         assert leader.call("INCR", "k") > 0
     node.machine.sync_us, node.machine.quick_syncs = (400_000, 400_000), 0  # a slow disk
     node.launch()
@@ -243,7 +243,7 @@ def test_a_restarted_node_is_ready_only_once_it_has_what_it_missed(nodes: Simula
         seen.add(state)
         nodes.advance(0.02)
     assert "catching_up" in seen
-    assert node.pipeline("READONLY", "GET k") == [b"OK", b"20"]
+    assert node.pipeline("READONLY", "GET k") == [b"OK", b"150"]
 
 
 # --- what tools and logs say ---------------------------------------------------------------------
