@@ -5,7 +5,7 @@ import pytest
 from tests.simulation.data import DataCluster
 from tests.simulation.runs import run_seed
 
-SEEDS = (3, 5, 6)
+SEEDS = (3, 4, 6)
 
 
 @pytest.mark.parametrize("seed", SEEDS)

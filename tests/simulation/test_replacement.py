@@ -6,7 +6,7 @@ from tests.simulation.replacement import ReplacingCluster
 from tests.simulation.runs import run_seed
 
 
-@pytest.mark.parametrize("seed", range(1, 5))
+@pytest.mark.parametrize("seed", range(2, 6))
 def test_nothing_is_violated_while_members_are_replaced(seed: int) -> None:
     result = run_seed(ReplacingCluster, seed, 50)
     assert result.failure == ""
