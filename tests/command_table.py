@@ -55,7 +55,7 @@ def compared_names() -> set[str]:
     found: set[str] = set()
     for folder in TESTS:
         for path in (*folder.glob("test_*.py"), *folder.glob("*_scripts.txt")):
-            text = path.read_text().upper()
+            text = path.read_text().replace("pytest.mark.reference", "").upper()
             if path.suffix == ".py" and "REFERENCE" not in text:
                 continue
             for line in text.splitlines():
