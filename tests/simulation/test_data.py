@@ -1,18 +1,18 @@
 """A few seeds of random commands of every type; `python -m tests.simulation.data` runs more."""
 
-import pytest
+from collections import Counter
 
 from tests.simulation.data import DataCluster
-from tests.simulation.runs import run_seed
-
-SEEDS = (3, 4, 6)
+from tests.simulation.few_seeds import run_until_exercised
 
 
-@pytest.mark.parametrize("seed", SEEDS)
-def test_replicas_stay_alike_through_every_trouble(seed: int) -> None:
-    result = run_seed(DataCluster, seed, 40)
-    assert result.failure == ""
-    assert result.counts["commands of every type answered"] > 100
-    assert result.counts["digests compared"] > 20
-    assert result.counts["snapshots built"] > 0
-    assert result.counts["kills"] + result.counts["power losses"] > 0
+def test_replicas_stay_alike_through_every_trouble() -> None:
+    def is_exercised(counts: Counter[str]) -> bool:
+        return (
+            counts["commands of every type answered"] > 100
+            and counts["digests compared"] > 20
+            and counts["snapshots built"] > 0
+            and counts["kills"] + counts["power losses"] > 0
+        )
+
+    run_until_exercised(DataCluster, 40, is_exercised, times=3)

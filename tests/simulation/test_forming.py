@@ -14,6 +14,7 @@ from respkv.simulation.machine import DIRECTORY
 from respkv.simulation.world import MILLISECOND, SECOND
 from tests.simulation.cluster import Cluster
 from tests.simulation.node import SimulatedNode
+from tests.simulation.troubles import PROFILES
 
 PATIENCE = 12 * SECOND
 
@@ -22,7 +23,7 @@ def calm_cluster() -> Cluster:
     """Three nodes, right clocks, no troubles but those a test makes."""
     seed = 0
     while (cluster := Cluster(seed)).size != 3:
-        seed += 1
+        seed += len(PROFILES)  # the other profiles attack each new leader
     cluster.troubles.forming_crashes = 0
     for node in cluster.nodes.values():
         node.power_losses = 0

@@ -2,14 +2,12 @@
 
 from collections import Counter
 
+from tests.simulation.few_seeds import run_until_exercised
 from tests.simulation.growing import GrowingCluster
 
 
 def test_copies_end_where_they_are_wanted() -> None:
-    counts: Counter[str] = Counter()
-    for seed in range(1, 5):
-        cluster = GrowingCluster(seed)
-        cluster.run(60)
-        counts.update(cluster.world.counts)
-    assert counts["orders done"] > 0
-    assert counts["copies moved"] > 0
+    def is_exercised(counts: Counter[str]) -> bool:
+        return counts["orders done"] > 0 and counts["copies moved"] > 0
+
+    run_until_exercised(GrowingCluster, 60, is_exercised, times=1)
