@@ -181,10 +181,17 @@ BUGS = [
     ),
     PlantedBug(
         "a frozen follower's calls are served",
-        "replica/replica.py",
+        "replica/waits.py",
         [("            self._drop_waits_of_unresponsive()\n", "            pass\n")],
         test="tests/cluster/test_gone_consumers.py::"
         "test_calls_of_a_frozen_follower_take_nothing_until_it_is_back",
+    ),
+    PlantedBug(
+        "a cancellation is lost without a leader",
+        "replica/waits.py",
+        [("self._unlogged_ends.append((command, argvs[0]))", "pass")],
+        test="tests/cluster/test_gone_consumers.py::"
+        "test_calls_that_a_follower_closed_without_a_leader_end_when_that_leader_is_back",
     ),
     PlantedBug(
         "CLIENT KILL answers before the cancellation",
@@ -558,9 +565,9 @@ from respkv.wire.run import encode_command
         "replica/waits.py",
         [
             (
-                """            self._parked.pop(call.waiter_id, None)
+                """            self._closed_calls.append(call.waiter_id)
 """,
-                """            self._parked.pop(call.waiter_id, None)
+                """            self._closed_calls.append(call.waiter_id)
         elif self._leading_term and self._parked.pop(call.waiter_id, None):
             call.client.is_parked = False
             self._reply_all(call.client, [None])

@@ -35,13 +35,16 @@ def survey(target: Target) -> Survey:
     infos = {node_id: answer for node_id, answer in answers.items() if isinstance(answer, dict)}
     unchecked = [
         {
-            "what": f"{addresses[node_id]} could not be checked: {answer}",
+            "what": f"{addresses[node_id]} could not be checked: {str(answer).rstrip('.?')}",
             "do": "make sure that it runs, and accepts this machine and these credentials",
         }
         for node_id, answer in answers.items()
         if node_id not in infos
     ]
-    return Survey(unchecked + cluster_problems(infos, addresses), failures_tolerated(infos))
+    # A node that refuses this tool may well be healthy.
+    is_unknown = any(isinstance(answer, Refused) for answer in answers.values())
+    tolerated = None if is_unknown else failures_tolerated(infos)
+    return Survey(unchecked + cluster_problems(infos, addresses), tolerated)
 
 
 def _info(node: Target) -> Fields | Refused | Unreachable:

@@ -12,9 +12,10 @@ from respkv.users.user import DEFAULT
 Address = tuple[str, int]
 
 NO_PASSWORD: Final = (
-    "requirepass is not set, but other nodes of this cluster have a password. This node stops, "
-    "since it would serve the same data to anybody. Start it with requirepass. To remove the "
-    "password on purpose, run CONFIG SET requirepass '' on every node before you restart any without"
+    "requirepass is not set, but other nodes of this cluster had a password when this node last "
+    "heard from them. It stops, since it would serve the same data to anybody. Start it with "
+    "--requirepass or RESPKV_REQUIREPASS. To remove the password, start all nodes with one, and run "
+    "CONFIG SET requirepass '' on each"
 )
 NO_PASSWORD_ALARM: Final = (
     "this node serves its data without a password, while other nodes require one: set requirepass "
@@ -83,7 +84,7 @@ def _stored_addresses(membership: Membership, topology: Register) -> list[Addres
 def _overlaps(
     configured: list[Address], stored: list[Address], membership: Membership, config: Config
 ) -> bool:
-    if set(configured) & set(stored):
+    if {*map(_canonical, configured)} & {*map(_canonical, stored)}:
         return True
     if membership.configured:
         return False
@@ -92,6 +93,12 @@ def _overlaps(
     if config["cluster-announce-port"] or config["cluster-announce-tls-port"]:
         return bool(config["cluster-join"] or dict(configured).keys() & dict(stored).keys())
     return bool(config["cluster-join"])
+
+
+def _canonical(address: Address) -> Address:
+    """Names are not resolved: where a copy runs, they may lead anywhere."""
+    host = address[0].lower()
+    return "127.0.0.1" if host == "localhost" else host, address[1]
 
 
 def _shown(addresses: list[Address]) -> str:

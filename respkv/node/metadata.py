@@ -196,7 +196,7 @@ class Metadata:
         elif verb == "DRAIN":
             if register.on_every_node:
                 raise refusal(
-                    "every node has a copy of everything here: remove the node, or add another one"
+                    "every node has a copy of everything here: use respkv cluster remove instead"
                 )
             register.drain(self._member(register, *words))
         elif verb == "COPIES":

@@ -58,8 +58,7 @@ class Replica(HandingOn):
         self._keep_time()
         self._sweep_if_due()
         self._give_up_old_proposals()
-        if self._forwarding is not None:
-            self._drop_waits_of_unresponsive()
+        self._tick_waits()
         if self._forwarding is not None and self._forwarding.is_late():
             self._forward_again()
         if self._leading_term == 0 and self._waiting_reads.is_late():
@@ -90,6 +89,7 @@ class Replica(HandingOn):
             # This node cannot tell whether the snapshot includes these batches.
             batch = self._proposed.popleft()
             self.pending_bytes -= batch.payload_bytes
+            self._save_ends(batch)
             batch.abandon()
             if batch.number and self._forwarding is not None:
                 self._forwarding.give_up(batch.number)
@@ -406,6 +406,7 @@ class Replica(HandingOn):
 
     def _refuse_batch(self, batch: Batch) -> None:
         """Answer a batch that is certain never to be applied."""
+        self._save_ends(batch)
         for client, handler, argvs, _, kind, _ in batch.items:
             if client is None:
                 continue

@@ -87,6 +87,8 @@ class ReplicaState(Writer):
         self._gone: set[int] = set()  # other nodes that are not reached
         self._unresponsive: list[int] = []  # followers, as of the last tick
         self._tokens_made = 0
+        self._closed_calls: list[WaiterId] = []  # in `_parked` until the next tick
+        self._unlogged_ends: list[tuple[Command, Argv]] = []  # of calls; their batch got no entry
         self._unparked: dict[Client, ParkedCall] = {}  # on their way to be parked again
         self.sweeps = True  # DEBUG SET-ACTIVE-EXPIRE
         self.script_marks: ScriptMarks | None = None  # for scripts that entries hold

@@ -28,6 +28,26 @@ class Waits(Collecting):
             self._gone.add(node)
         self._drop_waits_of(node)
 
+    def _tick_waits(self) -> None:
+        while self._closed_calls:
+            self._parked.pop(self._closed_calls.pop(), None)
+        if self._unlogged_ends and self.raft.leader_id:
+            ends, self._unlogged_ends = self._unlogged_ends, []
+            for command, argv in () if self._redirects else ends:
+                self._log(command, *argv[1:])
+        if self._forwarding is not None:
+            self._drop_waits_of_unresponsive()
+
+    def _save_ends(self, batch: Batch) -> None:
+        """Keep the ends of calls in a batch that is given up, to log them once there is a leader.
+
+        That may be the same leader in the same term, where the calls are still parked.
+        """
+        for _, handler, argvs, *_ in batch.items if batch.origin is None else ():
+            for command in (self._unpark, self._cancel):
+                if handler is command.handler:
+                    self._unlogged_ends.append((command, argvs[0]))
+
     def _drop_waits_of_unresponsive(self) -> None:
         """A frozen follower keeps its connections open, and cannot end its clients' calls."""
         before, self._unresponsive = self._unresponsive, self.raft.unresponsive_peers()
@@ -106,7 +126,8 @@ class Waits(Collecting):
             self._cancel_submitted(call.client, call.reason)
             return
         if call.reason == b"GONE":
-            self._parked.pop(call.waiter_id, None)
+            # If the entry being applied serves it, its client can still be sent the element.
+            self._closed_calls.append(call.waiter_id)
         if not self._redirects:
             index, position = call.waiter_id
             self._log(self._unpark, b"%d" % index, b"%d" % position, call.reason)

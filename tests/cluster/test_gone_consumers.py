@@ -148,3 +148,32 @@ def test_a_timeout_keeps_running_across_a_failover() -> None:
         home.pause()
         cluster.advance(0.3)
         assert successor.pipeline("RPUSH jobs job", "LLEN jobs") == [1, 1]
+
+
+def test_calls_that_a_follower_closed_without_a_leader_end_when_that_leader_is_back(
+    replicated: SimulatedReplicatedCluster,
+) -> None:
+    leader, (home, other) = replicated.leader(), replicated.followers()
+    worker = blocked(home, "BLPOP jobs 0")
+    leader.pause()
+    other.pause()
+    assert worker.reply() == "closed"
+    replicated.advance(1)
+    replicated.resume(leader, other)
+    replicated.advance(0.2)
+    assert leader.pipeline("RPUSH jobs job", "LLEN jobs") == [1, 1]
+
+
+def test_a_client_that_is_killed_and_served_in_one_transaction_gets_the_element(
+    replicated: SimulatedReplicatedCluster,
+) -> None:
+    node = replicated.leader()
+    worker = node.raw_client()
+    number = worker.call("CLIENT", "ID")
+    worker.send_all("BLPOP jobs 0")
+    wait_until(node.blocked_clients)
+    assert node.pipeline("MULTI", f"CLIENT KILL ID {number}", "RPUSH jobs job", "EXEC")[-1] == [
+        1,
+        1,
+    ]
+    assert worker.replies(2) == [[b"jobs", b"job"], "closed"]

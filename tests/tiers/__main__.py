@@ -10,6 +10,7 @@ import json
 import subprocess
 import sys
 import tempfile
+from itertools import takewhile
 from pathlib import Path
 
 from tests.tiers.needs import fetch_for
@@ -40,10 +41,13 @@ def run_tier(tier: str, options: list[str]) -> bool:
 def main() -> int:
     """Run the tiers in turn; 1 at the first that fails."""
     parser = argparse.ArgumentParser(
-        prog="python -m tests.tiers", epilog="Options after the tiers are passed to pytest."
+        prog="python -m tests.tiers",
+        epilog="Options and files after the tiers are passed to pytest.",
     )
     parser.add_argument("tiers", nargs="+", choices=("default", *TIERS))
-    arguments, options = parser.parse_known_args()
+    words = sys.argv[1:]
+    count = len(list(takewhile(lambda word: word in ("default", *TIERS), words)))
+    arguments, options = parser.parse_args(words[: count or 1]), words[count:]
     for tier in arguments.tiers:
         fetch_for(tier)
         if not run_tier(tier, options):
