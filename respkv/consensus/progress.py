@@ -63,7 +63,8 @@ class Progress:
         self._ticks_without_ack = self.unacknowledged_ticks = 0
         self.probing = False
         self.probe_sent = False
-        self.next = max(self.next, index + 1)
+        # A late acknowledgement may end a probe that is further ahead, and was never delivered.
+        self.next = max(self.match + 1 if was_probing else self.next, index + 1)
         if index <= self.match:
             return was_probing
         self.match = index

@@ -72,6 +72,21 @@ def test_a_lost_last_append_is_sent_again_when_time_passes() -> None:
     assert group[1].commit_index == 2
 
 
+def test_a_late_acknowledgement_does_not_end_the_search_for_a_restarted_followers_log() -> None:
+    """The probe is lost, and no later append comes that the follower could refuse."""
+    group = led()
+    append_at_a_time(group, 3)
+    first, *_ = group.drop(APPEND, recipient=2)
+    group.settle()
+    group[1].follower_restarted(2)
+    group.collect()
+    assert group.drop(APPEND, recipient=2)
+    group.post([first])
+    group.settle()
+    group.settle_with_ticks(1, STALLED_AFTER_TICKS + 1)
+    assert group.members[2].entries == group.members[1].entries
+
+
 def test_what_is_in_flight_is_bounded() -> None:
     """Thesis 10.2.2 leaves flow control to the implementation: here messages and bytes."""
     group = led()
