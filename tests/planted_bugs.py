@@ -547,6 +547,8 @@ from respkv.wire.run import encode_command
             _remove_from(""",
             )
         ],
+        # Else a waiter that is left over would be answered its timeout in an endless loop.
+        elsewhere=("replica/serving.py", "0 < waiter.deadline_ms < keyspace.now_ms", "False"),
         share="waiting",
     ),
     PlantedBug(

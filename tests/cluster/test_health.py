@@ -104,6 +104,12 @@ def test_nodes_that_share_no_partition_watch_each_other_too() -> None:
         cluster.advance(3)
         assert not any(map(unreachable_from, cluster.nodes))
         *others, frozen = cluster.nodes
+        for tenths in range(5, 15):  # a short stall is no failure, whenever it begins
+            frozen.pause()
+            cluster.advance(0.7)
+            assert not any(map(unreachable_from, others))
+            frozen.resume()
+            cluster.advance(tenths / 10)
         frozen.pause()
         cluster.advance(2)
         assert [unreachable_from(node) for node in others] == [[frozen.port]] * 6
