@@ -8,6 +8,7 @@ import pytest
 
 from respkv.admin.health import SECTIONS, cluster_problems, failures_tolerated
 from respkv.cluster.told import nodes_told
+from respkv.consensus.progress import IN_FLIGHT_BYTES_MAX
 from tests.harness.client import RawClient
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 
@@ -239,8 +240,8 @@ def test_a_node_that_starts_without_a_quorum_is_not_ready(nodes: SimulatedCluste
 def test_a_restarted_node_is_ready_only_once_it_has_what_it_missed(nodes: SimulatedCluster) -> None:
     leader, node, _ = leader_first(nodes)
     node.kill()
-    for _ in range(150):  # more entries than one append holds
-        assert leader.call("INCR", "k") > 0
+    for _ in range(8):  # more than a leader sends before it needs an acknowledgement
+        assert leader.call("APPEND", "k", "x" * (IN_FLIGHT_BYTES_MAX // 4)) > 0
     node.machine.sync_us, node.machine.quick_syncs = (400_000, 400_000), 0  # a slow disk
     node.launch()
     nodes.advance(0.02)
@@ -249,7 +250,7 @@ def test_a_restarted_node_is_ready_only_once_it_has_what_it_missed(nodes: Simula
         seen.add(state)
         nodes.advance(0.02)
     assert "catching_up" in seen
-    assert node.pipeline("READONLY", "GET k") == [b"OK", b"150"]
+    assert node.pipeline("READONLY", "STRLEN k") == [b"OK", 2 * IN_FLIGHT_BYTES_MAX]
 
 
 # --- what tools and logs say ---------------------------------------------------------------------

@@ -101,7 +101,7 @@ def test_a_password_is_introduced_and_changed_node_by_node_but_not_lost(
         last.kill()
         last.machine.options["requirepass"] = ""
         for _ in range(2):
-            assert "Start it with requirepass" in last.launch_until_exit()
+            assert "Start it with --requirepass" in last.launch_until_exit()
 
 
 @pytest.mark.system
