@@ -95,6 +95,7 @@ def test_a_server_whose_certificate_has_expired(tmp_path: Path) -> None:
     assert "certificate has expired: have a new one made for the server" in said
 
 
+@pytest.mark.usefixtures("redis_programs")  # it runs the redis-cli line that is printed
 def test_a_dev_cluster_makes_its_certificates_and_says_how_to_connect(tmp_path: Path) -> None:
     directory, port = tmp_path / "with a blank", free_ports(3)
     options = ("--tls", "--dir", str(directory))
