@@ -158,7 +158,8 @@ BUGS = [
                 "                self._follow(message.sender)\n",
             )
         ],
-        profile="mixed",
+        test="tests/consensus/test_transfer.py::"  # few seeds in a hundred show it
+        "test_a_voter_follows_the_winner_when_the_target_that_it_voted_for_loses",
     ),
     PlantedBug(
         "three replicas for five nodes",
