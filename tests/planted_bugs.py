@@ -286,7 +286,8 @@ BUGS = [
                 "if index > self.commit_index:",
             )
         ],
-        profile="depositions",
+        test="tests/consensus/test_log_conflicts.py::"  # few seeds in a thousand show it
+        "test_figure_8_an_entry_of_an_older_term_is_not_committed_by_counting",
     ),
     PlantedBug(
         "a read that rides an older entry",
