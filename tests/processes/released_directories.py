@@ -76,7 +76,10 @@ def check_three(fill: Path, folder: Path) -> str:
         trio = (OneServer if is_replicated else Trio)(folder, count=len(ports))
         for node, port in zip(trio.nodes, ports, strict=True):
             node.port, node.process = port, process
-        wait_until(lambda: all(map(_answers, trio.nodes)), log.read_text)
+        wait_until(
+            lambda: all(map(_answers, trio.nodes)),
+            lambda: "".join(each.read_text() for each in (log, *directory.glob("*.log"))),
+        )
         trio.wait_ready()
         said = check(fill, folder / "three.json", ports[0], *client_mode)
         if said != WHOLE:
