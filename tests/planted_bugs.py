@@ -818,7 +818,8 @@ from respkv.wire.run import encode_command
             "(number in self.wanted and self.others.get(number) == 0)",
             "number in self.wanted",
         ),
-        simulation=GROWTH,
+        test="tests/cluster/test_register.py::"
+        "test_a_released_replica_that_is_wanted_again_counts_only_after_its_deletion",
     ),
     PlantedBug(
         "clock: a node trusts its own",

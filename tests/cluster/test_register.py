@@ -199,6 +199,15 @@ def test_a_copy_is_deleted_only_after_the_leader_has_let_it_go() -> None:
     assert there.holds(4)
 
 
+def test_a_released_replica_that_is_wanted_again_counts_only_after_its_deletion() -> None:
+    partition = register_of(3).places[0]
+    partition.others[4] = released = stamp_of(1, 7)
+    partition.want([1, 2, 4])
+    assert not partition.holds(4)
+    partition.take_deleted(4, released)
+    assert partition.holds(4)
+
+
 def test_who_learns_is_not_released_and_who_has_learnt_again_is_released_anew() -> None:
     members = [1, 2, 3, 4]
     there = Place([1, 2, 3], stamp_of(1, 10), others={4: 0})
