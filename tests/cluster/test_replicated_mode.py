@@ -1,11 +1,12 @@
 """Three nodes that look like one Redis server: any client, any keys together, at any node."""
 
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 import pytest
 import redis
 
+from tests.harness.errors import error_of
 from tests.harness.simulated import SimulatedReplicatedCluster
 from tests.patience import PATIENCE_SECONDS, wait_until
 
@@ -19,15 +20,6 @@ return {redis.call('GET', KEYS[1]), redis.call('INCRBY', KEYS[2], ARGV[1]), redi
 def server() -> Iterator[SimulatedReplicatedCluster]:
     with SimulatedReplicatedCluster("--databases", "4") as server:
         yield server
-
-
-def error_of(call: Callable[[], object]) -> str:
-    """Return the text of the error that a call ends with; empty for none."""
-    try:
-        call()
-    except redis.RedisError as error:
-        return str(error) or "?"
-    return ""
 
 
 def test_what_one_node_writes_every_node_reads_at_once(server: SimulatedReplicatedCluster) -> None:

@@ -1,13 +1,13 @@
 """Replicated mode on real processes: HTTP, Sentinel clients, and options that differ."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-import redis
 from redis.sentinel import Sentinel
 
 from tests.conftest import ServerProcess
+from tests.harness.errors import error_of
 from tests.http.serving import HttpServer
 from tests.patience import wait_until
 from tests.processes.one_server import OneServer
@@ -21,15 +21,6 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
     options = ("--cluster-hold-ms", "60000")  # a busy machine may elect at any time
     with OneServer(tmp_path_factory.mktemp("one-server"), "--databases", "4", *options) as server:
         yield server
-
-
-def error_of(call: Callable[[], object]) -> str:
-    """Return the text of the error that a call ends with; empty for none."""
-    try:
-        call()
-    except redis.RedisError as error:
-        return str(error) or "?"
-    return ""
 
 
 def test_http_shows_all_nodes_and_each_key_once(server: OneServer) -> None:
