@@ -8,7 +8,7 @@ from respkv.node.lanes import Stream
 from respkv.replica.batch import Handler
 from respkv.replica.batch_run import BatchRun
 from respkv.replica.client import Client
-from respkv.replica.parked_calls import ParkedCall
+from respkv.replica.parked_calls import ParkedCall, is_unparked
 from respkv.replica.replica import Replica
 from respkv.simulation.violation import Violation
 from tests.simulation.connection import ObservedConnection
@@ -108,11 +108,20 @@ class WatchedReplica(Replica):
         self._host.world.count("batches of a lost leader handed on", len(lost))
         super()._take_back_lost(term)
 
+    def _answer_parked(self) -> None:
+        """A call that a new leader has dropped is not served until it is parked again.
+
+        That may be never: its timeout may pass before its node learns of the new leader.
+        """
+        for waiter_id, reply in self.keyspace.waiters.answered:
+            call = self._parked.get(waiter_id)
+            if call is not None and is_unparked(reply):
+                # A Stream in cluster mode, where this node has been elected again.
+                client = call.client.connection if isinstance(call.client, Stream) else call.client
+                if isinstance(client, ObservedConnection):
+                    client.lose_place()
+        super()._answer_parked()
+
     def _park_again(self, call: ParkedCall, left_ms: int) -> None:
         self._host.world.count("waits that another leader took over")
-        client = call.client
-        if isinstance(client, Stream):  # cluster mode: this node has been elected again
-            client = client.connection
-        if isinstance(client, ObservedConnection):
-            client.lose_place()
         super()._park_again(call, left_ms)
