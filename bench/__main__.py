@@ -19,22 +19,22 @@ from pathlib import Path
 from typing import Any
 
 from bench import report
-from bench.bench import Bench
 from bench.cluster import cluster
 from bench.data_types import TYPES, containers, types
 from bench.elements import ELEMENT, elements
 from bench.faults import FAULTS, RESUME
 from bench.fixtures import fixtures
-from bench.growing import growing, twenty_nodes
+from bench.harness.bench import Bench
+from bench.harness.processes import Build
 from bench.large import huge_commands, many_keys
 from bench.long_runs import LONG_RUNS
-from bench.one_server import one_server
-from bench.processes import Build
+from bench.lua.scenario import scripts
 from bench.production import production
+from bench.replicated import one_server
 from bench.report import BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
+from bench.scaling import growing, twenty_nodes
 from bench.scenarios import SCENARIOS as ONE_NODE
-from bench.scripts import scripts
-from tests.processes.redis_programs import other_server, prefer_unpacked, reference_server
+from tests.harness.reference_programs import other_server, prefer_unpacked, reference_server
 
 DATA_TYPES = {"types": types, "elements": elements, "containers": containers}
 SCENARIOS = {

@@ -6,8 +6,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from bench.bench import Bench
-from bench.loads import (
+from bench.harness.bench import Bench
+from bench.harness.loads import (
     Load,
     compiled_load,
     drive_etcd,
@@ -15,10 +15,10 @@ from bench.loads import (
     etcd_command,
     shown_resp,
 )
-from bench.one_server import OneServerNodes
-from bench.processes import Build
+from bench.harness.processes import Build
+from bench.harness.three_nodes import EtcdNodes, RedisNodes, RespkvNodes, home_of, running_nodes
+from bench.replicated import OneServerNodes
 from bench.report import COMPILED, ETCD, FASTEST, PURE, REDIS, Asked, Figure, of_both
-from bench.trios import EtcdNodes, RedisNodes, RespkvNodes, home_of, running_nodes
 
 PIPELINE = 16
 LEAST = "a round trip and one fdatasync"

@@ -4,9 +4,9 @@ import json
 import subprocess
 from pathlib import Path
 
-from bench.bench import Bench
-from bench.driver import drive, shown
-from bench.processes import Build, running
+from bench.harness.bench import Bench
+from bench.harness.driver import drive, shown
+from bench.harness.processes import Build, running
 from bench.report import COMPILED, FASTEST, PURE, REDIS, Asked, Figure, of_both
 
 POLICY = "everysec"

@@ -2,9 +2,9 @@
 
 from collections.abc import Callable, Iterator
 
-from bench.bench import Bench
-from bench.client import Client
-from bench.processes import Build, running
+from bench.harness.bench import Bench
+from bench.harness.client import Client
+from bench.harness.processes import Build, running
 from bench.report import FASTEST, Asked, Figure, of_both
 from respkv.wire.run import encode_command
 

@@ -6,13 +6,13 @@ import signal
 import time
 from collections.abc import Callable, Iterator
 
-from bench.bench import Bench
-from bench.pauses import Writers, writing
-from bench.processes import Build
+from bench.harness.bench import Bench
+from bench.harness.pauses import Writers, writing
+from bench.harness.processes import Build
+from bench.harness.three_nodes import Node, RespkvNodes, even_tags, home_of, running_nodes
 from bench.report import Asked, Figure, of_both
-from bench.trios import Node, RespkvNodes, even_tags, home_of, running_nodes
 from respkv.keyspace.slots import slot_of
-from tests.processes.fault_proxy import FaultProxy
+from tests.harness.fault_proxy import FaultProxy
 
 WRITERS = 48  # each with a tag of its own
 BEFORE_SECONDS = 1.0

@@ -5,9 +5,9 @@ import subprocess
 import time
 from pathlib import Path
 
-from bench.bench import Bench
+from bench.harness.bench import Bench
 from bench.report import Asked, Figure, of_both
-from tests.pages import examples
+from tests.manual.pages import examples
 
 PROBE = Path(__file__).with_name("fixtures_probe.py")
 GOALS_MS = {

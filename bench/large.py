@@ -5,9 +5,9 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from bench.bench import Bench
-from bench.client import Client, fill, percentile, probe
-from bench.processes import START_SECONDS, Build, running
+from bench.harness.bench import Bench
+from bench.harness.client import Client, fill, percentile, probe
+from bench.harness.processes import START_SECONDS, Build, running
 from bench.report import Asked, Figure, of_both
 from bench.scenarios import KEYS, VALUE
 from respkv.wire.run import encode_command

@@ -5,12 +5,12 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator
 
-from bench.bench import Bench
 from bench.faults import loaded
-from bench.loads import Load, compiled_load, drive_resp
-from bench.processes import Build, die_with_parent
+from bench.harness.bench import Bench
+from bench.harness.loads import Load, compiled_load, drive_resp
+from bench.harness.processes import Build, die_with_parent
+from bench.harness.three_nodes import RespkvNodes, home_of, running_nodes
 from bench.report import Asked, Figure, of_both
-from bench.trios import RespkvNodes, home_of, running_nodes
 
 SUCCESS = 0.999
 DOWN_SECONDS = 5.0  # of the node that is killed

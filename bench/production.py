@@ -7,14 +7,14 @@ busy machine moves both alike.
 import math
 from dataclasses import dataclass, field
 
-from bench.bench import Bench
-from bench.client import Client, fill
-from bench.driver import Run, drive, shown
-from bench.processes import Build, Server, running
+from bench.harness.bench import Bench
+from bench.harness.client import Client, fill
+from bench.harness.driver import Run, drive, shown
+from bench.harness.processes import Build, Server, running
+from bench.lua.calls import EVALSHA, FCALL, GET, KEYS, RANDOM, SET, VALUE
 from bench.report import Asked, Figure, of_both
-from bench.script_calls import EVALSHA, FCALL, GET, KEYS, RANDOM, SET, VALUE
-from tests.certificates import Authority
-from tests.processes.ports import listening_port
+from tests.harness.certificates import Authority
+from tests.harness.ports import listening_port
 
 POLICY = "everysec"
 RUNS_IN_SECONDS = 8  # so many runs share the time of one measurement of other scenarios

@@ -3,10 +3,10 @@
 import time
 from collections.abc import Callable
 
-from bench.bench import Bench
-from bench.client import Client, fill, percentile, probe
-from bench.driver import drive, shown
-from bench.processes import Build, Server, running
+from bench.harness.bench import Bench
+from bench.harness.client import Client, fill, percentile, probe
+from bench.harness.driver import drive, shown
+from bench.harness.processes import Build, Server, running
 from bench.report import COMPILED, FASTEST, PURE, REDIS, Asked, Figure, of_both
 from respkv.wire.run import encode_command
 

@@ -14,7 +14,7 @@ assert respkv.is_compiled == (os.environ["RESPKV_COMPILED"] == "yes"), "nothing 
 from respkv.clock import SeededChance
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.replay import apply_entry
+from respkv.replica.apply.replay import apply_entry
 from respkv.wire.run import encode_command
 
 def commands(chance):

@@ -19,14 +19,14 @@ import respkv.node.commands  # noqa: F401  (declares the commands of connections
 from respkv.commands.table import INTERNAL, TABLE, resolve
 from respkv.errors import CommandError
 from tests.commands.cases import command_cases, session_scripts
-from tests.commands.comparing import comparable
+from tests.commands.comparison import comparable
 from tests.commands.reference import Argv, RawConnection, Server, split
 from tests.commands.sessions import replies
 from tests.conftest import ServerProcess
+from tests.harness.local_cluster import Trio
+from tests.harness.wait import PATIENCE_SECONDS
+from tests.node.clients.test_long_scripts import FOR_EVER, begin
 from tests.node.test_against_redis import SCRIPTS, play
-from tests.node.test_long_scripts import FOR_EVER, begin
-from tests.patience import PATIENCE_SECONDS
-from tests.processes.trio import Trio
 
 Compared = Iterator[tuple[Argv, object, object]]  # a call, and the reply of each build
 

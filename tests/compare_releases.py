@@ -16,11 +16,11 @@ from struct import Struct
 from typing import Final
 
 from respkv.entry import NOOP, Entry
-from respkv.keyspace.dump import Digest
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.snapshot_format import Digest
 from tests.commands.reference import Ours
-from tests.commands_search import LARGE_BYTES, Search
-from tests.released import unpack
+from tests.fuzz.commands_search import LARGE_BYTES, Search
+from tests.harness.releases import unpack
 
 HEAD: Final = Struct("<QQBHI")  # of an entry, as the program reads it: index, time, kind, ...
 REPLAY: Final = r"""
@@ -68,7 +68,7 @@ class Leader(Ours):
 
 
 class Writing(Search):
-    """The calls of `tests.commands_search`, made by such leaders."""
+    """The calls of `tests.fuzz.commands_search`, made by such leaders."""
 
     def __init__(self) -> None:
         super().__init__(lambda _: None)

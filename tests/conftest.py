@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.patience import PATIENCE_SECONDS, wait_until
-from tests.processes.ports import listening_port
-from tests.processes.redis_programs import prefer_unpacked, reference_server
+from tests.harness.ports import listening_port
+from tests.harness.reference_programs import prefer_unpacked, reference_server
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 pytest_plugins = ["pytester", "tests.tiers.plugin"]
-pytest.register_assert_rewrite("tests.commands.comparing")
+pytest.register_assert_rewrite("tests.commands.comparison")
 prefer_unpacked()
 # Every run tries the same examples. `--hypothesis-profile search` draws new ones.
 settings.register_profile(

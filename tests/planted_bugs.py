@@ -17,8 +17,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.reports import write_report
-from tests.simulation.troubles import profile_of, share_of
+from tests.harness.reports import write_report
+from tests.simulation.model.faults import profile_of, share_of
 
 ROOT = Path(__file__).resolve().parent.parent
 CI_SEEDS = 500
@@ -76,24 +76,24 @@ BUGS = [
     ),
     PlantedBug(
         "a second writer",
-        "node/sync_helper.py",
+        "node/runtime/fsync_process.py",
         [
             (
                 "fds = [file.fd] if self.lock_descriptor < 0 else [file.fd, self.lock_descriptor]",
                 "fds = [file.fd]",
             )
         ],
-        test="tests/node/test_failing_sync.py::"
+        test="tests/node/runtime/test_failing_fsync.py::"
         "test_nobody_opens_a_directory_that_a_killed_server_still_writes_to",
     ),
     PlantedBug(
         "a follower's batch is taken twice",
-        "replica/forwarding.py",
+        "replica/protocol/forward.py",
         [("message.number != last + 1", "message.number > last + 1")],
     ),
     PlantedBug(
         "a follower's batch is taken in a later term",
-        "replica/handing_on.py",
+        "replica/core/forwarding.py",
         [
             (
                 "if forwarding is None or message.term != self._leading_term:",
@@ -107,12 +107,12 @@ BUGS = [
     ),
     PlantedBug(
         "a follower answers before it has applied",
-        "replica/waiting_reads.py",
+        "replica/core/read_index_queue.py",
         [("confirmed.read_index = read_index", "confirmed.read_index = 0")],
     ),
     PlantedBug(
         "a reply overtakes another through a follower",
-        "replica/waiting_reads.py",
+        "replica/core/read_index_queue.py",
         [
             (
                 "while self._open and self._open[0].number <= number:\n"
@@ -124,29 +124,29 @@ BUGS = [
     ),
     PlantedBug(
         "a lost node's clients go on waiting",
-        "node/partitions.py",
+        "node/multiraft/partitions.py",
         [("            replica.node_changed(number, up)\n", "            pass\n")],
         test="tests/cluster/test_replicated_mode.py::"
         "test_a_client_of_a_dead_node_takes_nothing_any_more",
     ),
     PlantedBug(
         "a read of a lost script's writes",
-        "replica/reading.py",
+        "replica/core/reads.py",
         [("while not self.is_ahead:", "while self._run is None:")],
         share="scripts",
     ),
     PlantedBug(
         "a long reply reads a lost keyspace",
-        "node/connection.py",
+        "node/frontend/connection.py",
         [("            long.end_with(TryAgain())\n", "            pass\n")],
-        test="tests/cluster/test_dirty_reads.py::"
+        test="tests/cluster/failover/test_dirty_reads.py::"
         "test_a_long_sort_does_not_go_on_in_a_keyspace_that_was_lost",
     ),
     PlantedBug(
         "an uncommitted function is called",
         "node/node.py",
         [("replica.committed_libraries", "replica.keyspace.libraries")],
-        test="tests/cluster/test_dirty_reads.py::"
+        test="tests/cluster/failover/test_dirty_reads.py::"
         "test_a_function_that_is_not_committed_cannot_be_called",
     ),
     PlantedBug(
@@ -158,96 +158,96 @@ BUGS = [
                 "                self._follow(message.sender)\n",
             )
         ],
-        test="tests/consensus/test_transfer.py::"  # few seeds in a hundred show it
+        test="tests/consensus/elections/test_transfer.py::"  # few seeds in a hundred show it
         "test_a_voter_follows_the_winner_when_the_target_that_it_voted_for_loses",
     ),
     PlantedBug(
         "three replicas for five nodes",
-        "cluster/forming.py",
+        "cluster/bootstrap.py",
         [("max(copies, len(members))", "copies")],
         profile="mixed",
     ),
     PlantedBug(
         "a call in flight is not cancelled",
-        "replica/waits.py",
+        "replica/core/blocking.py",
         [("            self._log(self._cancel, call.token, reason)\n", "            pass\n")],
         share="waiting",
     ),
     PlantedBug(
         "a call is served after its timeout",
-        "replica/serving.py",
+        "replica/apply/unblock.py",
         [("0 < waiter.deadline_ms < keyspace.now_ms", "False")],
-        test="tests/cluster/test_gone_consumers.py::"
+        test="tests/cluster/failover/test_gone_consumers.py::"
         "test_a_call_whose_timeout_has_passed_takes_nothing",
     ),
     PlantedBug(
         "a frozen follower's calls are served",
-        "replica/waits.py",
+        "replica/core/blocking.py",
         [("            self._drop_waits_of_unresponsive()\n", "            pass\n")],
-        test="tests/cluster/test_gone_consumers.py::"
+        test="tests/cluster/failover/test_gone_consumers.py::"
         "test_calls_of_a_frozen_follower_take_nothing_until_it_is_back",
     ),
     PlantedBug(
         "a cancellation is lost without a leader",
-        "replica/waits.py",
+        "replica/core/blocking.py",
         [("self._unlogged_ends.append((command, argvs[0]))", "pass")],
-        test="tests/cluster/test_gone_consumers.py::"
+        test="tests/cluster/failover/test_gone_consumers.py::"
         "test_calls_that_a_follower_closed_without_a_leader_end_when_that_leader_is_back",
     ),
     PlantedBug(
         "CLIENT KILL answers before the cancellation",
         "node/commands/client_list.py",
         [("node.replica.answer_after_batch(caller)", "pass")],
-        test="tests/cluster/test_gone_consumers.py::"
+        test="tests/cluster/failover/test_gone_consumers.py::"
         "test_a_killed_client_takes_nothing_once_client_kill_has_answered",
     ),
     PlantedBug(
         "a leader with a hung disk stays",
-        "node/handing_over.py",
+        "node/multiraft/leadership_transfer.py",
         [("        if problem:\n", '        if problem == "full":\n')],
-        test="tests/cluster/test_hung_disk.py::"
+        test="tests/cluster/failover/test_hung_disk.py::"
         "test_writes_resume_within_three_seconds_when_the_leaders_disk_hangs",
     ),
     PlantedBug(
         "a frozen node counts as up",
-        "node/failure_detector.py",
+        "node/multiraft/failure_detector.py",
         [("                self._on_state(peer, False)\n", "")],
-        test="tests/cluster/test_health.py::"
+        test="tests/cluster/failover/test_health.py::"
         "test_a_frozen_node_is_unreachable_within_two_seconds_and_reachable_once_it_resumes",
     ),
     PlantedBug(
         "quiet peers are not probed",
-        "node/failure_detector.py",
+        "node/multiraft/failure_detector.py",
         [("self._probe(peer)", "pass")],
-        test="tests/cluster/test_health.py::"
+        test="tests/cluster/failover/test_health.py::"
         "test_nodes_that_share_no_partition_watch_each_other_too",
     ),
     PlantedBug(
         "commands wait for a frozen node",
-        "node/health_monitor.py",
+        "node/cluster/health_monitor.py",
         [("        self._calls.abandon_all_but(self._view.others_reached())\n", "")],
-        test="tests/cluster/test_health.py::"
+        test="tests/cluster/failover/test_health.py::"
         "test_commands_for_all_nodes_do_not_wait_for_a_frozen_one",
     ),
     PlantedBug(
         "a cut-off node keeps its subscribers",
-        "node/health_monitor.py",
+        "node/cluster/health_monitor.py",
         [("node.close_soon(client)", "pass")],
-        test="tests/cluster/test_health.py::"
+        test="tests/cluster/failover/test_health.py::"
         "test_a_node_that_is_cut_off_fails_readiness_and_notifies_subscribers_and_caches",
     ),
     PlantedBug(
         "a cut-off node leaves caches valid",
-        "node/health_monitor.py",
+        "node/cluster/health_monitor.py",
         [("if has_lost_replica or (", "if (")],
-        test="tests/cluster/test_health.py::"
+        test="tests/cluster/failover/test_health.py::"
         "test_a_node_that_is_cut_off_fails_readiness_and_notifies_subscribers_and_caches",
     ),
     PlantedBug(
         "ready before catching up",
-        "node/health_monitor.py",
+        "node/cluster/health_monitor.py",
         [("state = CATCHING_UP", "pass")],
-        test="tests/cluster/test_health.py::"
+        test="tests/cluster/failover/test_health.py::"
         "test_a_restarted_node_is_ready_only_once_it_has_what_it_missed",
     ),
     PlantedBug(
@@ -291,7 +291,7 @@ BUGS = [
     ),
     PlantedBug(
         "a read that rides an older entry",
-        "replica/reading.py",
+        "replica/core/reads.py",
         [
             (
                 """        elif client.reads_pending:
@@ -312,7 +312,7 @@ BUGS = [
     ),
     PlantedBug(
         "WATCH decided at proposal",
-        "replica/writing.py",
+        "replica/core/writes.py",
         [
             (
                 """        for watched in transaction.watches:
@@ -343,10 +343,10 @@ BUGS = [
         "replica/replica.py",
         [
             (
-                "from respkv.replica.handing_on import HandingOn\n",
+                "from respkv.replica.core.forwarding import HandingOn\n",
                 """from respkv.commands.table import lookup
 from respkv.replica.batch import LOGGED
-from respkv.replica.handing_on import HandingOn
+from respkv.replica.core.forwarding import HandingOn
 from respkv.wire.run import encode_command
 """,
             ),
@@ -453,7 +453,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "an entry that is void on some replicas only",
-        "replica/fatal_entries.py",
+        "replica/apply/poison_entries.py",
         [
             (
                 """            self.left_out.add(index)
@@ -502,7 +502,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "a pipeline's write overtakes its read",
-        "replica/writing.py",
+        "replica/core/writes.py",
         [
             (
                 """        if client.reads_pending:
@@ -540,7 +540,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "served once for each key waited for",
-        "keyspace/waiters.py",
+        "keyspace/blocked.py",
         [
             (
                 """        for key in waiter.keys:
@@ -550,12 +550,12 @@ from respkv.wire.run import encode_command
             )
         ],
         # Else a waiter that is left over would be answered its timeout in an endless loop.
-        elsewhere=("replica/serving.py", "0 < waiter.deadline_ms < keyspace.now_ms", "False"),
+        elsewhere=("replica/apply/unblock.py", "0 < waiter.deadline_ms < keyspace.now_ms", "False"),
         share="waiting",
     ),
     PlantedBug(
         "the youngest waiter is served",
-        "keyspace/waiters.py",
+        "keyspace/blocked.py",
         [
             (
                 "list(islice(waiting.values(), skip, skip + count))",
@@ -566,7 +566,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "a wait's timeout decided at proposal",
-        "replica/waits.py",
+        "replica/core/blocking.py",
         [
             (
                 """            self._closed_calls.append(call.waiter_id)
@@ -583,7 +583,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "a held call counts as answered",
-        "node/dispatch.py",
+        "node/frontend/dispatch.py",
         [
             (
                 "            if not self.is_waiting:  # else it has no leader yet, and",
@@ -594,7 +594,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "a blocked consumer's entries stay new",
-        "commands/stream_reads.py",
+        "commands/streams/reads.py",
         [
             (
                 """    return PairMap([(key, _read_new(keyspace, key, stream, group, options))])
@@ -610,7 +610,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "an unblocked client is served anyway",
-        "commands/blocking.py",
+        "commands/common/blocking.py",
         [
             (
                 """    else:
@@ -627,7 +627,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "an acknowledged entry is claimed",
-        "commands/stream_pending.py",
+        "commands/streams/pending.py",
         [
             (
                 """        if delivery is None and not options.force:
@@ -640,7 +640,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "a script's reply before its commit",
-        "replica/running.py",
+        "replica/core/execution.py",
         [
             (
                 "        items = run.take_rest()\n",
@@ -654,7 +654,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "a script's message before its commit",
-        "replica/running.py",
+        "replica/core/execution.py",
         [
             (
                 "        items = run.take_rest()\n",
@@ -669,7 +669,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "a read that sees effects that are lost",
-        "replica/reading.py",
+        "replica/core/reads.py",
         [
             (
                 """            not self.serving
@@ -686,7 +686,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "a deposed leader that keeps its state",
-        "replica/running.py",
+        "replica/core/execution.py",
         [
             (
                 """        self._run = None
@@ -699,7 +699,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "a script's calls logged one by one",
-        "replica/effects.py",
+        "replica/apply/effects_log.py",
         [
             (
                 """        self._put(_MULTI)
@@ -713,7 +713,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "a script's calls that share a position",
-        "scripts/caller.py",
+        "scripts/redis_call.py",
         [
             (
                 """            keyspace.applying = False
@@ -726,7 +726,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "a script that fails is not logged",
-        "replica/batch_run.py",
+        "replica/apply/speculative_run.py",
         [
             (
                 "            if type(reply) is Parked:\n",
@@ -783,14 +783,14 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "two lists of voters without a common one",
-        "replica/next_configuration.py",
+        "consensus/reconfiguration.py",
         [("Configuration(wanted, [], outgoing=voters)", "Configuration(wanted, [])")],
         elsewhere=(
             "consensus/configuration.py",
             "        return len(set(self.voters) ^ set(other.voters)) <= 1\n",
             "        return True\n",
         ),
-        test="tests/replica/test_next_configuration.py",
+        test="tests/consensus/test_reconfiguration.py",
     ),
     PlantedBug(
         "a member that votes anew after it has left",
@@ -805,31 +805,31 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "a move that is forgotten half-way",
-        "replica/next_configuration.py",
+        "consensus/reconfiguration.py",
         [("        return Configuration(voters, now.learners)\n", "        return None\n")],
         simulation=GROWTH,
     ),
     PlantedBug(
         "a copy deleted that is needed again",
-        "node/moving.py",
+        "node/cluster/rebalancer.py",
         [(" >= stamp_of(raft.log.last_term, raft.configuration_index)", "")],
         elsewhere=(
-            "cluster/register.py",
+            "cluster/topology.py",
             "(number in self.wanted and self.others.get(number) == 0)",
             "number in self.wanted",
         ),
-        test="tests/cluster/test_register.py::"
+        test="tests/cluster/membership/test_topology.py::"
         "test_a_released_replica_that_is_wanted_again_counts_only_after_its_deletion",
     ),
     PlantedBug(
         "clock: a node trusts its own",
-        "node/clock_monitor.py",
+        "node/cluster/clock_monitor.py",
         [("readings.values())) >= quorum", "readings.values())) >= 1")],
         profile="clocks",
     ),
     PlantedBug(
         "clock: a new leader takes its own",
-        "replica/log_clock.py",
+        "replica/core/log_clock.py",
         [
             (
                 "            self._set(self.now_ms())\n\n    def lead",
@@ -840,7 +840,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "clock: a correction is not logged",
-        "replica/log_clock.py",
+        "replica/core/log_clock.py",
         [("abs(jump_ms) > SLEW_MAX_MS", "jump_ms > SLEW_MAX_MS")],
         test="tests/replica/test_clock_corrections.py",
     ),
@@ -852,7 +852,7 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "clock: a small lead is never shed",
-        "replica/log_clock.py",
+        "replica/core/log_clock.py",
         [
             (
                 "max(-elapsed_ms, min(elapsed_ms, behind_tenths))",
@@ -863,25 +863,25 @@ from respkv.wire.run import encode_command
     ),
     PlantedBug(
         "clock: a jump is downtime after a restart",
-        "replica/log_clock.py",
+        "replica/core/log_clock.py",
         [("= max(0, now_ms - self._monotonic_ms)", "= 0")],
-        test="tests/cluster/test_clocks.py",
+        test="tests/cluster/failover/test_clocks.py",
     ),
     PlantedBug(
         "clock: a jump is downtime after a reboot",
         "replica/cluster_time.py",
         [("self.now_ms() - self.recent_jump_ms", "self.now_ms()")],
-        test="tests/cluster/test_clocks.py",
+        test="tests/cluster/failover/test_clocks.py",
     ),
     PlantedBug(
         "a deleted user, as no leader is asked",
-        "node/node_users.py",
+        "node/acl/access_control.py",
         [("if client.users_are != UNKNOWN:", "if client.users_are != UNKNOWN or client.rights:")],
         simulation=REVOKING,
     ),
     PlantedBug(
         "rights checked again by one replica only",
-        "replica/replay.py",
+        "replica/apply/replay.py",
         [("        handler = checked(handler, author, keyspace)\n", "")],
         simulation=REVOKING,
     ),
@@ -889,60 +889,60 @@ from respkv.wire.run import encode_command
         "a node without the password joins",
         "cluster/authentication.py",
         [("theirs == REQUIREPASS and own in (OPEN, OPEN_BY_FILE)", "False")],
-        test="tests/cluster/test_passwords.py::"
+        test="tests/cluster/security/test_passwords.py::"
         "test_a_node_cannot_ask_to_join_until_it_has_a_password",
     ),
     PlantedBug(
         "a member restarts without its password",
-        "node/member_options.py",
+        "node/cluster/member_options.py",
         [("raise ForeignDirectory(NO_PASSWORD)", "pass")],
-        test="tests/cluster/test_passwords.py::"
+        test="tests/cluster/security/test_passwords.py::"
         "test_a_password_is_introduced_and_changed_node_by_node_but_not_lost",
     ),
     PlantedBug(
         "an emptied aclfile opens the server",
-        "users/file.py",
+        "acl/file.py",
         [("return not self._words", "return False")],
-        test="tests/users/test_empty_file.py",
+        test="tests/acl/test_empty_file.py",
     ),
     PlantedBug(
         "appendfsync everysec without a warning",
-        "node/option_warnings.py",
+        "node/host/option_warnings.py",
         [('if policy != "always":', 'if policy == "no":')],
-        test="tests/cluster/test_option_warnings.py::test_config_set_appendfsync_logs_what_is_lost",
+        test="tests/cluster/membership/test_option_warnings.py::test_config_set_appendfsync_logs_what_is_lost",
     ),
     PlantedBug(
         "a staging copy dials production",
-        "node/member_options.py",
+        "node/cluster/member_options.py",
         [("if configured and not _overlaps(", "if False and not _overlaps(")],
-        test="tests/cluster/test_rollback.py::"
+        test="tests/cluster/membership/test_rollback.py::"
         "test_a_copy_with_the_addresses_of_another_cluster_stops",
     ),
     PlantedBug(
         "a rolled-back directory is accepted",
         "cluster/runs.py",
         [("run.start > reported.start and run.lsn < reported.lsn", "False")],
-        test="tests/cluster/test_rollback.py::test_no_number_of_starts_gets_a_rolled_back_node_in",
+        test="tests/cluster/membership/test_rollback.py::test_no_number_of_starts_gets_a_rolled_back_node_in",
     ),
     PlantedBug(
         "a restart forgets what was committed",
         "consensus/raft.py",
         [("max(self.commit_index, self._protected_index)", "self.commit_index")],
-        test="tests/cluster/test_rollback.py::"
+        test="tests/cluster/membership/test_rollback.py::"
         "test_the_only_node_with_acknowledged_writes_stops_and_keeps_them",
     ),
     PlantedBug(
         "a follower that lost its tail stays behind",
-        "node/rollback_guard.py",
+        "node/cluster/rollback_guard.py",
         [("            self._probe(number)\n", "            pass\n")],
-        test="tests/cluster/test_rollback.py::"
+        test="tests/cluster/membership/test_rollback.py::"
         "test_a_follower_that_lost_its_unsynced_tail_catches_up",
     ),
     PlantedBug(
         "an unsynced position is reported",
-        "node/rollback_guard.py",
+        "node/cluster/rollback_guard.py",
         [('"lsn": lsn,', '"lsn": self._node.runtime.wal.next_lsn - 1,')],
-        test="tests/cluster/test_rollback.py::"
+        test="tests/cluster/membership/test_rollback.py::"
         "test_a_follower_that_lost_its_unsynced_tail_catches_up",
     ),
     PlantedBug(
@@ -960,7 +960,7 @@ from respkv.wire.run import encode_command
         "the log cache is never evicted",
         "replica/replica.py",
         [("if self.raft.log.cached_bytes > share:", "if False:")],
-        test="tests/cluster/test_memory.py",
+        test="tests/cluster/test_caches.py",
     ),
     PlantedBug(
         "entries are applied during a live snapshot",
@@ -971,20 +971,20 @@ from respkv.wire.run import encode_command
         "EVAL scripts are never evicted",
         "scripts/cache.py",
         [("if len(self._evictable) > EVAL_SCRIPTS_MAX:", "if False:")],
-        test="tests/cluster/test_memory.py",
+        test="tests/cluster/test_caches.py",
     ),
     PlantedBug(
         "a killed snapshot process is restarted",
-        "node/snapshots.py",
+        "node/runtime/snapshot_scheduler.py",
         [("if self._lacks_memory(keepers):", "if False:")],
-        test="tests/node/test_memory_of_processes.py::"
+        test="tests/node/runtime/test_process_memory.py::"
         "test_the_server_writes_snapshots_itself_once_their_process_is_killed",
     ),
     PlantedBug(
         "a starved snapshot process is waited for",
-        "node/snapshots.py",
+        "node/runtime/snapshot_scheduler.py",
         [("is_starved = niceness > 0 and await", "is_starved = False and await")],
-        test="tests/node/test_memory_of_processes.py::"
+        test="tests/node/runtime/test_process_memory.py::"
         "test_save_replaces_an_automatic_snapshot_that_gets_no_cpu",
     ),
 ]

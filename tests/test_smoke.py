@@ -5,8 +5,8 @@ from pathlib import Path
 import redis
 
 from tests.conftest import ServerProcess
-from tests.http.serving import HttpServer, value_of
-from tests.processes.trio import Trio
+from tests.harness.http_server import HttpServer, value_of
+from tests.harness.local_cluster import Trio
 
 
 def test_a_server_keeps_an_acknowledged_write_through_kill_9(tmp_path: Path) -> None:

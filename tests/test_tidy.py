@@ -5,6 +5,8 @@ import re
 import runpy
 import subprocess
 import sys
+from collections import Counter
+from graphlib import TopologicalSorter
 from pathlib import Path
 
 from tests.planted_bugs import BUGS
@@ -16,10 +18,10 @@ ROWS = {
     "errors": 0, "config": 0, "clock": 0, "entry": 0, "steps": 0, "system": 0,
     "wire": 1, "keyspace": 1,
     "commands": 2, "log": 2, "consensus": 2, "cluster": 2,
-    "users": 3, "scripts": 4, "replica": 5, "network": 6, "node": 7, "admin": 7, "http": 8, "cli": 9,
+    "acl": 3, "scripts": 4, "replica": 5, "network": 6, "node": 7, "admin": 7, "http": 8, "cli": 9,
     "embedded": 10, "simulation": 10, "testing": 11,
 }  # fmt: skip
-SANS_IO = {"wire", "keyspace", "commands", "consensus", "cluster", "users", "scripts", "replica"}
+SANS_IO = {"wire", "keyspace", "commands", "consensus", "cluster", "acl", "scripts", "replica"}
 THE_WORLD = {"asyncio", "os", "time", "random", "socket", "threading", "subprocess", "secrets"}
 TOP_LEVEL = {
     "respkv", "tests", "bench", "docker-compose.yml", "Dockerfile", "pyproject.toml", "README.md",
@@ -64,10 +66,10 @@ def name_of(path: Path) -> str:
     return ".".join(parts[:-1] if parts[-1] == "__init__" else parts)
 
 
-def test_no_files_know_each_other_in_a_circle() -> None:
-    """Types count as well: who names one has to know its file."""
+def import_graph() -> dict[str, set[str]]:
+    """Return the modules that each module imports. Imports for type checking count too."""
     paths = {name_of(path): path for path in modules()}
-    known: dict[str, set[str]] = {}
+    graph: dict[str, set[str]] = {}
     for name, path in paths.items():
         found: set[str] = set()
         for node in ast.walk(ast.parse(path.read_text())):
@@ -77,18 +79,37 @@ def test_no_files_know_each_other_in_a_circle() -> None:
                     found.add(module if module in paths else str(node.module))
             elif isinstance(node, ast.Import):
                 found.update(alias.name for alias in node.names)
-        known[name] = found & paths.keys() - {name}
-    while free := [name for name, others in known.items() if not others & known.keys()]:
-        for name in free:
-            del known[name]  # it needs nothing of what is left, so it is in no circle
-    assert not known, f"these are in a circle, or need one: {sorted(known)}"
+        graph[name] = found & paths.keys() - {name}
+    return graph
 
 
-def test_files_of_nodes_are_short_enough_to_read_at_once() -> None:
-    lengths = {
-        path: len(path.read_text().splitlines()) for path in (PACKAGE / "node").rglob("*.py")
-    }
-    assert {path.name: length for path, length in lengths.items() if length > 560} == {}
+def sibling_graph(graph: dict[str, set[str]]) -> dict[str, set[str]]:
+    """Lift each import to the two files or folders that are siblings in one package."""
+    lifted: dict[str, set[str]] = {}
+    for importer, names in graph.items():
+        for name in names:
+            ours, theirs = importer.split("."), name.split(".")
+            for depth, (one, other) in enumerate(zip(ours, theirs, strict=False), 1):
+                if one != other:
+                    lifted.setdefault(".".join(ours[:depth]), set()).add(".".join(theirs[:depth]))
+                    break
+    return lifted
+
+
+def test_no_files_or_folders_import_each_other_in_a_cycle() -> None:
+    graph = import_graph()
+    TopologicalSorter(graph).prepare()  # raises CycleError, which names the cycle
+    TopologicalSorter(sibling_graph(graph)).prepare()
+
+
+def test_no_folder_of_code_has_more_than_20_files() -> None:
+    folders = Counter(
+        path.parent
+        for top in ("respkv", "tests", "bench")
+        for path in (ROOT / top).rglob("*")
+        if path.suffix in (".py", ".lua", ".mjs", ".js") and "node_modules" not in path.parts
+    )
+    assert {str(folder): count for folder, count in folders.items() if count > 20} == {}
 
 
 def test_the_core_imports_nothing_of_the_world() -> None:

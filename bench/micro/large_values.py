@@ -14,9 +14,9 @@ import threading
 import time
 from pathlib import Path
 
-from bench.client import Client
-from bench.processes import Build
-from bench.trios import RespkvNodes, running_nodes
+from bench.harness.client import Client
+from bench.harness.processes import Build
+from bench.harness.three_nodes import RespkvNodes, running_nodes
 from respkv.keyspace.slots import slot_of
 
 SETTLING_SECONDS = 0.7

@@ -11,8 +11,8 @@ import uvloop
 
 from respkv.consensus.messages import APPEND, APPEND_REPLY, Message
 from respkv.entry import Entry
-from respkv.network.peer_network import PeerNetwork
-from respkv.replica.peer_codec import PeerMessage, decode_message, encode_message
+from respkv.network.peer.transport import PeerNetwork
+from respkv.replica.protocol.codec import PeerMessage, decode_message, encode_message
 
 CALLS = 50_000
 HOST = "127.0.0.1"

@@ -15,7 +15,7 @@ from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.wal import Wal
-from respkv.replica.replay import apply_entry
+from respkv.replica.apply.replay import apply_entry
 from respkv.wire.run import encode_command
 
 COMMANDS = 1_000_000

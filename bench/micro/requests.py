@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from statistics import median
 
-from respkv.wire.alike import take_alike
+from respkv.wire.hiredis_fast_path import take_alike
 from respkv.wire.run import Run, encode_command
 from respkv.wire.split import take_by_splitting
 

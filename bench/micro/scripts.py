@@ -9,9 +9,9 @@ from typing import Any
 
 from respkv.commands.table import Argv, lookup
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica import replay as _declares_commands  # noqa: F401
-from respkv.scripts.caller import Caller
+from respkv.replica.apply import replay as _declares_commands  # noqa: F401
 from respkv.scripts.engine import engine
+from respkv.scripts.redis_call import Caller
 
 SECONDS = 0.05  # of CPU each time
 ITEMS = 1_000_000

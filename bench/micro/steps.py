@@ -18,7 +18,7 @@ from respkv.commands.table import resolve
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.node.process import FREE_ITEMS_PER_TURN
-from respkv.wire.long_reply import LongReply, encode_or_begin
+from respkv.wire.streamed_reply import LongReply, encode_or_begin
 
 Argv = list[bytes]
 

@@ -6,44 +6,51 @@ references to compiled ones corrupt memory (mypyc 2.4).
 
 EACH_COMMAND = {  # compiled with optimization
     "": ("clock",),
-    "commands/": ("counters", "lists", "strings"),
-    "keyspace/": ("accesses", "database", "deadlines", "keyspace", "members", "positions", "usage"),
-    "node/": ("connection", "dispatch", "runtime", "session"),
-    "replica/": (
-        *("batch", "client", "collecting", "reading", "replay", "running", "state", "writing"),
-    ),
+    "commands/": ("lists", "strings"),
+    "keyspace/": ("command_stats", "database", "expires", "key_index", "keyspace", "lru_lfu"),
+    "keyspace/types/": ("indexed_set",),
+    "node/clients/": ("session",),
+    "node/frontend/": ("connection", "dispatch"),
+    "node/runtime/": ("asyncio_runtime",),
+    "replica/": ("batch", "client"),
+    "replica/apply/": ("replay",),
+    "replica/core/": ("execution", "proposals", "reads", "state", "writes"),
     "wire/": ("digits", "reply", "request", "run", "scan", "split"),
 }
 OTHERS = {
     "": ("entry",),
-    "commands/": (
-        *("arguments", "blocking", "expiry", "hashes", "keys", "list_items", "routing", "scores"),
-        *("set_picks", "sets", "table", "zset_pops", "zset_ranges", "zsets"),
-    ),
+    "commands/": ("arguments", "hashes", "routing", "sets", "table"),
+    "commands/common/": ("blocking", "scores"),
+    "commands/generic/": ("expire", "keys"),
+    "commands/zsets/": ("basic", "pops", "ranges"),
     "consensus/": (
-        *("entry_log", "followers", "messages", "pair_heartbeat", "progress", "raft"),
-        *("election_timer", "read_rounds", "ready"),
+        *("election_timer", "entry_log", "followers", "messages", "pair_heartbeat"),
+        *("progress", "raft", "read_rounds", "ready"),
     ),
-    "keyspace/": (
-        *("dump", "hash", "limits", "list", "list_block", "order", "set", "slots", "stream"),
-        *("values", "waiters", "zset"),
+    "keyspace/": ("blocked", "slots", "snapshot_format"),
+    "keyspace/types/": (
+        *("encoding_limits", "hash", "list", "list_block", "set"),
+        *("stream", "values", "zset", "zset_index"),
     ),
     "log/": ("batch_reader", "direct", "entry_index", "partition", "records", "segment", "wal"),
-    "network/": (
-        *("gate", "outlet", "peer_link", "peer_network", "peer_protocol", "peer_queue"),
-        *("publications", "tls_transport"),
+    "network/": ("socket_writer",),
+    "network/peer/": (
+        *("fault_hook", "link", "protocol", "publish_queue", "send_queue"),
+        *("transport",),
     ),
-    "node/": (
-        *("asker", "gathering", "lanes", "node", "partitions", "peers", "router", "sync_helper"),
-        *("syncing", "visitor", "waiting"),
-    ),
-    "node/commands/": ("session",),
-    "replica/": (
-        *("forwarding", "handing_on", "log_clock", "log_writer", "peer_codec", "replica"),
-        *("author", "fatal_entries", "refusals", "runtime", "transaction", "waiting_reads"),
-        *("cluster_time", "waits"),
-    ),
-    "wire/": ("frames", "inline", "long_reply"),
+    "network/tls/": ("transport",),
+    "node/": ("node",),
+    "node/clients/": ("internal_client", "wait"),
+    "node/commands/": ("connection",),
+    "node/multiraft/": ("partitions",),
+    "node/replicated/": ("remote_session",),
+    "node/routing/": ("fan_out", "reply_order", "router"),
+    "node/runtime/": ("fsync", "fsync_process", "no_peers"),
+    "replica/": ("admission", "cluster_time", "log_writer", "principal", "replica", "runtime"),
+    "replica/apply/": ("poison_entries", "transaction"),
+    "replica/core/": ("blocking", "forwarding", "log_clock", "read_index_queue"),
+    "replica/protocol/": ("codec", "forward"),
+    "wire/": ("frames", "inline", "streamed_reply"),
 }
 
 

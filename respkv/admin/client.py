@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from hiredis import ReplyError
 
-from respkv.network.replies import CHUNK_BYTES, UNFINISHED, ReplyReader
+from respkv.network.reply_reader import CHUNK_BYTES, UNFINISHED, ReplyReader
 
 if TYPE_CHECKING:  # only those who use TLS wait for it
     import ssl
@@ -87,7 +87,7 @@ class RespClient:
         if self._has_tls:
             from ssl import SSLError
 
-            from respkv.network.tls_client import failure_of
+            from respkv.network.tls.client import failure_of
 
             if isinstance(error, SSLError):
                 return Unreachable(f"no TLS with {self.address}: {failure_of(error)}")

@@ -91,7 +91,7 @@ def connect(node: dict[str, Any], timeout: float = 2.0) -> RespClient:
 
 @functools.cache
 def _tls(authority: str) -> "ssl.SSLContext":
-    from respkv.network.tls_client import client_context
+    from respkv.network.tls.client import client_context
 
     try:
         return client_context(authority, "", "", "")

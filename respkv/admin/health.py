@@ -5,7 +5,7 @@ Nodes of earlier releases lack most of these fields, and are judged by those tha
 
 from typing import Final, TypeAlias
 
-from respkv.cluster.told import parts_of
+from respkv.cluster.info_parser import parts_of
 
 Fields: TypeAlias = dict[str, str]  # of INFO
 Problem: TypeAlias = dict[str, str]  # "what" is wrong, and what to "do"

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from respkv.admin.client import Refused, Unreachable
 from respkv.admin.health import SECTIONS, Fields, Problem, cluster_problems, failures_tolerated
 from respkv.admin.target import Target
-from respkv.cluster.told import fields_told, nodes_told
+from respkv.cluster.info_parser import fields_told, nodes_told
 
 
 @dataclass

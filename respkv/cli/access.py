@@ -80,7 +80,7 @@ def tls_of(options: Any) -> "ssl.SSLContext | None":
         if any(files):
             raise ValueError("--cacert, --cert and --key are for --tls: add it, or leave them out")
         return None
-    from respkv.network.tls_client import client_context
+    from respkv.network.tls.client import client_context
 
     try:
         return client_context(*files)

@@ -14,7 +14,7 @@ from respkv.admin.upgrade import COMMAND, switch_on
 from respkv.cli import members
 from respkv.cli.access import add_options, tls_of
 from respkv.cli.environment import forget_services
-from respkv.cluster.told import fields_told, nodes_told, partitions_told
+from respkv.cluster.info_parser import fields_told, nodes_told, partitions_told
 
 SLOTS = 16384
 

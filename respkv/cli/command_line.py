@@ -4,7 +4,7 @@ import re
 from typing import Final
 
 from respkv.config import ConfigError
-from respkv.config.words import split_words, to_bytes, to_text
+from respkv.config.tokenizer import split_words, to_bytes, to_text
 
 _NAME_AND_VALUE: Final = re.compile(r"--([^\s=]+)=(.*)", re.DOTALL)
 

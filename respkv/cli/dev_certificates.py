@@ -7,7 +7,7 @@ import time
 from typing import Final
 
 from respkv.admin.dev_state import DevError
-from respkv.network.certificates import ends_of
+from respkv.network.tls.certificates import ends_of
 
 DAYS: Final = 825  # more than that, some clients do not believe
 KEPT_SECONDS: Final = 86_400  # of a certificate that is used once more

@@ -6,8 +6,8 @@ import ssl
 import sys
 
 from respkv.cli.access import tls_of
-from respkv.network.tls import Own, show
-from respkv.network.tls_client import own_files
+from respkv.network.tls.client import own_files
+from respkv.network.tls.contexts import Own, show
 from respkv.system import system
 
 

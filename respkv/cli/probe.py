@@ -7,7 +7,7 @@ from respkv.admin.client import Refused, RespClient, Unreachable
 from respkv.admin.health import Fields, alarms_of, not_ready_reason
 from respkv.cli.access import TLS_FILES, attribute, defaults, tls_of
 from respkv.cli.environment import forget_services
-from respkv.cluster.told import fields_told
+from respkv.cluster.info_parser import fields_told
 
 _USAGE = """\
 respkv ping | wait-ready [--timeout S] | healthcheck [--live | --ready]

@@ -15,11 +15,11 @@ from respkv.config.options import OPTIONS
 from respkv.errors import InvariantViolation, LogFailed
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.files import DirectoryLocked
-from respkv.node.declared_users import declared_users
-from respkv.node.log_lines import start_logging
-from respkv.node.membership import FILE as MEMBERSHIP_FILE
-from respkv.node.option_warnings import is_loopback, warn_of_appendfsync, warn_of_empty_secret
-from respkv.node.serving import serve
+from respkv.node.acl.files import declared_users
+from respkv.node.host.logging_setup import start_logging
+from respkv.node.host.option_warnings import is_loopback, warn_of_appendfsync, warn_of_empty_secret
+from respkv.node.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
+from respkv.node.serve import serve
 from respkv.system import system
 
 

@@ -10,8 +10,8 @@ from respkv.log.files import DirectoryLocked, FileSystem
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.salvage import describe_segment, plan_salvage, salvage
 from respkv.log.segment import segment_names
-from respkv.node.membership import is_member
-from respkv.replica.script_salvage import ScriptLoss, drop_script, find_script
+from respkv.node.multiraft.cluster_file import is_member
+from respkv.replica.legacy.script_salvage import ScriptLoss, drop_script, find_script
 
 _UNCHANGED: Final = "Nothing was changed. To do this: respkv wal salvage %s --accept-loss"
 

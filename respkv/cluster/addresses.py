@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from respkv.cluster.genesis import Member
+from respkv.cluster.initial_cluster import Member
 from respkv.cluster.view import NodeInfo
 
 

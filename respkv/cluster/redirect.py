@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from respkv.cluster.view import ClusterView, NodeInfo
-from respkv.config.texts import shown_address
+from respkv.config.parsers import shown_address
 from respkv.errors import CommandError, Moved, SlotNotServed
 
 

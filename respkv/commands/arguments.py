@@ -4,7 +4,7 @@ from typing import Final
 
 from respkv.errors import CommandError, NotAnInteger, WrongType
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.values import Container, Text
+from respkv.keyspace.types.values import Container, Text
 from respkv.wire.digits import short_number
 
 INT64_MIN: Final = -(1 << 63)

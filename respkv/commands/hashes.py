@@ -1,12 +1,14 @@
 """Hashes: fields of a key with their values."""
 
-from respkv.commands import long_double
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, int64_or_none, parse_int64
-from respkv.commands.table import DENYOOM, FAST, READONLY, UNORDERED, WRITE, Argv, command
+from respkv.commands.common import long_double
+from respkv.commands.common.random_picks import parse_picks, picks
+from respkv.commands.common.scan_options import scan_options
+from respkv.commands.table import DENYOOM, FAST, READONLY, UNORDERED, VARIES, WRITE, Argv, command
 from respkv.errors import CommandError, NotAFloat, WouldOverflow, WrongArity, WrongType
-from respkv.keyspace.events import HASH
-from respkv.keyspace.hash import Hash
+from respkv.keyspace.event_classes import HASH
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.hash import Hash
 from respkv.wire.reply import OK, MapReply, Reply, stepped_if_large
 
 
@@ -160,3 +162,34 @@ def _hash_to_change(keyspace: Keyspace, key: bytes) -> Hash:
         hash_ = Hash()
         keyspace.set(key, hash_)
     return hash_
+
+
+# Commands that return fields of a hash without naming them: HRANDFIELD and HSCAN.
+
+
+@command(arity=-2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=VARIES)
+def hrandfield(keyspace: Keyspace, argv: Argv) -> Reply:
+    key = argv[1]
+    if len(argv) == 2:
+        hash_ = lookup_hash(keyspace, key)
+        if hash_ is None:
+            return None
+        return hash_.fields.items[keyspace.chance().below(len(hash_))]
+    count, with_values = parse_picks(argv[2:], b"WITHVALUES")
+    hash_ = lookup_hash(keyspace, key)
+    if hash_ is None or count == 0:
+        return []
+    values = hash_.values if with_values else None
+    return picks(keyspace.chance(), count, hash_.fields.items, values)
+
+
+@command(arity=-3, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=VARIES)
+def hscan(keyspace: Keyspace, argv: Argv) -> Reply:
+    options = scan_options(argv)
+    hash_ = lookup_hash(keyspace, argv[1])
+    if hash_ is None:
+        return [b"0", []]
+    options.parse(argv, 3)
+    if hash_.encoding(keyspace.limits) == b"listpack":
+        return options.shown_with_values(0, hash_.fields.items.copy(), hash_.values.copy(), bytes)
+    return options.reply_with_values(hash_.fields, hash_.values, bytes)

@@ -2,14 +2,24 @@
 
 from functools import partial
 
-from respkv.commands.arguments import parse_natural
-from respkv.commands.table import DENYOOM, FAST, READONLY, WRITE, Argv, command
-from respkv.errors import WrongArity, WrongType
-from respkv.keyspace.events import LIST
+from respkv.commands.arguments import INT64_MIN, parse_int64, parse_natural
+from respkv.commands.common.blocking import (
+    NOT_SERVED,
+    first_served,
+    park,
+    parse_timeout,
+    serve_or_park,
+    serves,
+)
+from respkv.commands.common.mpop import ManyPop
+from respkv.commands.key_specs import KeySpec
+from respkv.commands.table import BLOCKING, DENYOOM, FAST, NOSCRIPT, READONLY, WRITE, Argv, command
+from respkv.errors import BadSyntax, CommandError, NoSuchKey, WrongArity, WrongType
+from respkv.keyspace.event_classes import GENERIC, LIST
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.list import List
-from respkv.wire.long_reply import LONG_ITEMS
-from respkv.wire.reply import NULL_ARRAY, ArrayInParts, Reply
+from respkv.keyspace.types.list import List
+from respkv.wire.reply import LARGE_BYTES, NULL_ARRAY, OK, ArrayInParts, Reply, stepped_if_large
+from respkv.wire.streamed_reply import LONG_ITEMS
 
 
 @command(arity=-3, flags=WRITE | DENYOOM | FAST, group="list", keys=(1, 1, 1), access="RW insert")
@@ -115,3 +125,270 @@ def _pop_many(keyspace: Keyspace, argv: Argv, left: bool) -> Reply:
         list_.drop(count, left)
     shrunk(keyspace, argv[1], list_, left)
     return popped
+
+
+# Items inside a list: read, found and changed by position or by value.
+
+
+@command(arity=4, flags=READONLY, group="list", keys=(1, 1, 1), access="RO access")
+def lrange(keyspace: Keyspace, argv: Argv) -> Reply:
+    first, last = parse_int64(argv[2]), parse_int64(argv[3])
+    list_ = lookup_list(keyspace, argv[1])
+    if list_ is None:
+        return []
+    start, end = list_.bounds(first, last)
+    if end - start >= LONG_ITEMS:
+        return ArrayInParts(end - start, list_.part(start, end).pop_part)
+    items = list_.between(start, end)
+    if list_.payload_bytes < LARGE_BYTES:
+        return items
+    return stepped_if_large(items, sum(len(item) for item in items))
+
+
+@command(arity=3, flags=READONLY, group="list", keys=(1, 1, 1), access="RO access")
+def lindex(keyspace: Keyspace, argv: Argv) -> bytes | None:
+    list_ = lookup_list(keyspace, argv[1])
+    if list_ is None:
+        return None
+    index = parse_int64(argv[2])
+    return list_.get(index) if -len(list_) <= index < len(list_) else None
+
+
+@command(arity=4, flags=WRITE | DENYOOM, group="list", keys=(1, 1, 1), access="RW update")
+def lset(keyspace: Keyspace, argv: Argv) -> str:
+    list_ = lookup_list(keyspace, argv[1])
+    if list_ is None:
+        raise NoSuchKey
+    index = parse_int64(argv[2])
+    if not -len(list_) <= index < len(list_):
+        raise CommandError(b"ERR index out of range")
+    list_.set(index, argv[3])
+    keyspace.modified(argv[1])
+    keyspace.notify(LIST, b"lset", argv[1])
+    return OK
+
+
+@command(arity=5, flags=WRITE | DENYOOM, group="list", keys=(1, 1, 1), access="RW insert")
+def linsert(keyspace: Keyspace, argv: Argv) -> int:
+    where = argv[2].lower()
+    if where not in (b"before", b"after"):
+        raise BadSyntax
+    list_ = lookup_list(keyspace, argv[1])
+    if list_ is None:
+        return 0
+    found = list_.find(argv[3], True, 0, 1, len(list_))
+    if not found:
+        return -1
+    list_.insert(found[0] + (where == b"after"), argv[4])
+    keyspace.modified(argv[1])
+    keyspace.notify(LIST, b"linsert", argv[1])
+    return len(list_)
+
+
+@command(arity=4, flags=WRITE, group="list", keys=(1, 1, 1), access="RW delete")
+def lrem(keyspace: Keyspace, argv: Argv) -> int:
+    count = parse_int64(argv[2])
+    list_ = lookup_list(keyspace, argv[1])
+    if list_ is None:
+        return 0
+    removed = list_.remove(argv[3], count >= 0, abs(count))
+    if removed:
+        keyspace.shrunk(argv[1], list_, LIST, b"lrem")
+    return removed
+
+
+@command(arity=4, flags=WRITE, group="list", keys=(1, 1, 1), access="RW delete")
+def ltrim(keyspace: Keyspace, argv: Argv) -> str:
+    first, last = parse_int64(argv[2]), parse_int64(argv[3])
+    key = argv[1]
+    list_ = lookup_list(keyspace, key)
+    if list_ is None:
+        return OK
+    start, end = list_.bounds(first, last)
+    kept = end - start
+    keyspace.notify(LIST, b"ltrim", key)
+    if kept == 0:
+        keyspace.delete(key)
+        keyspace.notify(GENERIC, b"del", key)
+    elif kept < len(list_) - kept:  # the larger part is freed later, in slices
+        keyspace.set(key, list_.part(start, end), keeps_deadline=True)
+    else:
+        list_.drop(len(list_) - end, left=False)
+        list_.drop(start, left=True)
+        keyspace.modified(key)
+    return OK
+
+
+@command(arity=-3, flags=READONLY, group="list", keys=(1, 1, 1), access="RO access")
+def lpos(keyspace: Keyspace, argv: Argv) -> Reply:
+    rank, count, within = 1, -1, 0
+    for at in range(3, len(argv), 2):
+        option = argv[at].upper()
+        if option not in (b"RANK", b"COUNT", b"MAXLEN") or at + 1 == len(argv):
+            raise BadSyntax
+        if option == b"RANK":
+            rank = parse_int64(argv[at + 1])
+            if rank == 0:
+                raise CommandError(
+                    b"ERR RANK can't be zero: use 1 to start from the first match, 2 from the "
+                    b"second ... or use negative to start from the end of the list"
+                )
+            continue
+        number = parse_natural(argv[at + 1], b"ERR %b can't be negative" % option)
+        if option == b"COUNT":
+            count = number
+        else:
+            within = number
+    list_ = lookup_list(keyspace, argv[1])
+    if list_ is None:
+        return None if count < 0 else []
+    skip, limit = abs(rank) - 1, abs(count)
+    if rank == INT64_MIN:  # in C its absolute value is negative, so no count is ever reached
+        skip, limit = 0, int(count < 0)
+    found = list_.find(argv[2], rank > 0, skip, limit, within or len(list_))
+    if count >= 0:
+        return found
+    return found[0] if found else None
+
+
+# Moves items from list to list, or pops them from the first list that has any.
+
+
+@command(arity=5, flags=WRITE | DENYOOM, group="list",
+         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("RW insert", (2, 2, 1))))  # fmt: skip
+def lmove(keyspace: Keyspace, argv: Argv) -> bytes | None:
+    from_left, to_left = is_left(argv[3]), is_left(argv[4])
+    return move(keyspace, argv[1], argv[2], from_left, to_left)
+
+
+@command(arity=3, flags=WRITE | DENYOOM, group="list",
+         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("RW insert", (2, 2, 1))))  # fmt: skip
+def rpoplpush(keyspace: Keyspace, argv: Argv) -> bytes | None:
+    return move(keyspace, argv[1], argv[2], False, True)
+
+
+@command(arity=-4, flags=WRITE, group="list",
+         specs=(KeySpec("RW access delete", (1, 0, 1), counted=True),))  # fmt: skip
+def lmpop(keyspace: Keyspace, argv: Argv) -> Reply:
+    wanted = ManyPop(argv, 1, b"LEFT", b"RIGHT")
+    reply = first_served(wanted.keys, lambda key: pop_many(keyspace, wanted, key))
+    return NULL_ARRAY if reply is NOT_SERVED else reply
+
+
+def pop_many(keyspace: Keyspace, wanted: ManyPop, key: bytes) -> Reply:
+    """Return the key and the items popped from it, NOT_SERVED if there is no list.
+
+    Raises:
+        WrongType: the key holds another type.
+    """
+    list_ = lookup_list(keyspace, key)
+    if list_ is None:
+        return NOT_SERVED
+    popped = list_.pop_some(wanted.count, wanted.from_first)
+    shrunk(keyspace, key, list_, wanted.from_first)
+    return [key, popped]
+
+
+def is_left(text: bytes) -> bool:
+    """Return whether the word is LEFT.
+
+    Raises:
+        BadSyntax: the word is neither LEFT nor RIGHT.
+    """
+    word = text.upper()
+    if word not in (b"LEFT", b"RIGHT"):
+        raise BadSyntax
+    return word == b"LEFT"
+
+
+def move(
+    keyspace: Keyspace, source_key: bytes, key: bytes, from_left: bool, to_left: bool
+) -> bytes | None:
+    """Move an item between two lists, or within one, and return it; None without a source.
+
+    Raises:
+        WrongType: one of the keys holds another type.
+    """
+    source = lookup_list(keyspace, source_key)
+    if source is None:
+        return None
+    lookup_list(keyspace, key)  # nothing below this line can fail
+    item = source.pop(from_left)
+    push(keyspace, key, [item], to_left)
+    shrunk(keyspace, source_key, source, from_left)
+    return item
+
+
+# List commands that wait for an element: BLPOP and its relatives.
+
+
+@command(arity=-3, flags=WRITE | NOSCRIPT | BLOCKING, group="list", keys=(1, -2, 1),
+         access="RW access delete")  # fmt: skip
+def blpop(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _pop_or_wait(keyspace, argv)
+
+
+@command(arity=-3, flags=WRITE | NOSCRIPT | BLOCKING, group="list", keys=(1, -2, 1),
+         access="RW access delete")  # fmt: skip
+def brpop(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _pop_or_wait(keyspace, argv)
+
+
+@command(arity=-5, flags=WRITE | BLOCKING, group="list",
+         specs=(KeySpec("RW access delete", (2, 0, 1), counted=True),))  # fmt: skip
+def blmpop(keyspace: Keyspace, argv: Argv) -> Reply:
+    wanted = ManyPop(argv, 2, b"LEFT", b"RIGHT")
+    timeout_ms = parse_timeout(argv[1])
+    return serve_or_park(
+        keyspace, argv, wanted.keys, timeout_ms, lambda key: pop_many(keyspace, wanted, key)
+    )
+
+
+@command(arity=6, flags=WRITE | DENYOOM | NOSCRIPT | BLOCKING, group="list",
+         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("RW insert", (2, 2, 1))))  # fmt: skip
+def blmove(keyspace: Keyspace, argv: Argv) -> Reply:
+    from_left, to_left = is_left(argv[3]), is_left(argv[4])
+    timeout_ms = parse_timeout(argv[5])
+    item = move(keyspace, argv[1], argv[2], from_left, to_left)
+    return park(keyspace, argv, argv[1:2], timeout_ms, None) if item is None else item
+
+
+@command(arity=4, flags=WRITE | DENYOOM | NOSCRIPT | BLOCKING, group="list",
+         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("RW insert", (2, 2, 1))))  # fmt: skip
+def brpoplpush(keyspace: Keyspace, argv: Argv) -> Reply:
+    timeout_ms = parse_timeout(argv[3])
+    item = move(keyspace, argv[1], argv[2], False, True)
+    return park(keyspace, argv, argv[1:2], timeout_ms, None) if item is None else item
+
+
+@serves("BLPOP", "BRPOP", type_name="list")
+def _serve_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
+    list_ = lookup_list(keyspace, key)
+    if list_ is None:
+        return NOT_SERVED
+    left = argv[0].upper() == b"BLPOP"
+    item = list_.pop(left)
+    shrunk(keyspace, key, list_, left)
+    return [key, item]
+
+
+@serves("BLMPOP", type_name="list")
+def _serve_many_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
+    return pop_many(keyspace, ManyPop(argv, 2, b"LEFT", b"RIGHT"), key)
+
+
+@serves("BLMOVE", type_name="list")
+def _serve_move(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
+    return move(keyspace, key, argv[2], is_left(argv[3]), is_left(argv[4]))
+
+
+@serves("BRPOPLPUSH", type_name="list")
+def _serve_rotation(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
+    return move(keyspace, key, argv[2], False, True)
+
+
+def _pop_or_wait(keyspace: Keyspace, argv: Argv) -> Reply:
+    timeout_ms = parse_timeout(argv[-1])
+    return serve_or_park(
+        keyspace, argv, argv[1:-1], timeout_ms, lambda key: _serve_pop(keyspace, argv, key)
+    )

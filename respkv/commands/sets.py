@@ -1,12 +1,34 @@
 """Sets: members added, removed, moved and looked up by name."""
 
+from itertools import chain, compress
+
+from respkv.commands.arguments import parse_natural, parse_positive
+from respkv.commands.common.incremental_algebra import (
+    long_count,
+    long_difference,
+    long_intersection,
+    long_union,
+)
+from respkv.commands.common.random_picks import parse_picks, pick, picks
+from respkv.commands.common.scan_options import scan_options
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.table import DENYOOM, FAST, READONLY, UNORDERED, WRITE, Argv, command
-from respkv.errors import WrongType
-from respkv.keyspace.events import SET
+from respkv.commands.table import (
+    DENYOOM,
+    FAST,
+    READONLY,
+    UNORDERED,
+    VARIES,
+    WEIGHED,
+    WRITE,
+    Argv,
+    command,
+)
+from respkv.errors import BadSyntax, CommandError, WrongType
+from respkv.keyspace.event_classes import GENERIC, SET
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.set import Set
+from respkv.keyspace.types.set import Set, all_integers
 from respkv.wire.reply import Reply, SetReply, stepped_if_large
+from respkv.wire.streamed_reply import LONG_ITEMS
 
 
 @command(arity=-3, flags=WRITE | DENYOOM | FAST, group="set", keys=(1, 1, 1), access="RW insert")
@@ -96,3 +118,223 @@ def lookup_set(keyspace: Keyspace, key: bytes) -> Set | None:
     if value is None or isinstance(value, Set):
         return value
     raise WrongType
+
+
+# Intersections, unions and differences of sets, returned or stored.
+
+
+@command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED)
+def sinter(keyspace: Keyspace, argv: Argv) -> Reply:
+    sets = _distinct(_lookup_sets(keyspace, argv[1:]))
+    if min(_sizes(sets)) >= LONG_ITEMS:
+        return long_intersection(_copies(sets))
+    return _reply(keyspace, _intersection(sets, 0))
+
+
+@command(
+    arity=-3, flags=READONLY, group="set", specs=(KeySpec("RO access", (1, 0, 1), counted=True),)
+)
+def sintercard(keyspace: Keyspace, argv: Argv) -> Reply:
+    count = parse_positive(argv[1], b"numkeys")
+    if count > len(argv) - 2:
+        raise CommandError(b"ERR Number of keys can't be greater than number of args")
+    limit = 0
+    for position in range(2 + count, len(argv), 2):
+        if argv[position].upper() != b"LIMIT" or position + 1 == len(argv):
+            raise BadSyntax
+        limit = parse_natural(argv[position + 1], b"ERR LIMIT can't be negative")
+    sets = _distinct(_lookup_sets(keyspace, argv[2 : 2 + count]))
+    if min(*_sizes(sets), limit or LONG_ITEMS) >= LONG_ITEMS:
+        return long_count(_copies(sets), limit)
+    return len(_intersection(sets, limit))
+
+
+@command(arity=-3, flags=WRITE | DENYOOM | WEIGHED, group="set",
+         specs=(KeySpec("RW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
+def sinterstore(keyspace: Keyspace, argv: Argv) -> int:
+    common = _intersection(_distinct(_lookup_sets(keyspace, argv[2:])), 0)
+    return _store(keyspace, argv[1], common, b"sinterstore")
+
+
+@command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED)
+def sunion(keyspace: Keyspace, argv: Argv) -> Reply:
+    sets = _distinct(_lookup_sets(keyspace, argv[1:]))
+    if sum(_sizes(sets)) >= LONG_ITEMS:
+        return long_union(_copies(sets))
+    return _reply(keyspace, _union(sets))
+
+
+@command(arity=-3, flags=WRITE | DENYOOM | WEIGHED, group="set",
+         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
+def sunionstore(keyspace: Keyspace, argv: Argv) -> int:
+    found = _distinct(_lookup_sets(keyspace, argv[2:]))
+    sets = [set_ for set_ in found if set_ is not None]
+    if not sets:
+        return _store(keyspace, argv[1], [], b"sunionstore")
+    union = sets[0].of_union(sets[1:])
+    keyspace.set(argv[1], union)
+    keyspace.notify(SET, b"sunionstore", argv[1])
+    return len(union)
+
+
+@command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED)
+def sdiff(keyspace: Keyspace, argv: Argv) -> Reply:
+    first, *others = _lookup_sets(keyspace, argv[1:])
+    sets = [first, *_distinct(others)]
+    if _sizes(sets)[0] >= LONG_ITEMS:
+        return long_difference(_copies(sets))
+    return _reply(keyspace, _difference(sets))
+
+
+@command(arity=-3, flags=WRITE | DENYOOM | WEIGHED, group="set",
+         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
+def sdiffstore(keyspace: Keyspace, argv: Argv) -> int:
+    first, *others = _lookup_sets(keyspace, argv[2:])
+    return _store(keyspace, argv[1], _difference([first, *_distinct(others)]), b"sdiffstore")
+
+
+def _lookup_sets(keyspace: Keyspace, keys: list[bytes]) -> list[Set | None]:
+    return [lookup_set(keyspace, key) for key in keys]
+
+
+def _distinct(sets: list[Set | None]) -> list[Set | None]:
+    """Return each set once: naming it again has no effect."""
+    return list({id(set_): set_ for set_ in sets}.values())
+
+
+def _sizes(sets: list[Set | None]) -> list[int]:
+    return [0 if set_ is None else len(set_) for set_ in sets]
+
+
+def _copies(sets: list[Set | None]) -> list[list[bytes]]:
+    return [[] if set_ is None else set_.members.items.copy() for set_ in sets]
+
+
+def _intersection(sets: list[Set | None], limit: int) -> list[bytes]:
+    """Return at most `limit` common members (0: all), in the order of the smallest set."""
+    present = [set_ for set_ in sets if set_ is not None]
+    if len(present) < len(sets):
+        return []
+    present.sort(key=len)  # stable: equal logs give equal orders
+    common = present[0].members.items
+    if limit:
+        return _first_common(common, present[1:], limit)
+    for other in present[1:]:
+        positions = other.members.positions
+        common = [member for member in common if member in positions]
+    return common if len(present) > 1 else common.copy()
+
+
+def _first_common(candidates: list[bytes], others: list[Set], limit: int) -> list[bytes]:
+    common: list[bytes] = []
+    for member in candidates:
+        for other in others:
+            if member not in other.members.positions:
+                break
+        else:
+            common.append(member)
+            if len(common) == limit:
+                break
+    return common
+
+
+def _union(sets: list[Set | None]) -> list[bytes]:
+    items = [set_.members.items for set_ in sets if set_ is not None]
+    return list(dict.fromkeys(chain.from_iterable(items)))
+
+
+def _difference(sets: list[Set | None]) -> list[bytes]:
+    """Return the members of the first set that are in no other, in their order."""
+    if sets[0] is None:
+        return []
+    left = sets[0].members.items.copy()
+    for other in sets[1:]:
+        if other is not None:
+            positions = other.members.positions
+            left = [member for member in left if member not in positions]
+    return left
+
+
+def _reply(keyspace: Keyspace, members: list[bytes]) -> Reply:
+    """Return members as the reply for a set, sorted if Redis would have them in an intset."""
+    if 0 < len(members) <= keyspace.limits.set_max_intset_entries and all_integers(members):
+        members.sort(key=int)
+    return SetReply(members)
+
+
+def _store(keyspace: Keyspace, key: bytes, members: list[bytes], event: bytes) -> int:
+    """Make `members` the set at `key`, replacing any value; delete the key if there are none."""
+    if members:
+        set_ = Set()
+        set_.extend(members)
+        keyspace.set(key, set_)
+        keyspace.notify(SET, event, key)
+    elif keyspace.contains(key):
+        keyspace.delete(key)
+        keyspace.notify(GENERIC, b"del", key)
+    return len(members)
+
+
+# Commands that return members of a set without naming them: SPOP, SRANDMEMBER and SSCAN.
+
+
+@command(arity=-2, flags=WRITE | FAST, group="set", keys=(1, 1, 1), access="RW access delete",
+         tips=VARIES)  # fmt: skip
+def spop(keyspace: Keyspace, argv: Argv) -> Reply:
+    if len(argv) > 3:
+        raise BadSyntax
+    key = argv[1]
+    count = parse_natural(argv[2]) if len(argv) == 3 else -1
+    set_ = lookup_set(keyspace, key)
+    if set_ is None:
+        return None if count < 0 else SetReply([])
+    if count < 0:
+        member = set_.pop(keyspace.chance().below(len(set_)))
+        keyspace.shrunk(key, set_, SET, b"spop")
+        return member
+    left = len(set_) - count
+    if count:
+        keyspace.notify(SET, b"spop", key)
+    if left <= 0:
+        popped = set_.members.items.copy()
+        keyspace.delete(key)
+        keyspace.notify(GENERIC, b"del", key)
+    elif left < count and keyspace.semantics >= 2:  # the larger part is freed later, in slices
+        kept = sorted(pick(keyspace.chance(), len(set_), left))
+        is_popped = bytearray(b"\1") * len(set_)
+        for position in kept:
+            is_popped[position] = 0
+        popped = list(compress(set_.members.items, is_popped))
+        keyspace.set(key, set_.of_positions(kept), keeps_deadline=True)
+    else:
+        chance = keyspace.chance()
+        popped = [set_.pop(chance.below(len(set_))) for _ in range(count)]
+        if popped:
+            keyspace.modified(key)
+    return SetReply(popped)
+
+
+@command(arity=-2, flags=READONLY, group="set", keys=(1, 1, 1), access="RO access", tips=VARIES)
+def srandmember(keyspace: Keyspace, argv: Argv) -> Reply:
+    if len(argv) > 3:
+        raise BadSyntax
+    count = parse_picks(argv[2:], b"")[0] if len(argv) == 3 else 1
+    set_ = lookup_set(keyspace, argv[1])
+    if set_ is None:
+        return None if len(argv) == 2 else []
+    members = set_.members.items
+    if len(argv) == 2:
+        return members[keyspace.chance().below(len(members))]
+    return picks(keyspace.chance(), count, members)
+
+
+@command(arity=-3, flags=READONLY, group="set", keys=(1, 1, 1), access="RO access", tips=VARIES)
+def sscan(keyspace: Keyspace, argv: Argv) -> Reply:
+    options = scan_options(argv)
+    set_ = lookup_set(keyspace, argv[1])
+    if set_ is None:
+        return [b"0", []]
+    options.parse(argv, 3)
+    if set_.encoding(keyspace.limits) == b"intset":
+        return options.shown(0, set_.in_order(keyspace.limits))
+    return options.reply(set_.members)

@@ -1,11 +1,33 @@
 """Whole strings: SET, GET and their relatives."""
 
-from respkv.commands.string_options import StringOptions, parse_deadline
+from typing import Final
+
+from respkv.commands import strings as algorithm
+from respkv.commands.arguments import (
+    INT64_MAX,
+    INT64_MIN,
+    int64_or_none,
+    lookup_string,
+    parse_int64,
+)
+from respkv.commands.common import long_double
 from respkv.commands.table import DENYOOM, FAST, READONLY, WRITE, Argv, command
-from respkv.errors import WrongArity, WrongType
-from respkv.keyspace.events import GENERIC, STRING
+from respkv.errors import (
+    BadSyntax,
+    CommandError,
+    InvalidExpireTime,
+    NotAFloat,
+    NotAnInteger,
+    OffsetOutOfRange,
+    StringTooLong,
+    WouldOverflow,
+    WrongArity,
+    WrongType,
+)
+from respkv.keyspace.event_classes import GENERIC, STRING
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.values import Container
+from respkv.keyspace.strings.long_string import LONG_BYTES, LongString, growing
+from respkv.keyspace.types.values import Container
 from respkv.wire.reply import OK, Reply, stepped_if_large
 
 
@@ -150,3 +172,367 @@ def msetnx(keyspace: Keyspace, argv: Argv) -> int:
         keyspace.set(argv[position], argv[position + 1])
         keyspace.notify(STRING, b"set", argv[position])
     return 1
+
+
+# Strings that hold numbers: INCR and its relatives.
+
+
+@command(
+    arity=2, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="RW access update"
+)
+def incr(keyspace: Keyspace, argv: Argv) -> int:
+    return _increment(keyspace, argv[1], 1)
+
+
+@command(
+    arity=2, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="RW access update"
+)
+def decr(keyspace: Keyspace, argv: Argv) -> int:
+    return _increment(keyspace, argv[1], -1)
+
+
+@command(
+    arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="RW access update"
+)
+def incrby(keyspace: Keyspace, argv: Argv) -> int:
+    return _increment(keyspace, argv[1], parse_int64(argv[2]))
+
+
+@command(
+    arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="RW access update"
+)
+def decrby(keyspace: Keyspace, argv: Argv) -> int:
+    decrement = parse_int64(argv[2])
+    if decrement == INT64_MIN:
+        raise CommandError(b"ERR decrement would overflow")
+    return _increment(keyspace, argv[1], -decrement)
+
+
+@command(
+    arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="RW access update"
+)
+def incrbyfloat(keyspace: Keyspace, argv: Argv) -> bytes:
+    value = lookup_string(keyspace, argv[1])
+    if isinstance(value, LongString):
+        raise NotAFloat
+    number = long_double.parse(b"0" if value is None else value)
+    result = long_double.render(long_double.add(number, long_double.parse(argv[2])))
+    keyspace.set(argv[1], result, keeps_deadline=True)
+    keyspace.notify(STRING, b"incrbyfloat", argv[1])
+    return result
+
+
+def _increment(keyspace: Keyspace, key: bytes, increment: int) -> int:
+    value = lookup_string(keyspace, key)
+    number: int | None = 0
+    if isinstance(value, (bytes, bytearray)):
+        number = int64_or_none(value)
+    elif value is not None:
+        number = None
+    if number is None:
+        raise NotAnInteger
+    number = number + increment
+    if number.bit_length() > 63 and number != INT64_MIN:
+        raise WouldOverflow
+    keyspace.set(key, b"%d" % number, keeps_deadline=True)
+    keyspace.notify(STRING, b"incrby", key)
+    return number
+
+
+# The longest common subsequence that LCS replies, by bit vectors (Hyyrö 2004).
+#
+# Bit j of a row is set if the length grows from column j to j + 1. So each row of the usual table is
+# one integer, and the way back needs only these bits. A row of 4,096 columns takes about 1
+# microsecond instead of 400.
+
+
+def rows_of(one: bytes, other: bytes) -> list[int]:
+    """Return the bit rows of the table: rows[i] belongs to the prefix one[:i]."""
+    masks = _masks(one, other)
+    every = (1 << len(other)) - 1
+    grows_not = every
+    rows = [0]
+    for byte in one:
+        matches = grows_not & masks[byte]
+        grows_not = ((grows_not + matches) | (grows_not - matches)) & every
+        rows.append(grows_not ^ every)
+    return rows
+
+
+def length(one: bytes, other: bytes) -> int:
+    """Return the length of the longest common subsequence."""
+    return rows_of(one, other)[-1].bit_count()
+
+
+def matches(one: bytes, other: bytes) -> list[tuple[int, int, int]]:
+    """Return the matching runs (start in one, start in other, length), the last one first.
+
+    They form the same subsequence as in Redis. From the end, a match is taken if there is one.
+    Otherwise the last byte of `one` is skipped if only that keeps the length, else that of `other`.
+    """
+    rows = rows_of(one, other)
+    masks = _masks(one, other)
+    runs: list[tuple[int, int, int]] = []
+    i, j, run = len(one), len(other), 0
+    while i and j:
+        # Columns to the left at which this row matches or grows; all others can be skipped.
+        stops = (rows[i] | masks[one[i - 1]]) & ((1 << j) - 1)
+        column = stops.bit_length()
+        if run and column != j:
+            runs.append((i, j, run))
+            run = 0
+        j = column
+        if j == 0:
+            break
+        if one[i - 1] == other[j - 1]:
+            i -= 1
+            j -= 1
+            run += 1
+        else:
+            if run:
+                runs.append((i, j, run))
+                run = 0
+            i -= 1
+    if run:
+        runs.append((i, j, run))
+    return runs
+
+
+def _masks(one: bytes, other: bytes) -> dict[int, int]:
+    """Return for each byte of `one` the columns of `other` that hold it."""
+    backwards = other[::-1]
+    masks: dict[int, int] = {}
+    for byte in set(one):
+        digits = bytearray(b"0" * 256)
+        digits[byte] = 0x31
+        masks[byte] = int(backwards.translate(digits) or b"0", 2)
+    return masks
+
+
+# The options of SET and GETEX (Redis' parseExtendedStringArgumentsOrReply).
+
+# Option -> (its unit in milliseconds, whether the time counts from now).
+_TIMES: Final = {
+    b"EX": (1000, True),
+    b"PX": (1, True),
+    b"EXAT": (1000, False),
+    b"PXAT": (1, False),
+}
+
+
+class StringOptions:
+    """The options after they were read."""
+
+    def __init__(self) -> None:
+        self.condition = b""  # NX or XX
+        self.get = False
+        self.keep_deadline = False
+        self.persist = False
+        self.time_option = b""
+        self._time_text = b""
+
+    def deadline_ms(self, keyspace: Keyspace, command_name: bytes) -> int | None:
+        """Return the deadline in log time, None if no option sets one.
+
+        Raises:
+            NotAnInteger, InvalidExpireTime: the argument is no time, or not a positive one.
+        """
+        if not self.time_option:
+            return None
+        unit_ms, relative = _TIMES[self.time_option]
+        return parse_deadline(keyspace, self._time_text, unit_ms, relative, command_name)
+
+    def parse(self, argv: list[bytes], first: int, of_set: bool) -> None:
+        """Read the options in argv[first:]: those of SET if `of_set`, else those of GETEX.
+
+        Raises:
+            BadSyntax: an option is unknown, lacks its argument or contradicts another.
+        """
+        position = first
+        while position < len(argv):
+            option = argv[position].upper()
+            position += 1
+            if option in _TIMES:
+                if (
+                    (self.time_option and self.time_option != option)
+                    or self.keep_deadline
+                    or self.persist
+                    or position == len(argv)
+                ):
+                    raise BadSyntax
+                self.time_option = option
+                self._time_text = argv[position]
+                position += 1
+            elif not (self._take_set_option(option) if of_set else self._take_persist(option)):
+                raise BadSyntax
+
+    def _take_set_option(self, option: bytes) -> bool:
+        if option == b"GET":
+            self.get = True
+        elif option == b"KEEPTTL" and not self.time_option:
+            self.keep_deadline = True
+        elif option in (b"NX", b"XX") and self.condition in (b"", option):
+            self.condition = option
+        else:
+            return False
+        return True
+
+    def _take_persist(self, option: bytes) -> bool:
+        self.persist = option == b"PERSIST" and not self.time_option
+        return self.persist
+
+
+def parse_deadline(
+    keyspace: Keyspace, text: bytes, unit_ms: int, relative: bool, command_name: bytes
+) -> int:
+    """Return the log time `text` units after now or after 1970 (getExpireMillisecondsOrReply).
+
+    Raises:
+        NotAnInteger, InvalidExpireTime: `text` is no integer, or the time is not positive or
+            beyond 64 bits.
+    """
+    number = parse_int64(text)
+    offset_ms = keyspace.clock_offset_ms
+    unix_ms = number * unit_ms + (keyspace.now_ms + offset_ms if relative else 0)
+    if number <= 0 or unix_ms > INT64_MAX:
+        raise InvalidExpireTime(command_name)
+    return unix_ms - offset_ms
+
+
+# Parts of strings: APPEND, SETRANGE, GETRANGE; and LCS, which compares two strings.
+
+STRING_BYTES_MAX: Final = 512 << 20  # proto-max-bulk-len
+LCS_CELLS_MAX: Final = STRING_BYTES_MAX // 4
+LCS_ROWS_MAX: Final = 1 << 20  # a row takes at least half a microsecond, however short it is
+
+
+@command(arity=3, flags=WRITE | DENYOOM | FAST, group="string", keys=(1, 1, 1), access="RW insert")
+def append(keyspace: Keyspace, argv: Argv) -> int:
+    key, suffix = argv[1], argv[2]
+    value = lookup_string(keyspace, key)
+    if value is None:
+        keyspace.set(key, suffix)
+        keyspace.notify(STRING, b"append", key)
+        return len(suffix)
+    size = len(value) + len(suffix)
+    _check_size(size)
+    if size > LONG_BYTES:
+        grown = growing(value, size)
+        grown[size - len(suffix) :] = suffix
+    else:
+        grown = value if isinstance(value, bytearray) else bytearray(bytes(value))
+        grown += suffix
+    keyspace.set(key, grown, keeps_deadline=True)
+    keyspace.notify(STRING, b"append", key)
+    return size
+
+
+@command(arity=2, flags=READONLY | FAST, group="string", keys=(1, 1, 1), access="RO")
+def strlen(keyspace: Keyspace, argv: Argv) -> int:
+    value = lookup_string(keyspace, argv[1])
+    return 0 if value is None else len(value)
+
+
+@command(arity=4, flags=WRITE | DENYOOM, group="string", keys=(1, 1, 1), access="RW update")
+def setrange(keyspace: Keyspace, argv: Argv) -> int:
+    """Fill a gap before the offset with zero bytes."""
+    key, patch = argv[1], argv[3]
+    offset = parse_int64(argv[2])
+    if offset < 0:
+        raise OffsetOutOfRange
+    value = lookup_string(keyspace, key)
+    if not patch:
+        return 0 if value is None else len(value)
+    _check_size(offset + len(patch))
+    grown = growing(value, offset + len(patch))
+    grown[offset : offset + len(patch)] = patch
+    keyspace.set(key, grown, keeps_deadline=True)
+    keyspace.notify(STRING, b"setrange", key)
+    return len(grown)
+
+
+@command(arity=4, flags=READONLY, group="string", keys=(1, 1, 1), access="RO access")
+def getrange(keyspace: Keyspace, argv: Argv) -> bytes:
+    start, end = parse_int64(argv[2]), parse_int64(argv[3])
+    value = lookup_string(keyspace, argv[1])
+    if value is None or (start < 0 and end < 0 and start > end):
+        return b""
+    size = len(value)
+    start = max(start + size if start < 0 else start, 0)
+    end = max(end + size if end < 0 else end, 0)
+    return bytes(value[start : end + 1])
+
+
+@command(arity=4, flags=READONLY, group="string", keys=(1, 1, 1), access="RO access")
+def substr(keyspace: Keyspace, argv: Argv) -> bytes:
+    return getrange(keyspace, argv)
+
+
+@command(arity=-3, flags=READONLY, group="string", keys=(1, 2, 1), access="RO access")
+def lcs(keyspace: Keyspace, argv: Argv) -> Reply:
+    """The table may have 2**27 cells, as in Redis, and the first string 2**20 bytes."""
+    one, other = _lcs_string(keyspace, argv[1]), _lcs_string(keyspace, argv[2])
+    options = LcsOptions(argv)
+    if options.length and options.indexes:
+        raise CommandError(b"ERR If you want both the length and indexes, please just use IDX.")
+    if (len(one) + 1) * (len(other) + 1) > LCS_CELLS_MAX or len(one) > LCS_ROWS_MAX:
+        raise CommandError(
+            b"ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
+        )
+    if options.length:
+        return algorithm.length(one, other)
+    runs = algorithm.matches(one, other)
+    if not options.indexes:
+        return b"".join([one[start : start + size] for start, _, size in reversed(runs)])
+    return {
+        b"matches": [
+            options.describe(first, second, size)
+            for first, second, size in runs
+            if size >= options.length_min
+        ],
+        b"len": sum([size for _, _, size in runs]),
+    }
+
+
+class LcsOptions:
+    """The options of LCS."""
+
+    def __init__(self, argv: Argv) -> None:
+        self.length = False
+        self.indexes = False
+        self.length_min = 0
+        self.with_lengths = False
+        position = 3
+        while position < len(argv):
+            option = argv[position].upper()
+            position += 1
+            if option == b"LEN":
+                self.length = True
+            elif option == b"IDX":
+                self.indexes = True
+            elif option == b"WITHMATCHLEN":
+                self.with_lengths = True
+            elif option == b"MINMATCHLEN" and position < len(argv):
+                self.length_min = parse_int64(argv[position])
+                position += 1
+            else:
+                raise BadSyntax
+
+    def describe(self, first: int, second: int, size: int) -> Reply:
+        """Return one match in the form of IDX."""
+        match: list[Reply] = [[first, first + size - 1], [second, second + size - 1]]
+        if self.with_lengths:
+            match.append(size)
+        return match
+
+
+def _lcs_string(keyspace: Keyspace, key: bytes) -> bytes:
+    try:
+        return bytes(lookup_string(keyspace, key) or b"")
+    except WrongType:
+        raise CommandError(b"ERR The specified keys must contain string values") from None
+
+
+def _check_size(size: int) -> None:
+    if size > STRING_BYTES_MAX:
+        raise StringTooLong

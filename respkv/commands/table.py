@@ -1,7 +1,7 @@
 """The command table: each command is declared once, next to its code, and all else derives from it.
 
 Dispatch, arity, slot routing, ACL categories, COMMAND INFO and the docs table all read it. Texts
-that only COMMAND DOCS and HELP show are in `respkv.commands.texts`.
+that only COMMAND DOCS and HELP show are in `respkv.commands.docs`.
 """
 
 from collections.abc import Callable
@@ -251,7 +251,7 @@ def command(
     follow from flags and group; with a "-" it removes one that does. For a subcommand `name` is
     "OBJECT|FREQ", and its container has to be declared first. `in_transaction` is the handler that
     EXEC uses instead of that of a CONNECTION command. The texts for COMMAND DOCS are in
-    `respkv.commands.texts`.
+    `respkv.commands.docs`.
     """
     if not specs and keys[0]:
         specs = (KeySpec(access, keys),)

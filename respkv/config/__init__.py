@@ -10,14 +10,14 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from respkv.config.default_user import default_password
-from respkv.config.elsewhere import ELSEWHERE
 from respkv.config.file import Line, Reader
+from respkv.config.ignored_directives import ELSEWHERE
 from respkv.config.option import ConfigError, InvalidArgument, Option
 from respkv.config.options import ALIASES, OPTIONS
-from respkv.config.refused import REFUSED, module_setting
+from respkv.config.parsers import BufferLimit, shown_address
 from respkv.config.secrets import HIDDEN, SECRETS, read_secret, secret_file
-from respkv.config.texts import BufferLimit, shown_address
-from respkv.config.words import quoted_word
+from respkv.config.tokenizer import quoted_word
+from respkv.config.unsupported_directives import REFUSED, module_setting
 
 __all__ = ["BufferLimit", "Config", "ConfigError", "InvalidArgument", "option_of", "read_config"]
 

@@ -3,7 +3,7 @@
 from hashlib import sha256
 from typing import Final
 
-from respkv.config.words import to_bytes
+from respkv.config.tokenizer import to_bytes
 
 _ENOUGH: Final = {
     "on": "on",

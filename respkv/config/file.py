@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from respkv.config.option import ConfigError
-from respkv.config.words import split_words, to_text
+from respkv.config.tokenizer import split_words, to_text
 
 _MARKS: Final = (
     (codecs.BOM_UTF32_LE, "utf-32-le"),

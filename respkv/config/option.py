@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
-from respkv.config.words import split_words, to_bytes, to_text
+from respkv.config.tokenizer import split_words, to_bytes, to_text
 
 
 class ConfigError(Exception):

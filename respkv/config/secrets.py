@@ -8,7 +8,7 @@ from typing import Final
 
 from respkv.config.file import file_text
 from respkv.config.option import ConfigError
-from respkv.config.words import to_text
+from respkv.config.tokenizer import to_text
 
 SECRETS: Final = ("requirepass", "cluster-secret")
 # Not shown either when they come from the environment.

@@ -44,7 +44,7 @@ class Message:
     leader itself asked for the election. A heartbeat's `index` is 1 if its read round may extend
     the leader's lease. In TIMEOUT_NOW, `index` is where the follower's log must end before it
     stands for election. In a heartbeat's reply, `hint_index` is an entry that the follower refuses
-    to apply (`replica/fatal_entries.py`). READ asks the leader what the follower has to apply before
+    to apply (`replica/apply/poison_entries.py`). READ asks the leader what the follower has to apply before
     it may answer a read; COMMITTED answers with that `index` and the follower's `context`. Without a
     `context` it only says that an entry which the follower waits for is committed. Its `hint_index`
     is what all voters have on disk.

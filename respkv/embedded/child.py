@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from respkv.embedded.belongings import HOST, kill_child, start_child
+from respkv.embedded.resources import HOST, kill_child, start_child
 from respkv.keywords import directives
 from respkv.own_modules import run_module
 

@@ -7,9 +7,9 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self
 
-from respkv.embedded.belongings import HOST
 from respkv.embedded.child import Child
 from respkv.embedded.group import LOG_LINES, PATIENCE_SECONDS, Error, Group, leader
+from respkv.embedded.resources import HOST
 from respkv.embedded.service import Service, url_of
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from respkv.log.spares import SPARES_KEPT
-from respkv.network.peer_network import AcceptedProtocol
+from respkv.network.peer.transport import AcceptedProtocol
 from respkv.node.node import Node
 
 _right_time_ns = time.time_ns

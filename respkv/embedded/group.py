@@ -7,8 +7,8 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeVar
 
-from respkv.embedded.belongings import Belongings
 from respkv.embedded.child import Child
+from respkv.embedded.resources import Belongings
 
 PATIENCE_SECONDS: Final = 60.0
 PAUSE_SECONDS: Final = 0.004  # between two looks

@@ -29,9 +29,9 @@ from respkv.embedded.faults import Faults
 from respkv.embedded.full_disk import FullDisk
 from respkv.keyspace.slots import slot_of
 from respkv.log.filesystem import RealFileSystem
-from respkv.node.asker import Asker
+from respkv.node.clients.internal_client import Asker
 from respkv.node.node import Node
-from respkv.node.serving import serve
+from respkv.node.serve import serve
 from respkv.replica.replica import Replica
 from respkv.wire.reply import OK
 from respkv.wire.run import encode_command

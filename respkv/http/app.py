@@ -13,26 +13,26 @@ from starlette.responses import Response
 from starlette.routing import Match
 
 from respkv import __version__
-from respkv.http import (
+from respkv.http.backend import overview
+from respkv.http.backend.client import Nodes
+from respkv.http.backend.collector import Collector
+from respkv.http.backend.dev_writer import DevWriter
+from respkv.http.middleware.kv_fast_path import Shortcut
+from respkv.http.middleware.limits import Limits
+from respkv.http.middleware.security import Guard
+from respkv.http.problems import Problem, refused
+from respkv.http.routes import (
     command,
+    dashboard,
     dev,
     diagnose,
     kv,
-    many,
+    kv_bulk,
     members,
     metrics,
-    overview,
-    pages,
     status,
     upstash,
 )
-from respkv.http.collector import Collector
-from respkv.http.limits import Limits
-from respkv.http.nodes import Nodes
-from respkv.http.problems import Problem, refused
-from respkv.http.security import Guard
-from respkv.http.shortcut import Shortcut
-from respkv.http.writer import DevWriter
 
 
 def create_app(
@@ -68,7 +68,8 @@ def create_app(
     )
     for problem in (Problem, ResponseError, HTTPException, RequestValidationError):
         app.add_exception_handler(problem, answer_problem)
-    for part in (many, kv, command, upstash, overview, status, members, diagnose, pages, metrics):
+    parts = (kv_bulk, kv, command, upstash, overview, status, members, diagnose, dashboard, metrics)
+    for part in parts:
         app.include_router(part.router)
     if dev_control:
         app.include_router(dev.router)

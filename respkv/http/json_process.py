@@ -4,7 +4,7 @@ import marshal
 import sys
 from typing import Final
 
-from respkv.http import values
+from respkv.http import json_values
 
 REFUSED: Final = 3  # its status when the function raised a ValueError, whose text it has written
 
@@ -14,7 +14,7 @@ def main() -> int:
     name, arguments = marshal.load(sys.stdin.buffer)
     status = 0
     try:
-        made = getattr(values, name)(*arguments)
+        made = getattr(json_values, name)(*arguments)
     except ValueError as error:
         made, status = str(error).encode(), REFUSED
     sys.stdout.buffer.write(made)

@@ -1,8 +1,8 @@
 """One numbered database: values by key, and keys by position for random picks and scans."""
 
-from respkv.keyspace.deadlines import Deadlines
-from respkv.keyspace.positions import Positions
-from respkv.keyspace.values import Container, Value
+from respkv.keyspace.expires import Deadlines
+from respkv.keyspace.key_index import Positions
+from respkv.keyspace.types.values import Container, Value
 
 
 class Database:

@@ -13,23 +13,27 @@ from zlib import crc32
 from respkv.clock import SeededChance, seed_of, shifted_ms
 from respkv.entry import SEMANTICS
 from respkv.errors import InvariantViolation, LogTimeBehind
-from respkv.keyspace import dump
-from respkv.keyspace.accesses import Accesses
+from respkv.keyspace import snapshot_format
+from respkv.keyspace.blocked import Waiter, WaiterId, Waiters
+from respkv.keyspace.cluster_wide.functions import Libraries
+from respkv.keyspace.cluster_wide.users import Users
+from respkv.keyspace.command_stats import Usage
 from respkv.keyspace.database import Database
-from respkv.keyspace.deadlines import window_end_ms
 from respkv.keyspace.effects import Effects
-from respkv.keyspace.events import EVICTED, EXPIRED, GENERIC, KEY_MISS, NEW
-from respkv.keyspace.garbage import Garbage
-from respkv.keyspace.huge_text import HUGE_BYTES
-from respkv.keyspace.libraries import Libraries
-from respkv.keyspace.limits import Limits
-from respkv.keyspace.memory import BUCKET_BYTES, DEADLINE_BYTES, KEY_BYTES, KEYSPACE_BYTES
-from respkv.keyspace.shared_texts import SharedTexts
-from respkv.keyspace.text_hashes import TextHashes
-from respkv.keyspace.usage import Usage
-from respkv.keyspace.users import Users
-from respkv.keyspace.values import Container, Value
-from respkv.keyspace.waiters import Waiter, WaiterId, Waiters
+from respkv.keyspace.event_classes import EVICTED, EXPIRED, GENERIC, KEY_MISS, NEW
+from respkv.keyspace.expires import window_end_ms
+from respkv.keyspace.lazyfree import HUGE_BYTES, Garbage
+from respkv.keyspace.lru_lfu import Accesses
+from respkv.keyspace.strings.digests import TextHashes
+from respkv.keyspace.strings.shared import SharedTexts
+from respkv.keyspace.types.encoding_limits import Limits
+from respkv.keyspace.types.memory_estimate import (
+    BUCKET_BYTES,
+    DEADLINE_BYTES,
+    KEY_BYTES,
+    KEYSPACE_BYTES,
+)
+from respkv.keyspace.types.values import Container, Value
 from respkv.steps import Steps, finish
 
 COUNTERS: Final = 4_096  # WATCH buckets: a collision costs a spurious nil, never a lost update
@@ -518,7 +522,7 @@ class Keyspace:
     # --- what this node knows of its memory ---------------------------------------------------
 
     def used_bytes(self) -> int:
-        """Return about how much memory the keys take; see `respkv.keyspace.memory`."""
+        """Return about how much memory the keys take; see `respkv.keyspace.types.memory_estimate`."""
         total = KEYSPACE_BYTES + self.libraries.bytes
         for database in self.databases:
             if database.uncounted:
@@ -652,7 +656,7 @@ class Keyspace:
 
     def digest(self) -> bytes:
         """Return a hash that is equal exactly if the states are equal (encodings aside)."""
-        digest = dump.Digest()
+        digest = snapshot_format.Digest()
         for chunk in self.digest_chunks():
             digest.add(chunk)
         return digest.value()
@@ -662,7 +666,7 @@ class Keyspace:
         yield from self._first_chunks()
         hashes = TextHashes()
         for db, database in enumerate(self.databases):
-            yield from dump.digest_chunks(db, database, hashes)
+            yield from snapshot_format.digest_chunks(db, database, hashes)
 
     def dump(self) -> Iterator[bytes]:
         """Return the state as chunks, each about 64 KiB or one large value.
@@ -673,17 +677,17 @@ class Keyspace:
         yield from self._first_chunks()
         texts = SharedTexts() if self.semantics >= 4 else None
         for db, database in enumerate(self.databases):
-            yield from dump.database_chunks(db, database, texts)
+            yield from snapshot_format.database_chunks(db, database, texts)
 
     def _first_chunks(self) -> Iterator[bytes]:
-        yield dump.header(self.now_ms, len(self.databases), self.counters)
+        yield snapshot_format.header(self.now_ms, len(self.databases), self.counters)
         if self.clock_offset_ms:
-            yield dump.clock_offset(self.clock_offset_ms)
+            yield snapshot_format.clock_offset(self.clock_offset_ms)
         if self.waiters.by_id:
             yield self.waiters.dump()
         for everywhere in (self.libraries, self.users):
             if everywhere.version:
-                yield from dump.in_parts(everywhere.dump(), dump.PART_BYTES)
+                yield from snapshot_format.in_parts(everywhere.dump(), snapshot_format.PART_BYTES)
 
     @staticmethod
     def load(chunks: Iterable[bytes]) -> "Keyspace":
@@ -698,19 +702,19 @@ class Keyspace:
     def loading(chunks: Iterable[bytes]) -> "Steps[Keyspace]":
         """Do what `load` does, one chunk in each step."""
         keyspace: Keyspace | None = None
-        reader = dump.Reader([])
+        reader = snapshot_format.Reader([])
         for chunk in chunks:
             if keyspace is None:
-                now_ms, databases, counters = dump.read_header(chunk)
+                now_ms, databases, counters = snapshot_format.read_header(chunk)
                 keyspace = Keyspace(databases)
                 keyspace.now_ms = keyspace.leader_ms = now_ms
                 keyspace.counters = counters
-                reader = dump.Reader(keyspace.databases)
+                reader = snapshot_format.Reader(keyspace.databases)
             elif whole := reader.join(chunk):
                 if whole[:1] == b"W":
                     keyspace.waiters.load(whole)
                 elif whole[:1] == b"O":
-                    keyspace.clock_offset_ms = dump.read_clock_offset(whole)
+                    keyspace.clock_offset_ms = snapshot_format.read_clock_offset(whole)
                 elif whole[:1] == b"F":
                     keyspace.libraries.load(whole)
                 elif whole[:1] == b"U":

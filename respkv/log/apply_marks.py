@@ -2,7 +2,7 @@
 
 If applying an entry crashes the process, the next process knows which entry it was. Nothing is
 synced: after a restart of the machine no such entry is known, until it crashes a process again.
-The same memory lets the next process measure its downtime (`respkv.replica.log_clock`).
+The same memory lets the next process measure its downtime (`respkv.replica.core.log_clock`).
 """
 
 from typing import Final
@@ -23,7 +23,9 @@ FATAL: Final = 3  # the entry that the last process to get there has crashed in
 DEATHS: Final = 4  # how many processes have crashed in it
 DIFFERS: Final = 5  # 1: the state here differs from that of most voters
 LOG_TIME_ORIGIN: Final = 6  # log time minus the machine's monotonic clock; 0: unknown
-COMMITTED: Final = 7  # the last entry in this log known to be committed (`node/rollback_guard.py`)
+COMMITTED: Final = (
+    7  # the last entry in this log known to be committed (`node/cluster/rollback_guard.py`)
+)
 
 
 class ApplyMarks:

@@ -7,12 +7,12 @@ from typing import Final
 
 from respkv import __version__
 from respkv.cluster.view import NodeInfo
-from respkv.config.texts import shown_address
-from respkv.keyspace.usage import MICROSECOND, Spent, longest_of
+from respkv.config.parsers import shown_address
+from respkv.keyspace.command_stats import MICROSECOND, Spent, longest_of
 from respkv.node.cluster_service import Publications
 from respkv.node.node import Node
-from respkv.node.pubsub import CHANNEL, PATTERN, SHARD
-from respkv.replica import transaction
+from respkv.node.pubsub.broker import CHANNEL, PATTERN, SHARD
+from respkv.replica.apply import transaction
 from respkv.scripts.engine import memory_bytes
 from respkv.system import system
 

@@ -5,6 +5,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from itertools import count
 from typing import Any, Final
 
+from respkv.acl.commands import NEED_UPGRADE, SEMANTICS
 from respkv.cluster.redirect import Entrance
 from respkv.commands.table import (
     LOADING,
@@ -16,45 +17,43 @@ from respkv.commands.table import (
 from respkv.config import BufferLimit, Config
 from respkv.consensus.election_timer import TICK_MS
 from respkv.errors import CommandError
-from respkv.keyspace.accesses import Accesses
+from respkv.keyspace.cluster_wide.functions import Function, Libraries
+from respkv.keyspace.command_stats import Usage
 from respkv.keyspace.keyspace import Change
-from respkv.keyspace.libraries import Function, Libraries
-from respkv.keyspace.limits import Limits
-from respkv.keyspace.usage import Usage
-from respkv.network.gate import Gate
-from respkv.node.alarms import Alarms
-from respkv.node.asker import Asker
-from respkv.node.audience import Audience
-from respkv.node.certificates import Certificates
+from respkv.keyspace.lru_lfu import Accesses
+from respkv.keyspace.types.encoding_limits import Limits
+from respkv.network.peer.fault_hook import Gate
+from respkv.node.acl.access_control import NodeUsers
+from respkv.node.clients.internal_client import Asker
+from respkv.node.clients.pause import Pause
+from respkv.node.clients.session import Session
+from respkv.node.clients.streamed_replies import LongReplies
+from respkv.node.clients.tracking import Tracking
+from respkv.node.clients.wait import Waiting
 from respkv.node.cluster_service import ClusterService
-from respkv.node.error_names import error_name
-from respkv.node.keyless_scripts import KeylessScripts
-from respkv.node.lanes import Stream
-from respkv.node.loading import LoadingProgress
-from respkv.node.long_replies import LongReplies
-from respkv.node.loop import Loop, Timer
-from respkv.node.monitors import Monitors
-from respkv.node.node_users import NodeUsers
-from respkv.node.notifications import Notifications
-from respkv.node.pause import Pause
-from respkv.node.pubsub import PubSub
-from respkv.node.readiness import Readiness
-from respkv.node.router import ClusterRouter
-from respkv.node.runtime import NodeRuntime
-from respkv.node.session import Session
-from respkv.node.slow_calls import SlowCalls
-from respkv.node.snapshots import Snapshots
-from respkv.node.tracking import Tracking
-from respkv.node.waiting import Waiting
+from respkv.node.host.certificates import Certificates
+from respkv.node.host.loading_progress import LoadingProgress
+from respkv.node.pubsub.broker import Audience, PubSub
+from respkv.node.pubsub.keyspace_notifications import Notifications
+from respkv.node.routing.keyless_scripts import KeylessScripts
+from respkv.node.routing.reply_order import Stream
+from respkv.node.routing.router import ClusterRouter
+from respkv.node.runtime.asyncio_runtime import NodeRuntime
+from respkv.node.runtime.loop import Loop, Timer
+from respkv.node.runtime.snapshot_scheduler import Snapshots
+from respkv.node.stats.alarms import Alarms
+from respkv.node.stats.errorstats import error_name
+from respkv.node.stats.monitor import Monitors
+from respkv.node.stats.readiness import Readiness
+from respkv.node.stats.slowlog import SlowCalls
+from respkv.replica.admission import busy_text
 from respkv.replica.client import Client
 from respkv.replica.cluster_time import ClusterTime
-from respkv.replica.memory_guard import MemoryGuard
-from respkv.replica.refusals import busy_text
+from respkv.replica.maxmemory import MemoryGuard
 from respkv.replica.replica import Replica
-from respkv.replica.snapshot_keeper import SnapshotKeeper
+from respkv.replica.snapshots.manager import SnapshotKeeper
 from respkv.scripts.cache import ScriptCache
-from respkv.scripts.pauses import Run
-from respkv.users.commands import NEED_UPGRADE, SEMANTICS
+from respkv.scripts.preemption import Run
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command
 

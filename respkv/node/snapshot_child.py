@@ -22,8 +22,8 @@ from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.script_mark import IN_SNAPSHOT, ScriptMark
 from respkv.log.spares import is_no_room
-from respkv.node.snapshot_fallback import OUT_OF_MEMORY_STATUS
-from respkv.replica.snapshot_builder import build_snapshot
+from respkv.node.runtime.snapshot_fallback import OUT_OF_MEMORY_STATUS
+from respkv.replica.snapshots.builder import build_snapshot
 
 
 def main(arguments: list[str], fs: FileSystem) -> None:

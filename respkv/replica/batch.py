@@ -7,9 +7,9 @@ from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
 from respkv.commands.table import SCRIPT, lookup
 from respkv.errors import CommandError, InvalidDatabase
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.author import NODE, Author
 from respkv.replica.client import Client, SubmittedCall
-from respkv.replica.forwarding import Forward, Origin
+from respkv.replica.principal import NODE, Author
+from respkv.replica.protocol.forward import Forward, Origin
 from respkv.wire.reply import OK, Reply
 
 # How an item runs. Only those that are logged are in the payload, so only they may change the keyspace.

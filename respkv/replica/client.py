@@ -4,10 +4,10 @@ from collections.abc import Callable
 from typing import Protocol
 
 from respkv.errors import CommandError
-from respkv.replica.author import NODE, Author
-from respkv.wire.long_reply import Encoded
+from respkv.replica.principal import NODE, Author
 from respkv.wire.reply import Reply, encode
 from respkv.wire.run import Argv
+from respkv.wire.streamed_reply import Encoded
 
 
 class Wait(Protocol):

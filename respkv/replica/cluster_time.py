@@ -8,7 +8,7 @@ SKEW_MAX_MS: Final = 1_000  # clocks that differ by no more than this agree
 
 
 class ClusterTime:
-    """One node's knowledge of cluster time; `respkv.node.clock_monitor` keeps it current.
+    """One node's knowledge of cluster time; `respkv.node.cluster.clock_monitor` keeps it current.
 
     On a standalone server it is the wall clock. In a cluster it is the wall clock while a majority
     confirms that clock, and otherwise runs on from the last agreed time by the monotonic clock.

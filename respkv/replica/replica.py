@@ -18,11 +18,11 @@ from respkv.errors import (
 )
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.apply_marks import APPLIED, APPLYING, COMMITTED, DIFFERS
+from respkv.replica.apply.replay import apply_entry
+from respkv.replica.apply.transaction import execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, Batch, count_commands
-from respkv.replica.forwarding import with_origin
-from respkv.replica.handing_on import HandingOn
-from respkv.replica.replay import apply_entry
-from respkv.replica.transaction import execute
+from respkv.replica.core.forwarding import HandingOn
+from respkv.replica.protocol.forward import with_origin
 
 APPLY_COMMANDS_PER_TURN: Final = 5_000  # about 10 ms of work, then the loop serves others
 DISK_READ_COMMANDS: Final = 1_250  # what one read of the log counts as: at most four a turn

@@ -9,8 +9,8 @@ from respkv.clock import Chance, Clock
 from respkv.consensus.messages import Message
 from respkv.keyspace.keyspace import Change
 from respkv.replica.client import Client
-from respkv.replica.forwarding import Forward, ForwardAnswer
-from respkv.replica.snapshot_transfer import SnapshotAck, SnapshotChunk
+from respkv.replica.protocol.forward import Forward, ForwardAnswer
+from respkv.replica.protocol.snapshot_transfer import SnapshotAck, SnapshotChunk
 from respkv.steps import Steps
 
 

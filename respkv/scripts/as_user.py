@@ -1,9 +1,9 @@
 """Scripts of users with limited rights."""
 
+from respkv.acl.user import DEFAULT, User, user_of
 from respkv.commands.table import Argv, Handler
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
-from respkv.users.user import DEFAULT, User, user_of
 from respkv.wire.reply import Reply
 
 

@@ -7,10 +7,10 @@ from typing import Final
 
 from respkv.commands.table import READONLY, Argv, Command, lookup
 from respkv.errors import CommandError, InvariantViolation
+from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.libraries import Libraries
 from respkv.scripts.engine import engine
-from respkv.scripts.program import COMPATIBLE, NO_WRITES, flags_of, sha_of
+from respkv.scripts.shebang import COMPATIBLE, NO_WRITES, flags_of, sha_of
 from respkv.wire.reply import Reply
 
 EVAL_SCRIPTS_MAX: Final = 500  # as in Redis 7.4

@@ -17,9 +17,9 @@ from respkv.commands.table import (
 )
 from respkv.errors import NoScript
 from respkv.keyspace.keyspace import Keyspace
-from respkv.scripts.calling import call, count_of_keys
 from respkv.scripts.engine import engine
-from respkv.scripts.released import commands as released
+from respkv.scripts.invoke import call, count_of_keys
+from respkv.scripts.legacy import commands as released
 from respkv.wire.reply import Reply
 
 

@@ -3,13 +3,13 @@
 from typing import Any, Final
 
 from respkv.errors import CommandError, quoted
+from respkv.keyspace.cluster_wide.functions import Code, Function
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.libraries import Code, Function
-from respkv.scripts import pauses, program
-from respkv.scripts.caller import Caller
+from respkv.scripts import preemption, shebang
 from respkv.scripts.lua_state import LuaState
 from respkv.scripts.lua_values import integer, reply_of, status
-from respkv.scripts.program import Program
+from respkv.scripts.redis_call import Caller
+from respkv.scripts.shebang import Program
 from respkv.wire.reply import OK, Reply
 
 KEPT_MAX: Final = 1_000  # scripts whose name and flags are kept,
@@ -23,8 +23,8 @@ class Script:
 
     def __init__(self, text: bytes) -> None:
         self.key = text
-        self.flags = program.flags_of(text)
-        self.name = program.sha_of(text)
+        self.flags = shebang.flags_of(text)
+        self.name = shebang.sha_of(text)
 
 
 class Engine:
@@ -72,7 +72,7 @@ class Engine:
         keyspace.applying = keyspace.may_park = False
         keyspace.in_script = True
         state = self._idle.pop() if self._idle else self._take_state()
-        pauses.begin(called, argv, keyspace.usage.clock())
+        preemption.begin(called, argv, keyspace.usage.clock())
         try:
             result = state.run(called, keyspace, caller, count, argv[3:])
             kind = type(result)
@@ -108,7 +108,7 @@ class Engine:
         for state in self._idle + self._grown:
             state.forget(code)  # its variables begin anew
         state = self._take_state()
-        pauses.begin(None, [], 0.0)
+        preemption.begin(None, [], 0.0)
         try:
             functions = state.load(code, keyspace)
         finally:
@@ -139,7 +139,7 @@ class Engine:
                 self._grown.pop()
                 grown.has_grown = False
                 self._idle.append(grown)
-            if pauses.look() or not pauses.is_running():
+            if preemption.look() or not preemption.is_running():
                 break
 
 

@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from respkv.commands.glob import matcher
-from respkv.commands.help import declare_help
+from respkv.commands.common.glob import matcher
+from respkv.commands.introspection.help import declare_help
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import (
     COMPUTED,
@@ -21,13 +21,13 @@ from respkv.commands.table import (
     container,
 )
 from respkv.errors import BadSubcommand, CommandError, NotAnInteger, quoted
-from respkv.keyspace.everywhere import ALL, DROP, PUT
+from respkv.keyspace.cluster_wide.functions import Function, Library
+from respkv.keyspace.cluster_wide.versioned import ALL, DROP, PUT
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.libraries import Function, Library
 from respkv.keyspace.rdb.functions import dump_libraries, load_libraries
-from respkv.scripts.calling import call, count_of_keys
+from respkv.scripts.invoke import call, count_of_keys
 from respkv.scripts.libraries import change, check_names, load
-from respkv.scripts.program import FLAGS, library_name_of
+from respkv.scripts.shebang import FLAGS, library_name_of
 from respkv.wire.reply import OK, Reply, SetReply
 
 _CHANGES: Final = WRITE | NOSCRIPT | COMPUTED

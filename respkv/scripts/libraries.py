@@ -4,15 +4,15 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final
 
-from respkv.commands.composed import run_logged
+from respkv.commands.common.effects import run_logged
 from respkv.commands.table import Argv
 from respkv.errors import CommandError
-from respkv.keyspace.everywhere import PUT
+from respkv.keyspace.cluster_wide.functions import Library
+from respkv.keyspace.cluster_wide.versioned import PUT
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.libraries import Library
 from respkv.keyspace.rdb.functions import load_libraries
 from respkv.scripts.engine import engine
-from respkv.scripts.program import library_name_of
+from respkv.scripts.shebang import library_name_of
 
 CLUSTER_BYTES_MAX: Final = 32 << 20  # one entry of each partition takes them all
 SEMANTICS: Final = 4  # older releases know no functions
@@ -23,7 +23,7 @@ NEED_UPGRADE: Final = (
 
 
 def change(keyspace: Keyspace, action: bytes, items: list[bytes]) -> None:
-    """Have the log, and this keyspace, make a change; see `respkv.keyspace.everywhere`.
+    """Have the log, and this keyspace, make a change; see `respkv.keyspace.cluster_wide.versioned`.
 
     Raises:
         CommandError: other nodes might not know functions, or there would be too many.

@@ -14,12 +14,12 @@ from itertools import islice
 from typing import Any, Final
 
 from respkv.errors import CommandError, TakesLong
+from respkv.keyspace.cluster_wide.functions import Code, Function
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.libraries import Code, Function
-from respkv.scripts import pauses, program
-from respkv.scripts.caller import Caller, find
+from respkv.scripts import preemption, shebang
 from respkv.scripts.lua_values import EXACT_MAX, argument, words_of
-from respkv.scripts.program import Program
+from respkv.scripts.redis_call import Caller, find
+from respkv.scripts.shebang import Program
 from respkv.scripts.tail_calls import without_tail_calls
 from respkv.system import system
 from respkv.wire.reply import OK, Reply, SteppedReply, frozen
@@ -107,7 +107,7 @@ class LuaState:
             b"is_allowed": lambda *words: self._caller.allows(
                 [argument(word) or b"" for word in words]
             ),
-            b"sha1hex": program.sha_of,
+            b"sha1hex": shebang.sha_of,
             b"log": _log,
             b"setresp": self._set_resp,
             b"without_tail_calls": without_tail_calls,
@@ -358,7 +358,7 @@ class LuaState:
         keyspace = self._keyspace
         db, applying = keyspace.db_index, keyspace.applying
         try:
-            self._must_end = pauses.look()
+            self._must_end = preemption.look()
         except BaseException as error:
             self.failure = error
             self._must_end = True
@@ -392,7 +392,7 @@ def _own_chunks() -> tuple[bytes, ...]:
     compiled = LuaRuntime(encoding=None, register_builtins=False).eval(
         b"function(text, name) return string.dump(assert(loadstring(text, '=' .. name))) end"
     )
-    folder = files("respkv.scripts")
+    folder = files("respkv.scripts") / "lua"
     return tuple(
         compiled(folder.joinpath(f"{name}.lua").read_bytes(), name.encode()) for name in _CHUNKS
     )

@@ -8,7 +8,7 @@ from math import isfinite
 from typing import Any, Final
 
 from respkv.errors import CommandError, quoted
-from respkv.scripts.pauses import look
+from respkv.scripts.preemption import look
 from respkv.wire.reply import (
     BigNumber,
     DoubleText,

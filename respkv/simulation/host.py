@@ -7,7 +7,7 @@ from respkv.clock import SeededChance
 from respkv.config import Config
 from respkv.log.apply_marks import ApplyMarks
 from respkv.log.wal import Wal
-from respkv.node.long_replies import LongReplies
+from respkv.node.clients.streamed_replies import LongReplies
 from respkv.node.node import Node
 from respkv.replica.client import Client
 from respkv.replica.log_writer import LogWriter

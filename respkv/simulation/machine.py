@@ -4,20 +4,20 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, ClassVar, Protocol
 
-from respkv.cluster.forming import Question
-from respkv.cluster.genesis import Genesis
-from respkv.cluster.joining import Answer
+from respkv.cluster.bootstrap import Question
+from respkv.cluster.initial_cluster import Genesis
+from respkv.cluster.join import Answer
 from respkv.errors import CommandError
 from respkv.log.apply_marks import ApplyMarks
 from respkv.log.damage import LogDamaged
 from respkv.log.wal import Wal
-from respkv.node import cluster as product
+from respkv.node.cluster import coordinator as product
 from respkv.node.disk_watch import DiskWatch
 from respkv.replica.log_writer import LogWriter
-from respkv.replica.peer_codec import PeerMessage
+from respkv.replica.protocol.codec import PeerMessage
 from respkv.replica.replica import Replica
-from respkv.replica.snapshot_builder import build_snapshot
-from respkv.replica.snapshot_keeper import (
+from respkv.replica.snapshots.builder import build_snapshot
+from respkv.replica.snapshots.manager import (
     SnapshotJob,
     SnapshotKeeper,
     begin_snapshots,

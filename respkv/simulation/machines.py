@@ -4,9 +4,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import Generic, TypeVar
 
-from respkv.cluster.joining import Answer
-from respkv.network.peer_link import link_grace_ms
-from respkv.replica.snapshot_transfer import SnapshotChunk
+from respkv.cluster.join import Answer
+from respkv.network.peer.link import link_grace_ms
+from respkv.replica.protocol.snapshot_transfer import SnapshotChunk
 from respkv.simulation.host import PORT_BASE
 from respkv.simulation.machine import Machine
 from respkv.simulation.peers import Frame

@@ -4,9 +4,9 @@ from collections.abc import Callable
 from typing import Protocol
 
 from respkv.cluster.view import ClusterView
-from respkv.network.gate import Gate
-from respkv.network.peer_protocol import PeerCounters
-from respkv.replica.peer_codec import PeerMessage
+from respkv.network.peer.fault_hook import Gate
+from respkv.network.peer.protocol import PeerCounters
+from respkv.replica.protocol.codec import PeerMessage
 
 
 class Frame:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from respkv.errors import CommandError
-from respkv.node.snapshots import Snapshots
+from respkv.node.runtime.snapshot_scheduler import Snapshots
 from respkv.simulation.host import PORT_BASE
 from respkv.simulation.loop import VirtualLoop
 from respkv.simulation.machine import Machine

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 import respkv.node.commands  # noqa: F401 - declares them
-from respkv.node.connection import Connection
+from respkv.node.frontend.connection import Connection
 from respkv.simulation.host import PORT_BASE
 from respkv.simulation.machine import Machine
 from respkv.simulation.world import MILLISECOND, World

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import Final, Protocol
 
-from respkv.simulation.chance import BulkChance
+from respkv.simulation.rng import BulkChance
 from respkv.simulation.violation import Violation
 
 MILLISECOND: Final = 1000  # times are microseconds

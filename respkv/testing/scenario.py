@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import redis.asyncio
 
-from respkv.simulation import stand_ins
+from respkv.simulation import patches
 from respkv.simulation.stage import ANY_NODE, Stage
 from respkv.simulation.world import SECOND, World
 
@@ -60,7 +60,7 @@ class Setting:
     def run(self, seed: int) -> tuple[BaseException | None, list[str]]:
         """Run one seed; return what it has raised, if anything, and the events until then."""
         world = World(seed)
-        with stand_ins.following(world), _nodes_silenced():
+        with patches.following(world), _nodes_silenced():
             stage = Stage(world, self.nodes, self.options)
             simulation = Simulation(stage, self.options["cluster-enabled"] == "no")
             with contextlib.closing(stage.loop) as loop:

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Collection, Generator, Iterable
 from typing import Any, Final
 
 from respkv.keywords import directives
-from respkv.simulation import stand_ins
+from respkv.simulation import patches
 from respkv.simulation.stage import TROUBLES
 from respkv.system import system
 from respkv.testing.scenario import Setting, Simulation
@@ -61,7 +61,7 @@ def simulate(
     }
     setting = Setting(scenario, seconds, nodes, sorted(troubles), directives({**shape, **options}))
     jobs = min(jobs or os.cpu_count() or 1, len(chosen)) if hasattr(os, "fork") else 1
-    with stand_ins.installed(), contextlib.closing(_verdicts(setting, chosen, jobs)) as verdicts:
+    with patches.installed(), contextlib.closing(_verdicts(setting, chosen, jobs)) as verdicts:
         for done, (seed, verdict) in enumerate(zip(chosen, verdicts, strict=False), 1):
             if verdict != PASSED:
                 error, events = setting.run(seed)

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.config.words import split_words
+from respkv.config.tokenizer import split_words
 from respkv.errors import ProtocolError
 from respkv.wire.run import Argv, Run, encode_command
 

@@ -10,8 +10,8 @@ redis-server 7.0 (networking.c).
 from typing import Final
 
 from respkv.errors import ProtocolError
-from respkv.wire.alike import PIPELINE_BYTES_MIN, take_alike
 from respkv.wire.digits import COMPILED
+from respkv.wire.hiredis_fast_path import PIPELINE_BYTES_MIN, take_alike
 from respkv.wire.inline import INLINE_BYTES_MAX, split_inline, take_inline
 from respkv.wire.run import Argv, Run, encode_command
 from respkv.wire.scan import take_by_scanning

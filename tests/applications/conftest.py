@@ -10,7 +10,7 @@ from redis.asyncio.cluster import RedisCluster as AsyncRedisCluster
 
 from tests.cluster.conftest import shared_trio, trio
 from tests.conftest import ServerProcess
-from tests.processes.one_server import OneServer
+from tests.harness.local_replicated import OneServer
 
 __all__ = ["shared_trio", "trio"]
 

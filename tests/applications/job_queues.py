@@ -12,13 +12,13 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from bench.processes import Build, Server, running
+from bench.harness.processes import Build, Server, running
 from bench.report import COMPILED, PURE, REDIS, Asked, Figure, of_both, table
 from tests.applications import dramatiq_suite
-from tests.processes.redis_programs import prefer_unpacked, reference_server
+from tests.harness.reference_programs import prefer_unpacked, reference_server
 
 BULLMQ, DRAMATIQ = "BullMQ, our load", "dramatiq, its tests"
-LOAD = Path(__file__).with_name("bullmq_load.mjs")
+LOAD = Path(__file__).parent / "javascript" / "bullmq_load.mjs"
 POLICY = "everysec"
 SHOWN_SHARE = 0.03  # of all the time of a server: what takes less is only in the sum
 OF_REDIS_MAX = 2

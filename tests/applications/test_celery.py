@@ -17,10 +17,10 @@ import pytest
 import redis
 from celery import Celery, chain, chord, group
 
-from tests.applications import celery_jobs as jobs
-from tests.applications import celery_tasks as tasks
+from tests.applications.programs import celery_jobs as jobs
+from tests.applications.programs import celery_tasks as tasks
 from tests.conftest import ServerProcess
-from tests.patience import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 pytestmark = pytest.mark.ecosystem
 
@@ -38,7 +38,7 @@ class Worker:
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(
                 [
-                    sys.executable, "-m", "celery", "-A", f"tests.applications.{self.app}",
+                    sys.executable, "-m", "celery", "-A", f"tests.applications.programs.{self.app}",
                     "worker", "--concurrency", "1", "--loglevel", "INFO",
                 ],
                 stdout=log, stderr=log, env=self.environment, start_new_session=True,

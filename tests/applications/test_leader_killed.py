@@ -14,18 +14,18 @@ import redis
 import rq
 from redis.sentinel import Sentinel
 
-from tests.applications import celery_jobs, dramatiq_jobs, huey_jobs, kombu_jobs
+from tests.applications.programs import celery_jobs, dramatiq_jobs, huey_jobs, kombu_jobs
+from tests.harness.local_cluster import TrioProcess
+from tests.harness.local_replicated import OneServer
+from tests.harness.ports import listening_port
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
 from tests.node_client.test_node_client import run_script
-from tests.patience import PATIENCE_SECONDS, wait_until
-from tests.processes.one_server import OneServer
-from tests.processes.ports import listening_port
-from tests.processes.trio import TrioProcess
 
 pytestmark = pytest.mark.ecosystem
 
-HERE = Path(__file__).parent
+JAVASCRIPT = Path(__file__).parent / "javascript"
 COUNT = 100
-BULLMQ = ("node", str(HERE / "bullmq_jobs.mjs"))
+BULLMQ = ("node", str(JAVASCRIPT / "bullmq_jobs.mjs"))
 
 
 @pytest.fixture(scope="module")
@@ -69,7 +69,7 @@ def running(command: Iterable[str], log: Path, **environment: str) -> Iterator[s
 def put_in_rq(url: str, texts: Iterable[str]) -> None:
     with redis.Redis.from_url(url) as client:
         for text in texts:
-            rq.Queue(connection=client).enqueue("tests.applications.notes.note", text)
+            rq.Queue(connection=client).enqueue("tests.applications.programs.notes.note", text)
 
 
 def put_in_bullmq(url: str, texts: Iterable[str]) -> None:
@@ -80,16 +80,16 @@ def python(*words: str) -> tuple[str, ...]:
     return sys.executable, "-m", *words
 
 
-CELERY = ("celery", "-A", "tests.applications.celery_jobs", "worker", "--concurrency", "1")
-HUEY = ("huey.bin.huey_consumer", "tests.applications.huey_jobs.huey")
-DRAMATIQ = ("dramatiq", "tests.applications.dramatiq_jobs:broker", "--processes", "1")
+CELERY = ("celery", "-A", "tests.applications.programs.celery_jobs", "worker", "--concurrency", "1")
+HUEY = ("huey.bin.huey_consumer", "tests.applications.programs.huey_jobs.huey")
+DRAMATIQ = ("dramatiq", "tests.applications.programs.dramatiq_jobs:broker", "--processes", "1")
 
 
 @pytest.mark.parametrize(
     ("put", "worker"),
     [
         pytest.param(celery_jobs.put, python(*CELERY), id="Celery"),
-        pytest.param(kombu_jobs.put, python("tests.applications.kombu_jobs"), id="kombu"),
+        pytest.param(kombu_jobs.put, python("tests.applications.programs.kombu_jobs"), id="kombu"),
         pytest.param(put_in_rq, python("rq.cli", "worker", "--url", "URL"), id="RQ"),
         pytest.param(huey_jobs.put, python(*HUEY), id="huey"),
         pytest.param(dramatiq_jobs.put, python(*DRAMATIQ), id="dramatiq"),
@@ -114,11 +114,11 @@ def test_every_job_of_arq_is_done_once(server: OneServer, tmp_path: Path) -> Non
     path = os.pathsep.join([str(packages), str(Path.cwd())])
 
     def put(url: str, texts: Iterable[str]) -> None:
-        command = [*python("tests.applications.arq_jobs"), url, *texts]
+        command = [*python("tests.applications.programs.arq_jobs"), url, *texts]
         environment = {**os.environ, "PYTHONPATH": path}
         subprocess.run(command, env=environment, check=True, timeout=PATIENCE_SECONDS)
 
-    worker = python("arq", "tests.applications.arq_jobs.WorkerSettings")
+    worker = python("arq", "tests.applications.programs.arq_jobs.WorkerSettings")
     check_queue(server, tmp_path / "worker.log", put, worker, PYTHONPATH=path)
 
 
@@ -156,8 +156,8 @@ def url_of(node: TrioProcess) -> str:
 
 # --- clients by themselves -----------------------------------------------------------------------
 
-COUNTING = python("tests.applications.counting")
-NODE_COUNTING = ("node", str(HERE / "counting.mjs"))
+COUNTING = python("tests.applications.programs.counting")
+NODE_COUNTING = ("node", str(JAVASCRIPT / "counting.mjs"))
 
 
 @pytest.mark.parametrize(
@@ -232,7 +232,7 @@ def test_redis_py_follows_sentinel(server: OneServer) -> None:
 
 def test_ioredis_follows_sentinel(server: OneServer) -> None:
     ports = ",".join(map(str, sentinel_ports(server)))
-    run_script(HERE / "sentinel_writes.mjs", ports, server.leader().process.pid, COUNT)
+    run_script(JAVASCRIPT / "sentinel_writes.mjs", ports, server.leader().process.pid, COUNT)
     client = server.followers()[0]
     assert sorted(map(int, client.call("SMEMBERS", "numbers"))) == list(range(COUNT))
 

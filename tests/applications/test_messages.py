@@ -13,7 +13,7 @@ from redis.backoff import ConstantBackoff
 from redis.retry import Retry
 
 from tests.conftest import ServerProcess
-from tests.processes.trio import Trio
+from tests.harness.local_cluster import Trio
 
 pytestmark = pytest.mark.ecosystem
 

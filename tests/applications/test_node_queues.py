@@ -5,13 +5,13 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import ServerProcess
+from tests.harness.local_cluster import Trio
 from tests.node_client.test_node_client import run_script
-from tests.processes.trio import Trio
 
 pytestmark = pytest.mark.ecosystem
 
-HERE = Path(__file__).parent
-RESQUE, BULLMQ = HERE / "node_resque.mjs", HERE / "bullmq.mjs"
+JAVASCRIPT = Path(__file__).parent / "javascript"
+RESQUE, BULLMQ = JAVASCRIPT / "node_resque.mjs", JAVASCRIPT / "bullmq.mjs"
 
 
 def test_resque_takes_jobs_by_scripts(server: ServerProcess) -> None:

@@ -12,8 +12,8 @@ import pytest
 import redis
 from redis.asyncio.cluster import RedisCluster as AsyncRedisCluster
 
-from tests.applications.stream_replies import ids_of
-from tests.patience import PATIENCE_SECONDS, wait_until
+from tests.applications.programs.stream_replies import ids_of
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 pytestmark = pytest.mark.ecosystem
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.applications.stream_replies import entries_of
-from tests.patience import PATIENCE_SECONDS, wait_until
-from tests.processes.trio import Trio
+from tests.applications.programs.stream_replies import entries_of
+from tests.harness.local_cluster import Trio
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 pytestmark = pytest.mark.ecosystem
 

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 from taskiq import AsyncBroker, TaskiqError
 
-from tests.applications.taskiq_tasks import broker_of
+from tests.applications.programs.taskiq_tasks import broker_of
 from tests.conftest import ServerProcess
-from tests.patience import PATIENCE_SECONDS
-from tests.processes.trio import Trio
+from tests.harness.local_cluster import Trio
+from tests.harness.wait import PATIENCE_SECONDS
 
 pytestmark = pytest.mark.ecosystem
 
@@ -27,7 +27,7 @@ def worker(kind: str, url: str, tmp_path: Path) -> Iterator[None]:
         process = subprocess.Popen(
             [
                 sys.executable, "-m", "taskiq", "worker", "--workers", "1",
-                "--shutdown-timeout", "1", "tests.applications.taskiq_tasks:broker",
+                "--shutdown-timeout", "1", "tests.applications.programs.taskiq_tasks:broker",
             ],
             stdout=log, stderr=log,
             env={**os.environ, "RESPKV_TEST_BROKER": kind, "RESPKV_TEST_URL": url},

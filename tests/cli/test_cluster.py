@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from redis.cluster import RedisCluster
 
-from tests.cli.dev import DevCluster, respkv
 from tests.conftest import ServerProcess
-from tests.patience import wait_until
+from tests.harness.dev_cluster import DevCluster, respkv
+from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 

@@ -14,8 +14,8 @@ from redis.backoff import ConstantBackoff
 from redis.cluster import ClusterNode, RedisCluster
 from redis.retry import Retry
 
-from tests.cli.dev import DevCluster, free_ports, is_alive, respkv
-from tests.patience import PATIENCE_SECONDS, wait_until
+from tests.harness.dev_cluster import DevCluster, free_ports, is_alive, respkv
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 

@@ -8,10 +8,10 @@ import sys
 
 import pytest
 
-from tests.cli.dev import environment
 from tests.conftest import ServerProcess
-from tests.patience import PATIENCE_SECONDS
-from tests.processes.ports import listening_port
+from tests.harness.dev_cluster import environment
+from tests.harness.ports import listening_port
+from tests.harness.wait import PATIENCE_SECONDS
 
 pytestmark = pytest.mark.system
 

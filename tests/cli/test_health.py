@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.cli.dev import respkv
 from tests.conftest import ServerProcess
-from tests.http.serving import HttpServer
-from tests.patience import wait_until
-from tests.processes.one_server import OneServer
-from tests.processes.trio import Trio
+from tests.harness.dev_cluster import respkv
+from tests.harness.http_server import HttpServer
+from tests.harness.local_cluster import Trio
+from tests.harness.local_replicated import OneServer
+from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.processes.ports import listening_port
+from tests.harness.ports import listening_port
 
 pytestmark = pytest.mark.system
 

@@ -9,8 +9,8 @@ import redis
 
 from tests.commands.reference import Reference
 from tests.conftest import ServerProcess
-from tests.patience import PATIENCE_SECONDS
-from tests.processes.ports import listening_port
+from tests.harness.ports import listening_port
+from tests.harness.wait import PATIENCE_SECONDS
 
 pytestmark = pytest.mark.system
 

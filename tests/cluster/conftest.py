@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.harness.local_cluster import Trio
 from tests.harness.simulated import SimulatedCluster
-from tests.processes.trio import Trio
 
 
 @pytest.fixture(scope="module")

@@ -5,7 +5,7 @@ import pytest
 import redis
 
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
-from tests.patience import wait_until
+from tests.harness.wait import wait_until
 
 COUNTER = """#!lua name=counters
 redis.register_function{

@@ -6,8 +6,8 @@ import pytest
 import redis
 
 from tests.commands.reference import ClusterReference
-from tests.patience import wait_until
-from tests.processes.trio import Trio
+from tests.harness.local_cluster import Trio
+from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.reference
 

@@ -9,7 +9,7 @@ import pytest
 import redis
 
 from tests.harness.simulated import SimulatedNode, SimulatedReplicatedCluster
-from tests.patience import wait_until
+from tests.harness.wait import wait_until
 
 ENDLESS = "while true do end"
 

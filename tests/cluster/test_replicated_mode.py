@@ -8,7 +8,7 @@ import redis
 
 from tests.harness.errors import error_of
 from tests.harness.simulated import SimulatedReplicatedCluster
-from tests.patience import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 ADD_BOTH = """
 redis.call('INCRBY', KEYS[1], ARGV[1])

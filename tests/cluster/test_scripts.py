@@ -5,8 +5,8 @@ from typing import Any
 
 import hiredis
 
+from tests.cluster.test_script_processes import COMPARE_AND_SET
 from tests.harness.simulated import SimulatedCluster, SimulatedNode
-from tests.processes.test_scripts import COMPARE_AND_SET
 
 
 def test_a_cluster_runs_a_script_where_its_keys_are_and_alike_on_every_node() -> None:

@@ -7,7 +7,7 @@ import pytest
 
 from tests.harness.client import RawClient
 from tests.harness.simulated import SimulatedCluster, SimulatedNode
-from tests.patience import wait_until
+from tests.harness.wait import wait_until
 
 FOR_EVER = "while true do end"
 PROGRESS = re.compile(r"last=(\d+),commit=(\d+)")

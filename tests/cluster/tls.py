@@ -5,9 +5,9 @@ from typing import Any
 
 from redis import RedisCluster
 
-from tests.certificates import Authority, Issued
-from tests.processes.ports import listening_port
-from tests.processes.trio import Trio, TrioProcess
+from tests.harness.certificates import Authority, Issued
+from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.ports import listening_port
 
 
 def tls_options(authority: Authority, own: Issued) -> tuple[str, ...]:

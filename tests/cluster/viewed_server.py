@@ -15,7 +15,7 @@ from respkv.cluster.view import ClusterView, NodeInfo
 from respkv.keyspace.keyspace import Keyspace
 from respkv.node.cluster_service import Follower, Link, Publications
 from respkv.node.node import Node
-from respkv.node.serving import serve
+from respkv.node.serve import serve
 
 
 def read_view(path: Path) -> ClusterView:

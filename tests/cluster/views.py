@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.commands.reference import ClusterReference, Served
-from tests.patience import wait_until
+from tests.harness.wait import wait_until
 
 LEADERS = [1, 1, 2, 3, 2, 1, 3, 3]  # of 8 partitions
 View = dict[str, Any]

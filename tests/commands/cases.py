@@ -3,7 +3,7 @@
 from importlib import import_module
 from pathlib import Path
 
-from tests.commands.comparing import COMPARED
+from tests.commands.comparison import COMPARED
 
 SESSION_MODULES = ("test_sessions_against_reference", "test_pubsub")
 NOT_SEARCHED = "test_recorded_replies"  # it uses this module
@@ -11,9 +11,10 @@ NOT_SEARCHED = "test_recorded_replies"  # it uses this module
 
 def command_cases() -> list[tuple[str, str]]:
     """Return name and lines of every case of `replies_test`, in a fixed order."""
-    for path in Path(__file__).parent.glob("test_*.py"):
+    folder = Path(__file__).parent
+    for path in folder.rglob("test_*.py"):
         if path.stem != NOT_SEARCHED:
-            import_module(f"tests.commands.{path.stem}")
+            import_module(".".join([__package__, *path.relative_to(folder).with_suffix("").parts]))
     return sorted({case for cases in COMPARED for case in cases.items()})
 
 

@@ -17,10 +17,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.commands.cases import command_cases, session_scripts
-from tests.commands.comparing import comparable
+from tests.commands.comparison import comparable
 from tests.commands.reference import Ours, Reference, Server, split
 from tests.commands.sessions import replies
-from tests.processes.redis_programs import unpack_reference
+from tests.harness.reference_programs import unpack_reference
 
 RECORDING = Path(__file__).with_name("recorded_replies.json")
 WRITE = "python -m tests.commands.recorded --write"

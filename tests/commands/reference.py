@@ -12,16 +12,16 @@ from pathlib import Path
 from respkv.commands.table import READONLY, RUNS_FIRST, WRITE, Command, resolve
 from respkv.entry import SEMANTICS, Entry
 from respkv.errors import CommandError, TakesLong
-from respkv.keyspace.accesses import Accesses
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.limits import Limits
-from respkv.replica.replay import apply_entry
-from respkv.scripts.pauses import Run
+from respkv.keyspace.lru_lfu import Accesses
+from respkv.keyspace.types.encoding_limits import Limits
+from respkv.replica.apply.replay import apply_entry
+from respkv.scripts.preemption import Run
 from respkv.wire.reply import Reply, encode
 from respkv.wire.run import encode_command
 from tests.conftest import ServerProcess
-from tests.processes.ports import listening_port
-from tests.processes.redis_programs import reference_server
+from tests.harness.ports import listening_port
+from tests.harness.reference_programs import reference_server
 
 Argv = list[bytes]
 

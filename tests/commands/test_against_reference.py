@@ -5,7 +5,7 @@ A case is a few lines of commands that run in order on both sides.
 
 import pytest
 
-from tests.commands.comparing import replies_test
+from tests.commands.comparison import replies_test
 from tests.commands.reference import Ours, Reference, Served
 
 CASES = {

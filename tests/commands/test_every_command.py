@@ -12,12 +12,12 @@ from hypothesis import strategies as st
 
 from respkv.clock import SeededChance
 from respkv.commands.table import BLOCKING, TABLE, Command
-from respkv.keyspace.redis_digest import dataset_digest, shown
-from respkv.keyspace.values import Value
-from tests.commands.comparing import EXAMPLES, comparable, shared
-from tests.commands.made_calls import COMMANDS, Calls
+from respkv.keyspace.debug_digest import dataset_digest, shown
+from respkv.keyspace.types.values import Value
+from tests.commands.comparison import EXAMPLES, comparable, shared
+from tests.commands.generated_calls import COMMANDS, Calls
 from tests.commands.reference import Argv, Ours, Reference
-from tests.long_threshold import made_long
+from tests.harness.long_threshold import made_long
 
 SOON: Final = frozenset(b"1 2 3 5 100 17 GT LT".split())  # no deadlines to compare by
 

@@ -10,10 +10,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.commands import long_double
-from respkv.commands.glob import matcher
+from respkv.commands.common import long_double
+from respkv.commands.common.glob import matcher
 from respkv.errors import NotAFloat
-from tests.commands.comparing import call, shared
+from tests.commands.comparison import call, shared
 from tests.commands.reference import Argv, Ours, Reference, Served
 
 keys = st.sampled_from([b"a", b"b", b"c", b""])

@@ -7,9 +7,9 @@ import pytest
 import redis
 
 from respkv.config import Config, ConfigError, read_config
-from respkv.config.words import to_bytes
-from tests.config_search import search
+from respkv.config.tokenizer import to_bytes
 from tests.conftest import ServerProcess
+from tests.fuzz.config_search import search
 
 
 def read(tmp_path: Path, content: bytes) -> Config:
@@ -26,7 +26,7 @@ def refusal(tmp_path: Path, content: bytes) -> str:
 
 @pytest.mark.reference
 def test_made_up_lines_mean_what_they_mean_to_redis() -> None:
-    """`python -m tests.config_search` looks at more."""
+    """`python -m tests.fuzz.config_search` looks at more."""
     assert search(2_000, 7) is None
 
 

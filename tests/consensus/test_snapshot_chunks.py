@@ -1,6 +1,6 @@
 """A snapshot in chunks, to a follower behind the log, while entries go on being committed."""
 
-from respkv.replica.snapshot_transfer import (
+from respkv.replica.protocol.snapshot_transfer import (
     CHUNK_BYTES,
     RESEND_AFTER_TICKS,
     SnapshotAck,

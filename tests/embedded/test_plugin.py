@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from tests.pages import examples
-from tests.patience import wait_until
+from tests.harness.wait import wait_until
+from tests.manual.pages import examples
 
 pytestmark = pytest.mark.system
 

@@ -12,8 +12,8 @@ import redis
 
 import respkv
 import respkv.testing
-from tests.pages import examples
-from tests.patience import wait_until
+from tests.harness.wait import wait_until
+from tests.manual.pages import examples
 
 pytestmark = pytest.mark.system
 

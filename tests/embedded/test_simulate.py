@@ -15,7 +15,7 @@ import pytest
 import redis.asyncio
 
 from respkv.testing import SimulationFailed, simulate
-from tests.pages import examples
+from tests.manual.pages import examples
 
 
 def test_the_lock_of_the_manual_needs_its_token_and_the_seed_repeats_that(monkeypatch, tmp_path):

@@ -9,14 +9,14 @@ from typing import Any, Generic, TypeVar
 
 import hiredis
 
-from respkv.cluster.genesis import Genesis
-from respkv.cluster.register import Register
-from respkv.cluster.told import fields_told
+from respkv.cluster.info_parser import fields_told
+from respkv.cluster.initial_cluster import Genesis
+from respkv.cluster.topology import Register
 from respkv.cluster.view import first_slot
 from respkv.keyspace.slots import slot_of
-from respkv.node.replacing import METADATA_SEMANTICS
+from respkv.node.cluster.early_replacement import METADATA_SEMANTICS
 from tests.harness.client import RawClient, Word
-from tests.patience import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 NOT_RUN = ("MOVED ", "CLUSTERDOWN ", "MASTERDOWN ", "TRYAGAIN ", "LOADING ")
 

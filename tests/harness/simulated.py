@@ -1,8 +1,8 @@
 """A cluster of simulated nodes for tests: the product's own logic on virtual time.
 
 Inside `with SimulatedCluster()`, `time` is virtual in the test's thread. It passes only while the
-test waits, in `recv` or in `tests.patience.wait_until`, so a busy machine changes nothing. Sockets,
-TLS, signals, SAVE and the command-line tools need real processes (`tests.processes.trio`).
+test waits, in `recv` or in `tests.harness.wait.wait_until`, so a busy machine changes nothing. Sockets,
+TLS, signals, SAVE and the command-line tools need real processes (`tests.harness.local_cluster`).
 """
 
 import errno
@@ -16,9 +16,9 @@ import redis
 from respkv.config import Config
 from respkv.errors import CommittedEntryConflict
 from respkv.log.damage import ForeignDirectory
-from respkv.replica.peer_codec import PeerMessage
+from respkv.replica.protocol.codec import PeerMessage
 from respkv.scripts import engine
-from respkv.simulation import stand_ins
+from respkv.simulation import patches
 from respkv.simulation.host import PORT_BASE
 from respkv.simulation.machine import DIRECTORY, Machine
 from respkv.simulation.machines import Machines, addresses_of
@@ -27,8 +27,8 @@ from respkv.simulation.stage import FIRST_CLIENT_PORT, NoSnapshots
 from respkv.simulation.world import MILLISECOND, World
 from tests.harness.cluster import Cluster, Node, ReplicatedCluster
 from tests.harness.sockets import Task, VirtualSocket, connection_class
-from tests.patience import PATIENCE_SECONDS
-from tests.simulation.limits import Limits
+from tests.harness.wait import PATIENCE_SECONDS
+from tests.simulation.model.limits import Limits
 
 # Not pytest's modules, which must go on measuring real time.
 ON_VIRTUAL_TIME = frozenset({"time", "os", "random", "uuid", "respkv", "redis"})
@@ -242,8 +242,8 @@ class SimulatedCluster(Cluster[SimulatedNode]):
     def __enter__(self) -> Self:
         Limits().apply()  # a simulator run in this process may have left smaller ones
         with ExitStack() as stack:
-            stack.enter_context(stand_ins.installed(ON_VIRTUAL_TIME))
-            stack.enter_context(stand_ins.following(self.world))
+            stack.enter_context(patches.installed(ON_VIRTUAL_TIME))
+            stack.enter_context(patches.following(self.world))
             logger, handler = logging.getLogger("respkv"), _NodeLogs(self._network)
             stack.callback(logger.setLevel, logger.level)
             stack.callback(logger.removeHandler, handler)

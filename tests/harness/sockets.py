@@ -11,7 +11,7 @@ from redis._parsers import _RESP2Parser, _RESP3Parser
 from respkv.simulation.machine import Machine
 from respkv.simulation.wire import Wire
 from respkv.simulation.world import SECOND, World
-from tests.patience import PATIENCE_SECONDS
+from tests.harness.wait import PATIENCE_SECONDS
 
 
 class Task(greenlet):

@@ -6,9 +6,9 @@ import httpx
 import pytest
 
 from tests.conftest import ServerProcess
-from tests.http.serving import HttpServer
-from tests.patience import wait_until
-from tests.processes.trio import Trio
+from tests.harness.http_server import HttpServer
+from tests.harness.local_cluster import Trio
+from tests.harness.wait import wait_until
 
 
 @pytest.fixture(scope="session")

@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from bench.http_many_clients import offer
-from bench.http_tabs import open_tabs
-from tests.http.serving import HttpServer
+from bench.http_api.many_clients import offer
+from bench.http_api.tabs import open_tabs
+from tests.harness.http_server import HttpServer
 
 pytestmark = pytest.mark.system
 

@@ -9,8 +9,8 @@ import redis
 import upstash_redis
 
 from respkv.commands.table import BLOCKING, TABLE
-from respkv.http.any_command import _REFUSED
-from tests.http.serving import HttpServer
+from respkv.http.backend.commands import _REFUSED
+from tests.harness.http_server import HttpServer
 
 pytestmark = pytest.mark.system
 

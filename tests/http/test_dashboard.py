@@ -9,9 +9,9 @@ import pytest
 import redis
 from playwright.sync_api import Browser, ConsoleMessage, Page, expect, sync_playwright
 
-from tests.cli.dev import DevCluster
-from tests.patience import PATIENCE_SECONDS, wait_until
-from tests.processes.trio import TrioProcess
+from tests.harness.dev_cluster import DevCluster
+from tests.harness.local_cluster import TrioProcess
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 pytestmark = pytest.mark.ecosystem
 

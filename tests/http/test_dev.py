@@ -3,9 +3,9 @@
 import pytest
 
 from respkv.admin.dev_state import control_path
-from tests.cli.dev import DevCluster
-from tests.http.serving import HttpServer
-from tests.patience import wait_until
+from tests.harness.dev_cluster import DevCluster
+from tests.harness.http_server import HttpServer
+from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 

@@ -6,10 +6,10 @@ import time
 import httpx
 import pytest
 
-from tests.http.serving import HttpServer, value_of
+from tests.harness.http_server import HttpServer, value_of
+from tests.harness.local_cluster import Trio
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
 from tests.http.test_kv import pages
-from tests.patience import PATIENCE_SECONDS, wait_until
-from tests.processes.trio import Trio
 
 pytestmark = pytest.mark.system
 

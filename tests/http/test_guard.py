@@ -3,7 +3,7 @@
 import httpx
 import pytest
 
-from tests.http.serving import HttpServer
+from tests.harness.http_server import HttpServer
 
 pytestmark = pytest.mark.system
 

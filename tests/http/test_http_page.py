@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.http.serving import HttpServer
+from tests.harness.http_server import HttpServer
 
 pytestmark = pytest.mark.system
 

@@ -10,9 +10,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from respkv.http.values import merged, shown, stored_form
-from tests.http.serving import value_of
-from tests.patience import wait_until
+from respkv.http.json_values import merged, shown, stored_form
+from tests.harness.http_server import value_of
+from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 

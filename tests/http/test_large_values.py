@@ -10,7 +10,7 @@ import pytest
 import redis
 
 from tests.conftest import ServerProcess
-from tests.http.serving import HttpServer, value_of
+from tests.harness.http_server import HttpServer, value_of
 
 pytestmark = pytest.mark.system
 

@@ -6,7 +6,7 @@ import httpx
 from starlette.requests import Request
 from starlette.responses import Response
 
-from respkv.http.limits import Limits
+from respkv.http.middleware.limits import Limits
 from respkv.http.problems import Problem
 
 

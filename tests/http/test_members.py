@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from tests.http.serving import HttpServer
-from tests.patience import wait_until
-from tests.processes.trio import TrioProcess
+from tests.harness.http_server import HttpServer
+from tests.harness.local_cluster import TrioProcess
+from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 

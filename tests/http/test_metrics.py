@@ -11,10 +11,10 @@ import yaml
 from prometheus_client.parser import text_string_to_metric_families
 from prometheus_client.samples import Sample
 
-from tests.certificates import Authority
 from tests.cluster.tls import TlsTrio
 from tests.conftest import ServerProcess
-from tests.http.serving import HttpServer
+from tests.harness.certificates import Authority
+from tests.harness.http_server import HttpServer
 
 pytestmark = pytest.mark.system
 

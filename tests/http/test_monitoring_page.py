@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from respkv.admin.dev_state import control_path
-from tests.cli.dev import DevCluster
-from tests.http.serving import HttpServer
+from tests.harness.dev_cluster import DevCluster
+from tests.harness.http_server import HttpServer
 
 pytestmark = pytest.mark.system
 

@@ -8,7 +8,7 @@ from hypothesis import HealthCheck, settings
 from schemathesis.specs.openapi.checks import allow_header_conformance, positive_data_acceptance
 
 from respkv.http.app import create_app
-from tests.http.serving import HttpServer
+from tests.harness.http_server import HttpServer
 
 pytestmark = pytest.mark.system
 

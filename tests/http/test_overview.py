@@ -13,9 +13,9 @@ import pytest
 
 from respkv.keyspace.slots import slot_of
 from tests.conftest import ServerProcess
-from tests.http.serving import HttpServer
-from tests.patience import PATIENCE_SECONDS, wait_until
-from tests.processes.trio import Trio
+from tests.harness.http_server import HttpServer
+from tests.harness.local_cluster import Trio
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 

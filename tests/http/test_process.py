@@ -12,9 +12,9 @@ import pytest
 import redis
 
 from tests.conftest import ServerProcess
-from tests.http.serving import HttpServer
-from tests.patience import wait_until
-from tests.processes.ports import listening_port
+from tests.harness.http_server import HttpServer
+from tests.harness.ports import listening_port
+from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 

@@ -5,12 +5,12 @@ from pathlib import Path
 import pytest
 
 from respkv.keyspace.slots import slot_of
-from tests.cluster.test_forming import wait_for_log
-from tests.cluster.test_replace import node_id, wipe
+from tests.cluster.membership.test_bootstrap import wait_for_log
+from tests.cluster.membership.test_replace import node_id, wipe
 from tests.conftest import ServerProcess
-from tests.http.serving import HttpServer
-from tests.patience import wait_until
-from tests.processes.trio import Trio
+from tests.harness.http_server import HttpServer
+from tests.harness.local_cluster import Trio
+from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 

@@ -8,12 +8,12 @@ from pathlib import Path
 import httpx
 import pytest
 
-from tests.certificates import Authority, Issued
 from tests.cli.test_tls import run
 from tests.cluster.tls import TlsTrio
+from tests.harness.certificates import Authority, Issued
+from tests.harness.ports import listening_port
+from tests.harness.wait import wait_until
 from tests.node.tls import TlsServer
-from tests.patience import wait_until
-from tests.processes.ports import listening_port
 
 pytestmark = pytest.mark.system
 

@@ -1,8 +1,8 @@
 """A container type for tests of what the keyspace does with values that are no strings."""
 
-from respkv.keyspace.limits import Limits
-from respkv.keyspace.packed import AS_THEY_ARE, Packer
-from respkv.keyspace.values import LOADERS, Container
+from respkv.keyspace.strings.packed import AS_THEY_ARE, Packer
+from respkv.keyspace.types.encoding_limits import Limits
+from respkv.keyspace.types.values import LOADERS, Container
 
 
 class Box(Container):

@@ -3,9 +3,9 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.keyspace.hash import Hash
-from respkv.keyspace.set import Set, all_integers, is_integer
-from respkv.keyspace.zset import ZSet
+from respkv.keyspace.types.hash import Hash
+from respkv.keyspace.types.set import Set, all_integers, is_integer
+from respkv.keyspace.types.zset import ZSet
 
 NUMBERS = st.integers(0, 60).map(b"%d".__mod__)
 ROUNDS = st.lists(st.lists(NUMBERS, max_size=50), max_size=3)

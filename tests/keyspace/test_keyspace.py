@@ -4,11 +4,11 @@ from collections.abc import Callable
 
 import pytest
 
-from respkv.commands.counters import incr
+from respkv.commands.strings import incr
 from respkv.errors import InvariantViolation, LogTimeBehind
-from respkv.keyspace.accesses import Accesses
 from respkv.keyspace.keyspace import COUNTED_SINGLY, Keyspace
-from respkv.keyspace.values import type_name
+from respkv.keyspace.lru_lfu import Accesses
+from respkv.keyspace.types.values import type_name
 from tests.keyspace.boxes import Box
 
 

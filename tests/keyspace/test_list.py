@@ -5,13 +5,13 @@ from random import Random
 
 import pytest
 
-from respkv.commands.list_items import lrange
+from respkv.commands.lists import lrange
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.list import List, load
-from respkv.keyspace.packed import AS_THEY_ARE
-from respkv.keyspace.shared_texts import SharedTexts
-from respkv.keyspace.text_hashes import TextHashes
-from respkv.wire.long_reply import LongReply
+from respkv.keyspace.strings.digests import TextHashes
+from respkv.keyspace.strings.packed import AS_THEY_ARE
+from respkv.keyspace.strings.shared import SharedTexts
+from respkv.keyspace.types.list import List, load
+from respkv.wire.streamed_reply import LongReply
 
 
 def some_items(chance: Random, count: int, kinds: int) -> list[bytes]:

@@ -4,9 +4,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from respkv.commands.strings import set_
-from respkv.keyspace.huge_text import HUGE_BYTES
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.long_string import BLOCK_BYTES, LONG_BYTES, LongString, growing
+from respkv.keyspace.lazyfree import HUGE_BYTES
+from respkv.keyspace.strings.long_string import BLOCK_BYTES, LONG_BYTES, LongString, growing
 
 BLOCK = 4
 places = st.integers(0, 40)

@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from respkv.keyspace.keyspace import Keyspace
 from tests.keyspace.boxes import Box
-from tests.keyspace.test_positions import noted
+from tests.keyspace.test_key_index import noted
 
 KEYS = [b"key%d" % number for number in range(12)]
 DATABASES = 3

@@ -3,9 +3,9 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.keyspace.sorted_ids import BLOCK_MAX, SortedIds
-from respkv.keyspace.stream import Stream
-from respkv.keyspace.values import LOADERS
+from respkv.keyspace.types.sorted_ids import BLOCK_MAX, SortedIds
+from respkv.keyspace.types.stream import Stream
+from respkv.keyspace.types.values import LOADERS
 
 LARGEST = 4 * BLOCK_MAX
 runs = st.tuples(st.integers(0, LARGEST), st.integers(1, LARGEST), st.integers(1, 7))

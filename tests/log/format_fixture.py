@@ -10,8 +10,8 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.wal import Wal
-from respkv.replica.replay import apply_entry
-from respkv.replica.snapshot_builder import build_snapshot, load_latest
+from respkv.replica.apply.replay import apply_entry
+from respkv.replica.snapshots.builder import build_snapshot, load_latest
 from respkv.steps import finish
 from respkv.wire.run import encode_command
 

@@ -7,7 +7,7 @@ import pytest
 import respkv.node.commands  # noqa: F401 - that scripts may ask for
 from respkv.cli.wal import wal as run
 from respkv.clock import SeededChance
-from respkv.cluster.genesis import Genesis, Member
+from respkv.cluster.initial_cluster import Genesis, Member
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.files import FileSystem
@@ -15,10 +15,10 @@ from respkv.log.filesystem import RealFileSystem
 from respkv.log.recovery import recover
 from respkv.log.script_mark import IN_SERVER, ScriptMark, read_mark
 from respkv.log.wal import Wal
-from respkv.node.membership import Membership
-from respkv.replica.replay import apply_entry
-from respkv.replica.script_marks import ScriptMarks
-from respkv.replica.script_salvage import drop_script, find_script, harmless_command
+from respkv.node.multiraft.cluster_file import Membership
+from respkv.replica.apply.replay import apply_entry
+from respkv.replica.legacy.script_marks import ScriptMarks
+from respkv.replica.legacy.script_salvage import drop_script, find_script, harmless_command
 from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
 from respkv.wire.request import RequestParser
 from respkv.wire.run import encode_command

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from respkv.network.certificates import ends_of
-from tests.certificates import Authority
+from respkv.network.tls.certificates import ends_of
+from tests.harness.certificates import Authority
 
 pytestmark = pytest.mark.system
 

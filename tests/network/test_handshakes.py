@@ -3,7 +3,7 @@
 import asyncio
 import time
 
-from respkv.network.handshakes import TURN_SECONDS, Handshakes
+from respkv.network.tls.handshake_queue import TURN_SECONDS, Handshakes
 
 STEPS = 40
 

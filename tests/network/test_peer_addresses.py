@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from respkv.network.peer_network import PeerNetwork
-from tests.patience import until
+from respkv.network.peer.transport import PeerNetwork
+from tests.harness.wait import until
 
 pytestmark = pytest.mark.system
 

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from respkv.consensus.messages import APPEND, HEARTBEAT, Message
 from respkv.entry import Entry
 from respkv.errors import FrameError
-from respkv.network.peer_queue import (
+from respkv.network.peer.send_queue import (
     CHUNK,
     CONTROL_BYTES_RESERVED,
     EXPRESS_BYTES_MAX,
@@ -15,9 +15,9 @@ from respkv.network.peer_queue import (
     PeerQueue,
     message_bounds,
 )
-from respkv.replica.forwarding import Forward
-from respkv.replica.peer_codec import decode_message
-from respkv.replica.snapshot_transfer import SnapshotChunk
+from respkv.replica.protocol.codec import decode_message
+from respkv.replica.protocol.forward import Forward
+from respkv.replica.protocol.snapshot_transfer import SnapshotChunk
 from respkv.wire.frames import BODY_BYTES_MAX, ChunkJoiner, FrameSplitter
 
 

@@ -10,17 +10,17 @@ from pathlib import Path
 import pytest
 import uvloop
 
-from respkv.cluster.forming import FormingNode
+from respkv.cluster.bootstrap import FormingNode
 from respkv.config import Config
 from respkv.log.filesystem import RealFileSystem
-from respkv.network.peer_tls import PeerTls
-from respkv.node.forming import form
-from respkv.node.membership import Membership
+from respkv.network.peer.tls import PeerTls
+from respkv.node.cluster.bootstrap import form
+from respkv.node.multiraft.cluster_file import Membership
 from tests.conftest import ServerProcess
-from tests.http.serving import HttpServer
-from tests.patience import PATIENCE_SECONDS
-from tests.processes.ports import listening_port
-from tests.processes.trio import reset
+from tests.harness.http_server import HttpServer
+from tests.harness.local_cluster import reset
+from tests.harness.ports import listening_port
+from tests.harness.wait import PATIENCE_SECONDS
 
 pytestmark = pytest.mark.system
 

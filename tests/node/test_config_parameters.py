@@ -10,8 +10,8 @@ import redis
 
 from respkv.config import Config, ConfigError, read_config
 from respkv.config.options import ALIASES, OPTIONS
-from respkv.config.rewriting import rewritten
-from respkv.config.words import to_text
+from respkv.config.rewrite import rewritten
+from respkv.config.tokenizer import to_text
 from respkv.wire.reply import encode
 from tests.commands.reference import RawConnection, Reference
 from tests.conftest import ServerProcess

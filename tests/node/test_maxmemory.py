@@ -9,7 +9,7 @@ import redis
 from respkv.commands.table import TABLE
 from tests.commands.reference import RawConnection, Reference, split
 from tests.conftest import ServerProcess
-from tests.patience import wait_until
+from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 

@@ -10,12 +10,12 @@ import pytest
 import redis
 
 import respkv.node.commands  # noqa: F401 - declares MIGRATE
-from respkv.commands import describe
+from respkv.commands.introspection import describe
 from respkv.errors import CommandError
 from respkv.wire.reply import encode
 from tests.commands.reference import Reference, split
 from tests.conftest import ServerProcess
-from tests.processes.ports import listening_port
+from tests.harness.ports import listening_port
 
 pytestmark = pytest.mark.system
 

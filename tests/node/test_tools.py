@@ -6,9 +6,9 @@ import pytest
 import redis
 
 from tests.conftest import ServerProcess
-from tests.processes.one_server import OneServer
-from tests.processes.trio import Trio
-from tests.users.talking import Talk
+from tests.harness.local_cluster import Trio
+from tests.harness.local_replicated import OneServer
+from tests.harness.text_client import Talk
 
 pytestmark = pytest.mark.system
 

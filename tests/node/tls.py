@@ -11,10 +11,10 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from tests.certificates import Authority, Issued
 from tests.conftest import ServerProcess
-from tests.patience import PATIENCE_SECONDS
-from tests.processes.ports import listening_port
+from tests.harness.certificates import Authority, Issued
+from tests.harness.ports import listening_port
+from tests.harness.wait import PATIENCE_SECONDS
 
 AT_ONCE = Retry(NoBackoff(), 0)  # redis-py's own retries would take seconds
 

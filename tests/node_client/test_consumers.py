@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 import redis
 
+from tests.harness.local_cluster import Trio
+from tests.harness.wait import PATIENCE_SECONDS
 from tests.node_client.test_node_client import HERE
-from tests.patience import PATIENCE_SECONDS
-from tests.processes.trio import Trio
 
 pytestmark = pytest.mark.ecosystem
 

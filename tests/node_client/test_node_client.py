@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.certificates import Authority
 from tests.conftest import ServerProcess
+from tests.harness.certificates import Authority
+from tests.harness.local_cluster import Trio
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
 from tests.node.tls import TlsServer
-from tests.patience import PATIENCE_SECONDS, wait_until
-from tests.processes.trio import Trio
 
 pytestmark = pytest.mark.ecosystem
 

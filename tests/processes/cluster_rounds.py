@@ -23,14 +23,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from tests.patience import until
-from tests.processes.cluster_writers import KEYS_THAT_EXPIRE, Seen, read_all, work
-from tests.processes.fault_proxy import FaultProxy
+from tests.harness.fault_proxy import FaultProxy
+from tests.harness.local_cluster import Trio
+from tests.harness.reports import write_report
+from tests.harness.wait import until
 from tests.processes.faults import FAULTS, Fault, Scene
-from tests.processes.trio import Trio
-from tests.reports import write_report
-from tests.simulation.append_checker import anomalies
-from tests.simulation.checker import UNKNOWN, Operation, State, explain
+from tests.processes.load.cluster_writers import KEYS_THAT_EXPIRE, Seen, read_all, work
+from tests.simulation.checkers.appends import anomalies
+from tests.simulation.checkers.linearizability import UNKNOWN, Operation, State, explain
 
 BEFORE_SECONDS: Final = 0.5
 AFTER_WRITES: Final = 400  # acknowledged after healing before the round ends
@@ -138,7 +138,7 @@ def run(
     """Run a round of each fault on a new cluster; stops after one that found something."""
     done: list[Round] = []
     proxy = FaultProxy(3)
-    program: tuple[str, ...] = ("tests.processes.faulty_server",)
+    program: tuple[str, ...] = ("tests.processes.injection.faulty_server",)
     if lossy:
         program += ("--lossy",)
     if without_fdatasync:

@@ -11,12 +11,12 @@ import hiredis
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.records import FIRST_BATCH_AT
 from respkv.log.recovery import recover
-from tests.patience import PATIENCE_SECONDS, until
-from tests.processes.cluster_writers import Seen
-from tests.processes.connection import Connection
-from tests.processes.full_disk import full_flag
-from tests.processes.trio import Trio, TrioProcess
-from tests.processes.wrong_clock import set_clock
+from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.raw_client import Connection
+from tests.harness.wait import PATIENCE_SECONDS, until
+from tests.processes.injection.full_disk import full_flag
+from tests.processes.injection.wrong_clock import set_clock
+from tests.processes.load.cluster_writers import Seen
 
 FAULT_SECONDS: Final = 1.5
 CUT_SECONDS: Final = 2.5  # an election takes less, and so does giving up a silent connection

@@ -17,10 +17,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
+from tests.harness.local_cluster import Trio, TrioProcess
 from tests.processes.cluster_rounds import Round, Rounds
 from tests.processes.faults import Fault, Scene
 from tests.processes.replace_rounds import PARTITIONS, REPLACED_BY_SECONDS, logged, node_id
-from tests.processes.trio import Trio, TrioProcess
 
 MOVING_SECONDS: Final = 1.0  # in which the trouble comes
 

@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-from tests.processes.trio import Trio, TrioProcess
+from tests.harness.local_cluster import Trio, TrioProcess
 
 STEPS: Final = 20
 HEALED_EVERY: Final = 4  # steps, on average

@@ -20,8 +20,8 @@ from typing import Final
 import hiredis
 
 from respkv.keyspace.slots import slot_of
-from tests.processes.cluster_writers import Connection
-from tests.processes.trio import Trio, TrioProcess
+from tests.harness.local_cluster import Trio, TrioProcess
+from tests.processes.load.cluster_writers import Connection
 
 FILL_PIPELINE: Final = 1_000
 

@@ -20,9 +20,9 @@ from pathlib import Path
 
 from respkv.cluster.view import BUS_PORT_OFFSET
 from tests.conftest import ServerProcess
-from tests.patience import PATIENCE_SECONDS, wait_until
-from tests.processes.one_server import OneServer
-from tests.processes.trio import Trio, TrioProcess
+from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_replicated import OneServer
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 WHOLE = "whole"
 REQUIRED = (

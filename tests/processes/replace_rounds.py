@@ -16,9 +16,9 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
+from tests.harness.local_cluster import Trio, TrioProcess
 from tests.processes.cluster_rounds import Round, Rounds
 from tests.processes.faults import Fault, Scene
-from tests.processes.trio import Trio, TrioProcess
 
 REPLACED_BY_SECONDS: Final = 120.0
 LOGGED_BY_SECONDS: Final = 30.0

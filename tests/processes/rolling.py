@@ -21,7 +21,7 @@ import redis
 import redis.asyncio
 
 from respkv.keyspace.slots import slot_of
-from tests.processes.trio import Trio, TrioProcess
+from tests.harness.local_cluster import Trio, TrioProcess
 
 KEYS: Final = 64  # of one writer, over all slots
 SETTLED_BY_SECONDS: Final = 60.0

@@ -23,8 +23,10 @@ from respkv.commands.table import Argv, keys_of, resolve
 from respkv.entry import SEMANTICS
 from respkv.errors import CommandError
 from respkv.wire.run import encode_command
-from tests.commands.made_calls import ALL_KEYS, Calls
-from tests.patience import wait_until
+from tests.commands.generated_calls import ALL_KEYS, Calls
+from tests.harness.local_cluster import Trio, replies_of
+from tests.harness.releases import unpack
+from tests.harness.wait import wait_until
 from tests.processes.rolling import (
     BEFORE_SECONDS,
     Phase,
@@ -36,8 +38,6 @@ from tests.processes.rolling import (
     start,
     stop,
 )
-from tests.processes.trio import Trio, replies_of
-from tests.released import unpack
 
 TAGS: Final = (b"{a}", b"{b}", b"{c}", b"{d}")
 CALLS: Final = 100  # for each tag, whenever a node has changed its version

@@ -17,10 +17,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.conftest import ServerProcess
-from tests.patience import PATIENCE_SECONDS
-from tests.processes.connection import Connection
-from tests.processes.writers import Promises, Verdict, judge, write
-from tests.reports import write_report
+from tests.harness.raw_client import Connection
+from tests.harness.reports import write_report
+from tests.harness.wait import PATIENCE_SECONDS
+from tests.processes.load.writers import Promises, Verdict, judge, write
 
 WRITERS = 16
 SNAPSHOT_EVERY = 2  # rounds
@@ -97,7 +97,7 @@ def run(
     chance = random.Random(seed)
     program: tuple[str, ...] = ("respkv", "server")
     if lossy:
-        program = ("tests.processes.faulty_server", "--lossy")
+        program = ("tests.processes.injection.faulty_server", "--lossy")
         if without_fdatasync:
             program += ("--without-fdatasync",)
     promises = Promises()

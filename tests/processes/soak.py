@@ -19,11 +19,11 @@ import time
 from collections import Counter, defaultdict
 from pathlib import Path
 
-from tests.patience import wait_until
-from tests.processes.one_server import OneServer
-from tests.processes.trio import TrioProcess, reset
-from tests.processes.usage import SNAPSHOT_PROCESS, Usage, usages
-from tests.reports import write_report
+from tests.harness.local_cluster import TrioProcess, reset
+from tests.harness.local_replicated import OneServer
+from tests.harness.reports import write_report
+from tests.harness.wait import wait_until
+from tests.processes.load.usage import SNAPSHOT_PROCESS, Usage, usages
 
 MEGABYTES_GROWTH_MAX = 6.0  # allocators and caches move by a few
 DESCRIPTORS_GROWTH_MAX = 4  # a snapshot's pipe, a spare segment, a link that is being replaced

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from respkv.wire.run import encode_command
-from tests.patience import PATIENCE_SECONDS, wait_until
+from tests.harness.local_cluster import Trio, replies_of
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
 from tests.processes.long_replies import ask_while_writing
-from tests.processes.trio import Trio, replies_of
 
 pytestmark = pytest.mark.system
 

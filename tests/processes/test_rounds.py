@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.processes.lossy_filesystem import LossyFileSystem, apply_journal
+from tests.processes.injection.lossy_filesystem import LossyFileSystem, apply_journal
+from tests.processes.load.writers import Verdict
 from tests.processes.rounds import run
-from tests.processes.writers import Verdict
 
 
 @pytest.mark.system

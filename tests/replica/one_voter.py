@@ -9,7 +9,7 @@ from respkv.consensus.messages import VOTE_REPLY, Message
 from respkv.log.wal import Wal
 from respkv.replica.client import Client, Wait
 from respkv.replica.log_writer import LogWriter
-from respkv.replica.recover import recovering_replica
+from respkv.replica.recovery import recovering_replica
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.steps import Steps, finish
 from respkv.wire.run import encode_command

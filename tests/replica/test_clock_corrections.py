@@ -7,7 +7,7 @@ import pytest
 
 from respkv.clock import SeededChance
 from respkv.commands.arguments import INT64_MAX
-from respkv.commands.expiry import pexpiretime
+from respkv.commands.generic.expire import pexpiretime
 from respkv.keyspace.keyspace import Keyspace
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import HandClient, OneVoter

@@ -5,7 +5,7 @@ from typing import Any
 from respkv.clock import SeededChance
 from respkv.commands.table import resolve
 from respkv.consensus.messages import APPEND, APPEND_REPLY, Message
-from respkv.replica.recover import recovering_replica
+from respkv.replica.recovery import recovering_replica
 from respkv.replica.replica import Replica
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.steps import finish

@@ -7,9 +7,9 @@ seeds, a kind of trouble that never came, or too few successes while all was wel
 import sys
 import time
 
-from tests.simulation.cluster import Cluster
+from tests.simulation.model.cluster import Cluster
+from tests.simulation.model.faults import PROFILES, SHARES, profile_of, share_of
 from tests.simulation.runs import add_up, parser_of, seeds_of, show
-from tests.simulation.troubles import PROFILES, SHARES, profile_of, share_of
 
 
 def main() -> int:

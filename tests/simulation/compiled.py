@@ -16,29 +16,35 @@ from setuptools import Distribution
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 # The simulator has others in place of classes that these hold, or that they name.
-INTERPRETED = ("respkv/network/", "respkv/node/runtime.py", "respkv/replica/recover.py")
+INTERPRETED = (
+    "respkv/network/",
+    "respkv/node/runtime/asyncio_runtime.py",
+    "respkv/replica/recovery.py",
+)
 BUSY_AS_WELL = (  # here, where a second brings few commands and many turns
-    *[f"respkv/log/{name}.py" for name in ("recovery", "snapshot")],
-    *[f"respkv/node/{name}.py" for name in ("cluster", "leader_calls", "moving", "node_users")],
-    *[f"respkv/replica/{name}.py" for name in ("snapshot_builder", "snapshot_keeper")],
+    *("respkv/log/recovery.py", "respkv/log/snapshot.py", "respkv/node/acl/access_control.py"),
+    *("respkv/node/cluster/coordinator.py", "respkv/node/cluster/rebalancer.py"),
+    "respkv/node/routing/leader_rpc.py",
+    *("respkv/replica/snapshots/builder.py", "respkv/replica/snapshots/manager.py"),
     *[
         f"respkv/simulation/{name}.py"
-        for name in ("chance", "host", "machine", "machines", "peers", "world")
+        for name in ("rng", "host", "machine", "machines", "peers", "world")
     ],
 )
 # `limits` changes them, and a constant would be compiled into the code.
 NOT_CONSTANT = {
     "respkv/consensus/raft.py": "APPEND_ENTRIES_MAX",
-    "respkv/replica/snapshot_transfer.py": "CHUNK_BYTES",
-    "respkv/replica/writing.py": "ENTRY_BYTES_MAX",
+    "respkv/replica/protocol/snapshot_transfer.py": "CHUNK_BYTES",
+    "respkv/replica/core/writes.py": "ENTRY_BYTES_MAX",
     "respkv/scripts/lua_state.py": "READ_LOOKS_MAX",
 }
 # These hold exception classes, which mypyc cannot compile, or run once.
 OF_SIMULATOR = sorted(
     path.relative_to(ROOT).as_posix()
-    for path in Path(__file__).parent.glob("[!_]*.py")
+    for path in Path(__file__).parent.rglob("[!_]*.py")
     if not path.name.startswith("test_")
-    and path.stem not in ("compiled", "data", "fatal", "growth", "replacement", "runs", "upgrades")
+    and path.stem
+    not in ("compiled", "data", "poison_entries", "growth", "replacement", "runs", "upgrades")
 )
 
 

@@ -13,14 +13,14 @@ import respkv.node.commands  # noqa: F401 - declares EVAL
 from respkv.commands.table import Argv, keys_of, resolve
 from respkv.errors import CommandError
 from respkv.simulation.world import World
-from tests.commands.made_calls import Calls
-from tests.long_threshold import made_long
-from tests.simulation.checker import Operation
-from tests.simulation.cluster import Cluster
-from tests.simulation.connection import SimulatedConnection
+from tests.commands.generated_calls import Calls
+from tests.harness.long_threshold import made_long
+from tests.simulation.checkers.linearizability import Operation
+from tests.simulation.model.cluster import Cluster
+from tests.simulation.model.connection import SimulatedConnection
 from tests.simulation.runs import run_seeds
-from tests.simulation.users import User
-from tests.simulation.workload import Call
+from tests.simulation.workloads.keys import Call
+from tests.simulation.workloads.users import User
 
 USERS: Final = 4
 SLOTS: Final = 3  # that they work on

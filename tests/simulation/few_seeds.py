@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Callable
 
-from tests.simulation.cluster import Cluster
+from tests.simulation.model.cluster import Cluster
 from tests.simulation.runs import run_seed
 
 SEEDS_MAX = 30

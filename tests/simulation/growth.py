@@ -2,7 +2,7 @@
 
 import sys
 
-from tests.simulation.growing import GrowingCluster
+from tests.simulation.model.scaling import GrowingCluster
 from tests.simulation.runs import run_seeds
 
 SHOWN = (

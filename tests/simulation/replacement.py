@@ -10,13 +10,13 @@ voters keeps what was acknowledged.
 import sys
 from functools import partial
 
-from respkv.cluster.roster import newcomer_number
+from respkv.cluster.replacements import newcomer_number
 from respkv.errors import CommandError
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND, SECOND
 from respkv.wire.reply import Reply
-from tests.simulation.cluster import Cluster
-from tests.simulation.node import SimulatedNode
+from tests.simulation.model.cluster import Cluster
+from tests.simulation.model.node import SimulatedNode
 from tests.simulation.runs import run_seeds
 
 FIRST_LOSS = 6 * SECOND

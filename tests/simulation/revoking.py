@@ -12,9 +12,9 @@ from typing import Any
 from respkv.errors import CommandError
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND, SECOND
-from tests.simulation.cluster import HEAL_SECONDS, Cluster
+from tests.simulation.model.cluster import HEAL_SECONDS, Cluster
+from tests.simulation.model.sender import Sender
 from tests.simulation.runs import run_seeds
-from tests.simulation.sender import Sender
 
 WRITERS = 2
 ASKERS = 4  # no write keeps them waiting or sends them on, so they stay at a node that is cut off

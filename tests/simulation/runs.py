@@ -15,12 +15,12 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from respkv.replica import transaction
+from respkv.replica.apply import transaction
 from respkv.simulation.faulty_disk import SimulatedCrash
-from tests.reports import commit, write_report
-from tests.simulation.cluster import HEAL_SECONDS, Cluster
+from tests.harness.reports import commit, write_report
+from tests.simulation.model.cluster import HEAL_SECONDS, Cluster
+from tests.simulation.model.faults import profile_of
 from tests.simulation.report import Totals
-from tests.simulation.troubles import profile_of
 
 IGNORE_INTERRUPT = (signal.SIGINT, signal.SIG_IGN)  # of the processes that run seeds
 SEEDS_OF_A_PROCESS = 200

@@ -3,7 +3,7 @@
 from collections import Counter
 
 from tests.simulation.few_seeds import run_until_exercised
-from tests.simulation.growing import GrowingCluster
+from tests.simulation.model.scaling import GrowingCluster
 
 
 def test_copies_end_where_they_are_wanted() -> None:

@@ -6,9 +6,9 @@ import sys
 
 import pytest
 
-from tests.simulation.cluster import Cluster
+from tests.simulation.model.cluster import Cluster
+from tests.simulation.model.faults import PROFILES, profile_of, share_of
 from tests.simulation.runs import run_seed
-from tests.simulation.troubles import PROFILES, profile_of, share_of
 
 SEEDS = range(2 * len(PROFILES), 3 * len(PROFILES) + 3)
 

@@ -9,12 +9,12 @@ before, while and after they do.
 import sys
 from collections.abc import Callable
 
-from respkv.cluster.joining import Answer
+from respkv.cluster.join import Answer
 from respkv.entry import SEMANTICS
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import SECOND
 from tests.simulation.data import DataCluster
-from tests.simulation.node import SimulatedNode
+from tests.simulation.model.node import SimulatedNode
 from tests.simulation.runs import run_seeds
 
 STATUS_FIELDS = 7  # of an answer in that release

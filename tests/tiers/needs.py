@@ -4,8 +4,8 @@ import os
 import shutil
 import subprocess
 
-from tests.generated import ROOT
-from tests.processes.redis_programs import unpack_reference
+from tests.harness.reference_programs import unpack_reference
+from tests.manual.generated import ROOT
 
 DEBIAN_PACKAGES = {  # by tier: program, and the package that has it
     "reference": {"openssl": "openssl"},

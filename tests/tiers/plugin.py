@@ -10,7 +10,7 @@ import httpx
 import pytest
 import redis
 
-from tests.patience import TimedOut
+from tests.harness.wait import TimedOut
 
 # By precedence: a test with several markers belongs to the first. One without any is `default`.
 TIERS = {
@@ -24,8 +24,8 @@ REFERENCE_FIXTURE = "redis_programs"  # whoever uses it, also through others, is
 # The only skips that CI accepts. Each depends on the kernel or the container, not on a package.
 ALLOWED_SKIPS = {
     "tests/log/test_direct.py": "this file system takes no direct writes",
-    "tests/node/test_limits.py": "mounting a file system is not allowed here",
-    "tests/cluster/test_two_networks.py": "network namespaces are not allowed here, or ip (iproute2) is missing",
+    "tests/node/frontend/test_limits.py": "mounting a file system is not allowed here",
+    "tests/cluster/routing/test_two_networks.py": "network namespaces are not allowed here, or ip (iproute2) is missing",
 }
 TIMEOUTS = (
     TimedOut,

@@ -7,14 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.generated import ROOT
+from tests.manual.generated import ROOT
 
 pytestmark = pytest.mark.system
 
 QUICK_START = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
 SUITE = """
 import pathlib, pytest
-from tests.patience import wait_until
+from tests.harness.wait import wait_until
 
 def first_time(name):
     flag = pathlib.Path(name)

@@ -13,7 +13,7 @@ from respkv.errors import ProtocolError
 from respkv.wire.inline import split_inline
 from respkv.wire.reply import encode
 from respkv.wire.request import RequestParser
-from tests.processes.redis_programs import reference_server
+from tests.harness.reference_programs import reference_server
 
 NO_AUTH = b"-NOAUTH Authentication required.\r\n"
 

@@ -9,7 +9,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from respkv.wire import request, scan, split
-from respkv.wire.alike import take_alike
+from respkv.wire.hiredis_fast_path import take_alike
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Run, encode_command
 from respkv.wire.scan import take_by_scanning

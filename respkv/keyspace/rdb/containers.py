@@ -5,15 +5,15 @@ from typing import Any, Final
 
 from respkv.clock import shifted_ms
 from respkv.errors import BadDataFormat
-from respkv.keyspace.hash import Hash
-from respkv.keyspace.list import List
 from respkv.keyspace.rdb.streams import NeutralGroup, NeutralStream, Pending
 from respkv.keyspace.rdb.values import Neutral
-from respkv.keyspace.set import Set
-from respkv.keyspace.stream import MAX_ID, Stream
-from respkv.keyspace.stream_groups import Consumer, Delivery, Group, hashed_id
-from respkv.keyspace.values import Container, Value
-from respkv.keyspace.zset import ZSet, zset_of
+from respkv.keyspace.types.hash import Hash
+from respkv.keyspace.types.list import List
+from respkv.keyspace.types.set import Set
+from respkv.keyspace.types.stream import MAX_ID, Stream
+from respkv.keyspace.types.stream_groups import Consumer, Delivery, Group, hashed_id
+from respkv.keyspace.types.values import Container, Value
+from respkv.keyspace.types.zset import ZSet, zset_of
 
 
 def value_of(neutral: Neutral) -> Value:

@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.errors import BadDataFormat
-from respkv.keyspace.packed import SHARED_AT_ONCE, share_equal
+from respkv.keyspace.strings.packed import SHARED_AT_ONCE, share_equal
 
 _HEADER_BYTES: Final = 6  # total bytes (u32) and number of elements (u16)
 _COUNT_UNKNOWN: Final = 0xFFFF

@@ -5,9 +5,14 @@ import secrets
 from collections.abc import Callable
 from typing import Final
 
+from respkv.acl.commands import ORDERED, loading
+from respkv.acl.denial import CHANNEL, COMMAND, KEY
+from respkv.acl.file import read_acl_text
+from respkv.acl.selector import Selector, has_blanks
+from respkv.acl.user import DEFAULT
 from respkv.commands.arguments import parse_int64
-from respkv.commands.describe import find_called, list_reply
-from respkv.commands.help import declare_help
+from respkv.commands.introspection.describe import find_called, list_reply
+from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ACL_CATEGORIES,
     ADMIN,
@@ -19,21 +24,16 @@ from respkv.commands.table import (
     container,
 )
 from respkv.config import ConfigError
-from respkv.config.words import to_bytes
+from respkv.config.tokenizer import to_bytes
 from respkv.errors import BadSubcommand, CommandError, WrongArity, quoted
-from respkv.node.asker import Asker
-from respkv.node.config_file import write_whole
-from respkv.node.connection import Connection
-from respkv.node.declared_users import read_acl_file
-from respkv.node.dispatch import LATER
+from respkv.node.acl.access_control import EMPTY_FILE
+from respkv.node.acl.acl_log import REASONS, Refused
+from respkv.node.acl.files import read_acl_file
+from respkv.node.clients.internal_client import Asker
+from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.dispatch import LATER
+from respkv.node.host.config_file import write_whole
 from respkv.node.node import LOADING_TEXT
-from respkv.node.node_users import EMPTY_FILE
-from respkv.node.refusal_log import REASONS, Refused
-from respkv.users.commands import ORDERED, loading
-from respkv.users.file import read_acl_text
-from respkv.users.refusal import CHANNEL, COMMAND, KEY
-from respkv.users.selector import Selector, has_blanks
-from respkv.users.user import DEFAULT
 from respkv.wire.reply import OK, Reply, SetReply
 from respkv.wire.run import Argv
 

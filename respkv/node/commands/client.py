@@ -4,14 +4,14 @@ import time
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none
-from respkv.commands.blocking import parse_timeout_ms
-from respkv.commands.help import declare_help
+from respkv.commands.common.blocking import parse_timeout_ms
+from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import ADMIN, CONNECTION, LOADING, NOSCRIPT, STALE, command, container
 from respkv.errors import BadSubcommand, BadSyntax, CommandError, NotAnInteger
-from respkv.node.commands.session import checked_name
-from respkv.node.commands.unblocking import Unblocking
-from respkv.node.connection import Connection
-from respkv.node.dispatch import LATER
+from respkv.node.commands.client_unblock import Unblocking
+from respkv.node.commands.connection import checked_name
+from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.dispatch import LATER
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
 

@@ -6,9 +6,9 @@ from typing import Final
 from respkv.commands.arguments import int64_or_none, parse_int64
 from respkv.commands.table import ADMIN, CONNECTION, LOADING, NOSCRIPT, STALE, VARIES, command
 from respkv.errors import BadSyntax, CommandError, quoted
-from respkv.node.client_line import describe
-from respkv.node.connection import Connection
-from respkv.node.session import Session
+from respkv.node.clients.client_info import describe
+from respkv.node.clients.session import Session
+from respkv.node.frontend.connection import Connection
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 

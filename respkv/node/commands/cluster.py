@@ -5,7 +5,7 @@ from itertools import islice
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.help import declare_help
+from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ADMIN,
     CONNECTION,
@@ -21,8 +21,8 @@ from respkv.errors import BadSubcommand, BadSyntax, ClusterDisabled, CommandErro
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.node.cluster_service import ClusterService
 from respkv.node.commands import cluster_replies as replies
-from respkv.node.connection import Connection
-from respkv.node.router import ClusterRouter
+from respkv.node.frontend.connection import Connection
+from respkv.node.routing.router import ClusterRouter
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 

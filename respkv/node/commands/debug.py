@@ -10,9 +10,9 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.commands.arguments import int64_or_none, parse_int64
-from respkv.commands.glob import matcher
-from respkv.commands.help import help_lines
-from respkv.commands.objects import encoding_of
+from respkv.commands.common.glob import matcher
+from respkv.commands.generic.objects import encoding_of
+from respkv.commands.introspection.help import help_lines
 from respkv.commands.table import (
     ADMIN,
     CONNECTION,
@@ -23,15 +23,15 @@ from respkv.commands.table import (
     command,
     lookup,
 )
-from respkv.config import texts
+from respkv.config import parsers
 from respkv.errors import CommandError, InvariantViolation, NotAnInteger
+from respkv.keyspace.debug_digest import EMPTY, dataset_digest, shown, value_digest
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.redis_digest import EMPTY, dataset_digest, shown, value_digest
 from respkv.keyspace.slots import slot_of
-from respkv.keyspace.values import Container, Value
-from respkv.node.connection import Connection
-from respkv.node.dispatch import LATER
-from respkv.node.router import ClusterRouter
+from respkv.keyspace.types.values import Container, Value
+from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.dispatch import LATER
+from respkv.node.routing.router import ClusterRouter
 from respkv.wire.reply import OK, Reply, SetReply, Verbatim
 from respkv.wire.run import Argv, encode_command
 
@@ -265,7 +265,7 @@ def _change_repl_id(session: Connection, argv: Argv) -> Reply:
 
 def _packed_threshold(session: Connection, argv: Argv) -> Reply:
     try:
-        texts.size(0, (4 << 30) - 1)(argv[2].decode(errors="replace"))
+        parsers.size(0, (4 << 30) - 1)(argv[2].decode(errors="replace"))
     except ValueError:
         raise CommandError(
             b"ERR argument must be a memory value bigger than 1 and smaller than 4gb"

@@ -1,11 +1,11 @@
 """FUNCTION STATS and KILL: what runs on this node. The others are in respkv.scripts."""
 
+from respkv.acl.visibility import stats_shown_to
 from respkv.commands.table import ALLOW_BUSY, CONNECTION, NOSCRIPT, VARIES, command
 from respkv.errors import CommandError
-from respkv.keyspace.libraries import Function
-from respkv.node.connection import Connection
-from respkv.replica.refusals import busy_text
-from respkv.users.observing import stats_shown_to
+from respkv.keyspace.cluster_wide.functions import Function
+from respkv.node.frontend.connection import Connection
+from respkv.replica.admission import busy_text
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
 

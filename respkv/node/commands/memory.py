@@ -2,10 +2,10 @@
 
 from typing import Final
 
-from respkv.commands.help import declare_help
+from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import CONNECTION, LOADING, STALE, command
-from respkv.keyspace.memory import KEY_BYTES, KEYSPACE_BYTES
-from respkv.node.connection import Connection
+from respkv.keyspace.types.memory_estimate import KEY_BYTES, KEYSPACE_BYTES
+from respkv.node.frontend.connection import Connection
 from respkv.system import system
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv

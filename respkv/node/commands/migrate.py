@@ -12,19 +12,19 @@ from typing import Any, Final
 from hiredis import ReplyError
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.dumps import dump
+from respkv.commands.generic.dump_restore import dump
+from respkv.commands.generic.keys import del_
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.keys import del_
 from respkv.commands.table import CONNECTION, TABLE, VARIES, WRITE, command
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.keyspace import Keyspace, Watched
-from respkv.network.replies import ReplyReader, read_reply, send_request
-from respkv.node.asker import Asker
-from respkv.node.connection import Connection
-from respkv.node.dispatch import LATER
-from respkv.node.router import ClusterRouter
+from respkv.network.reply_reader import ReplyReader, read_reply, send_request
+from respkv.node.clients.internal_client import Asker
+from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.dispatch import LATER
+from respkv.node.routing.router import ClusterRouter
+from respkv.replica.apply.transaction import Transaction
 from respkv.replica.replica import Replica
-from respkv.replica.transaction import Transaction
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command
 

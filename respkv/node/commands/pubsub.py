@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from respkv.commands.glob import check_length
-from respkv.commands.help import declare_help
+from respkv.commands.common.glob import check_length
+from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     CONNECTION,
     FAST,
@@ -16,11 +16,11 @@ from respkv.commands.table import (
     container,
 )
 from respkv.errors import CommandError, SlotNotServed
-from respkv.node.connection import Connection
-from respkv.node.dispatch import LATER
-from respkv.node.patterns import channel_matcher
-from respkv.node.pubsub import CHANNEL, PATTERN, SHARD, Kind
-from respkv.node.router import ClusterRouter
+from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.dispatch import LATER
+from respkv.node.pubsub.broker import CHANNEL, PATTERN, SHARD, Kind
+from respkv.node.pubsub.pattern_index import channel_matcher
+from respkv.node.routing.router import ClusterRouter
 from respkv.wire.reply import Reply, Several
 from respkv.wire.run import Argv
 

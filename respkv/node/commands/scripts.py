@@ -1,9 +1,9 @@
 """SCRIPT: the scripts a node knows (as in Redis 7.0). EVAL and EVALSHA are in respkv.scripts."""
 
-from respkv.commands.help import declare_help
+from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import ALLOW_BUSY, CONNECTION, NOSCRIPT, STALE, command, container
 from respkv.errors import CommandError
-from respkv.node.connection import Connection
+from respkv.node.frontend.connection import Connection
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
 

@@ -4,9 +4,10 @@ import logging
 import time
 from typing import Final
 
-from respkv.commands import describe
-from respkv.commands.glob import matcher
-from respkv.commands.help import declare_help
+from respkv.acl.user import DEFAULT
+from respkv.commands.common.glob import matcher
+from respkv.commands.introspection import describe
+from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import (
     ADMIN,
     ALLOW_BUSY,
@@ -26,16 +27,15 @@ from respkv.commands.table import (
 from respkv.config import Config, InvalidArgument, option_of
 from respkv.config.option import Option
 from respkv.config.options import PROTECTED
-from respkv.config.words import to_bytes, to_text
+from respkv.config.tokenizer import to_bytes, to_text
 from respkv.errors import BadSyntax, CommandError, quoted
 from respkv.node.commands.acl import save_users
-from respkv.node.config_file import rewrite_config
-from respkv.node.connection import Connection
-from respkv.node.dispatch import LATER
+from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.dispatch import LATER
+from respkv.node.host.config_file import rewrite_config
+from respkv.node.host.open_files import clients_possible
+from respkv.node.host.option_warnings import warn_of_appendfsync
 from respkv.node.info import info_text, led_entries, master_of, replicas_of
-from respkv.node.open_files import clients_possible
-from respkv.node.option_warnings import warn_of_appendfsync
-from respkv.users.user import DEFAULT
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 

@@ -5,9 +5,9 @@ from typing import Final
 from respkv.commands.arguments import parse_int64
 from respkv.commands.table import CONNECTION, LOADING, NOSCRIPT, STALE, command
 from respkv.errors import BadSyntax, CommandError, quoted
-from respkv.node.connection import Connection
-from respkv.node.prefixes import ClientPrefixes, first_overlapping, overlap
-from respkv.node.session import ClientTracking
+from respkv.node.clients.session import ClientTracking
+from respkv.node.clients.tracking_prefixes import ClientPrefixes, first_overlapping, overlap
+from respkv.node.frontend.connection import Connection
 from respkv.wire.reply import OK, Reply, SetReply
 from respkv.wire.run import Argv
 

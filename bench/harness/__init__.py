@@ -1,0 +1,1 @@
+"""Shared parts of the benchmarks: server processes, load generators and clients."""

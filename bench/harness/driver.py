@@ -1,0 +1,101 @@
+"""redis-benchmark as the driver of load: its figures, its own CPU and the server's."""
+
+import csv
+import math
+import os
+import subprocess
+import time
+
+from bench.harness.processes import Server, die_with_parent
+
+DRIVER = "redis-benchmark"
+TRIAL_REQUESTS = 2_000  # tell how many requests fill the time
+
+
+class DriverProcess:
+    """A driver that runs: its output and its CPU."""
+
+    def __init__(self, command: list[str]) -> None:
+        self._command = command
+        self._process = subprocess.Popen(
+            command,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            preexec_fn=die_with_parent,
+        )
+
+    def end(self) -> tuple[str, float]:
+        """Wait; return what it printed and its CPU seconds.
+
+        Raises:
+            RuntimeError: it failed.
+        """
+        assert self._process.stdout is not None
+        try:
+            text = self._process.stdout.read()
+            _, status, usage = os.wait4(self._process.pid, 0)
+            self._process.returncode = os.waitstatus_to_exitcode(status)
+        except BaseException:
+            self._process.kill()
+            self._process.wait()
+            raise
+        if self._process.returncode:
+            raise RuntimeError(f"{' '.join(self._command)}: {text[-500:]}")
+        return text, usage.ru_utime + usage.ru_stime
+
+
+class Run:
+    """What one run of redis-benchmark measured."""
+
+    def __init__(
+        self,
+        figures: dict[str, float],
+        elapsed: float,
+        driver_cpu: float,
+        server_cpu: float,
+        requests: int,
+    ) -> None:
+        self.rps = figures["rps"]
+        self.p50_ms = figures["p50_latency_ms"]
+        self.p99_ms = figures["p99_latency_ms"]
+        self.max_ms = figures["max_latency_ms"]
+        self.driver_cpu_share = driver_cpu / elapsed  # of one core
+        self.server_cpu_us = server_cpu / requests * 1e6  # a request
+
+
+def shown(options: list[str]) -> str:
+    """Return the driver's command line as printed in reports."""
+    words = [DRIVER, "-p", "PORT", *options]
+    return " ".join(f'"{word}"' if " " in word else word for word in words)
+
+
+def drive(server: Server, options: list[str], requests: int, *command: str) -> Run:
+    """Run redis-benchmark for one test (`-t` names one, or `command`) and `requests` requests.
+
+    Raises:
+        RuntimeError: it failed, or printed an error.
+    """
+    words = [DRIVER, "-p", str(server.port), *options, "-n", str(requests), "--csv", *command]
+    cpu_before = server.cpu_seconds()
+    started = time.perf_counter()
+    text, driver_cpu = DriverProcess(words).end()
+    elapsed = time.perf_counter() - started
+    server_cpu = server.cpu_seconds() - cpu_before
+    lines = text.splitlines()
+    if len(lines) < 2 or any("rror" in line for line in lines):
+        raise RuntimeError(f"{' '.join(words)}: {' / '.join(lines)[-500:]}")
+    names, values = csv.reader(lines[-2:])
+    figures = {
+        name: float(value) for name, value in zip(names, values, strict=True) if name != "test"
+    }
+    return Run(figures, elapsed, driver_cpu, server_cpu, requests)
+
+
+def drive_for(server: Server, options: list[str], seconds: float, *command: str) -> Run:
+    """Run as many requests as fill the time, as a short run before tells."""
+    trial = drive(server, options, TRIAL_REQUESTS, *command)
+    # A run too short for redis-benchmark's clock has an infinite rate.
+    requests = trial.rps * seconds if math.isfinite(trial.rps) else 0.0
+    return drive(server, options, max(TRIAL_REQUESTS, int(requests)), *command)

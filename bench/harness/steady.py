@@ -1,0 +1,27 @@
+"""Writes at a fixed rate: load that stays the same, however fast they are answered."""
+
+import itertools
+import time
+from collections.abc import Iterator
+
+from bench.harness.client import Client
+from respkv.wire.run import encode_command
+
+
+def steady_bursts(
+    port: int, command: list[str], size: int, interval_seconds: float
+) -> Iterator[None]:
+    """Send the command `size` times in one pipeline, again and again; yield when all are answered.
+
+    Raises:
+        RuntimeError: an answer is an error.
+    """
+    data = encode_command([word.encode() for word in command]) * size
+    with Client(port) as client:
+        started = time.perf_counter()
+        for burst in itertools.count():
+            time.sleep(max(0.0, started + burst * interval_seconds - time.perf_counter()))
+            client.send(data)
+            for _ in range(size):
+                client.reply()
+            yield

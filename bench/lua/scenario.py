@@ -1,0 +1,46 @@
+"""What Lua scripts cost: their CPU beside redis-server's, on followers, and what others wait."""
+
+from bench.harness.bench import Bench
+from bench.harness.client import Client, fill
+from bench.harness.driver import drive_for, shown
+from bench.harness.processes import Build, running
+from bench.lua.calls import EVAL, EVALSHA, GET, KEYS, RANDOM, SET, VALUE
+from bench.lua.followers import followers
+from bench.lua.long_read import long_read
+from bench.lua.readers import gets_beside_writes
+from bench.report import REDIS, Asked, Figure, of_both
+
+POLICY = "everysec"
+PIPELINES = (1, 16)
+
+
+def scripts(bench: Bench) -> list[Figure]:
+    """Everything about scripts."""
+    return [*call_cpu(bench), *followers(bench), *long_read(bench), *gets_beside_writes(bench)]
+
+
+def call_cpu(bench: Bench) -> list[Figure]:
+    """CPU of a script that calls one command, of all processes of a server."""
+    asked = of_both(Asked("≤", 3, REDIS))
+    plans = []
+    for call in (GET, SET):
+        for form in (EVAL, EVALSHA):
+            for pipeline in PIPELINES:
+                name = f"CPU of {form} of {call.name} at -P {pipeline}, {POLICY}"
+                options = ["-c", "50", "-P", str(pipeline), *RANDOM]
+                plans.append((Figure(name, "µs", asked), options, call.by(form)))
+
+    def measure(build: Build) -> None:
+        with running(build, bench.scratch, POLICY) as server:
+            fill(server.port, KEYS, VALUE.encode())
+            with Client(server.port) as client:
+                for call in (GET, SET):
+                    client.call(b"SCRIPT", b"LOAD", call.script.encode())
+            for figure, options, command in plans:
+                run = drive_for(server, options, bench.seconds, *command)
+                figure.add_run(build.name, run, "server_cpu_us")
+                figure.commands[build.name] = build.shown(POLICY)
+                figure.commands["driver"] = shown([*options, *command])
+
+    bench.each("scripts", measure)
+    return [figure for figure, *_ in plans]

@@ -1,0 +1,309 @@
+"""A selector: commands, and the keys and channels that they may touch."""
+
+from collections.abc import Callable
+from functools import cache
+from typing import Final
+
+from respkv.acl.denial import CHANNEL, COMMAND, KEY, Refusal
+from respkv.acl.used_keys import used_keys
+from respkv.commands.common.glob import matcher
+from respkv.commands.introspection.describe import commands, find
+from respkv.commands.table import ACL_CATEGORIES, ADMIN, INTERNAL, NO_AUTH, Argv, Command
+from respkv.errors import CommandError
+
+READ: Final = 1
+WRITE: Final = 2
+_MARKS: Final = {READ: b"%R~", WRITE: b"%W~", READ | WRITE: b"~"}
+
+SYNTAX: Final = b"Syntax error"
+UNKNOWN: Final = b"Unknown command or category name in ACL"
+OF_SUBCOMMAND: Final = b"Allowing first-arg of a subcommand is not supported"
+AFTER_ALL_KEYS: Final = (
+    b"Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any "
+    b"effect. Try 'resetkeys' to start with an empty list of patterns"
+)
+AFTER_ALL_CHANNELS: Final = (
+    b"Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have "
+    b"any effect. Try 'resetchannels' to start with an empty list of channels"
+)
+
+_ONE_CHANNEL: Final = frozenset((b"PUBLISH", b"SPUBLISH"))
+_MANY_CHANNELS: Final = frozenset((b"SUBSCRIBE", b"SSUBSCRIBE"))
+
+
+class BadRule(Exception):
+    """A rule that says nothing; `reason` says why."""
+
+    def __init__(self, reason: bytes) -> None:
+        super().__init__(reason)
+        self.reason = reason
+
+
+@cache
+def all_names() -> frozenset[bytes]:
+    """Return the names of all commands and subcommands that clients can see."""
+    return frozenset([name for command in commands() for name in _with_subcommands(command)])
+
+
+def _with_subcommands(command: Command) -> list[bytes]:
+    return [command.name, *[each.name for each in command.subcommands.values()]]
+
+
+class Category:
+    """A category of commands: those that are in it, and those that a rule with it concerns.
+
+    A command that is in it takes all its subcommands along.
+    """
+
+    def __init__(self, name: str) -> None:
+        self.name = name.encode()
+        self.members: set[bytes] = set()
+        self.concerned: set[bytes] = set()
+        for command in commands():
+            if name in command.categories:
+                self.members.add(command.name)
+                self.concerned.update(_with_subcommands(command))
+            for each in command.subcommands.values():
+                if name in each.categories:
+                    self.members.add(each.name)
+                    self.concerned.add(each.name)
+
+    def stands_for(self, names: set[bytes]) -> bool:
+        """Return whether most of its commands are among these names."""
+        return 2 * len(self.members & names) > len(self.members)
+
+    def misfit(self, names: set[bytes]) -> tuple[int, int]:
+        """Return what is lower the better it stands for these names."""
+        return len(self.members - names), -len(self.members & names)
+
+
+@cache
+def categories() -> dict[bytes, Category]:
+    """Return all categories by name."""
+    return {name.encode(): Category(name) for name in ACL_CATEGORIES}
+
+
+class Selector:
+    """What its rules allow; nothing at first."""
+
+    def __init__(self) -> None:
+        self.commands: set[bytes] = set()  # names
+        self.later_commands = False  # those of later releases are allowed as well
+        self.first_arguments: dict[bytes, list[bytes]] = {}  # with which a command is allowed
+        self.keys: dict[bytes, int] = {}  # patterns, and what is allowed with the keys
+        self.all_keys = False
+        self.channels: list[bytes] = []  # patterns
+        self.all_channels = False
+
+    # --- rules -------------------------------------------------------------------------------
+
+    def apply(self, rule: bytes) -> None:
+        """Take over a rule.
+
+        Raises:
+            BadRule: it is none.
+        """
+        word = rule.lower()
+        if word in (b"allkeys", b"~*"):
+            self.keys, self.all_keys = {}, True
+        elif word == b"resetkeys":
+            self.keys, self.all_keys = {}, False
+        elif word in (b"allchannels", b"&*"):
+            self.channels, self.all_channels = [], True
+        elif word == b"resetchannels":
+            self.channels, self.all_channels = [], False
+        elif word in (b"allcommands", b"+@all"):
+            self.commands, self.later_commands = set(all_names()), True
+            self.first_arguments = {}
+        elif word in (b"nocommands", b"-@all"):
+            self.commands, self.later_commands = set(), False
+            self.first_arguments = {}
+        elif rule[:1] in (b"~", b"%"):
+            self._add_keys(rule)
+        elif rule[:1] == b"&":
+            self._add_channels(rule[1:])
+        elif word[:2] in (b"+@", b"-@"):
+            category = categories().get(word[2:])
+            if category is None:
+                raise BadRule(UNKNOWN)
+            self._change(category.concerned, word[:1] == b"+")
+        elif word[:1] == b"-":
+            self._change(_with_subcommands(_command(word[1:])), allowed=False)
+        elif word[:1] == b"+":
+            self._allow(word[1:])
+        elif rule:
+            raise BadRule(SYNTAX)
+
+    def _change(self, names: set[bytes] | list[bytes], allowed: bool) -> None:
+        if allowed:
+            self.commands.update(names)
+        else:
+            self.commands.difference_update(names)
+        for name in names:
+            self.first_arguments.pop(name, None)
+
+    def _allow(self, name: bytes) -> None:
+        container, bar, last = name.rpartition(b"|")
+        if not bar:
+            self._change(_with_subcommands(_command(name)), allowed=True)
+            return
+        command = _command(container)
+        if command.is_subcommand:
+            raise BadRule(OF_SUBCOMMAND)
+        if not last or has_blanks(last):
+            raise BadRule(SYNTAX)
+        if command.subcommands:
+            self._change([_command(name).name], allowed=True)
+        elif last not in self.first_arguments.setdefault(command.name, []):
+            self.first_arguments[command.name].append(last)
+
+    def _add_keys(self, rule: bytes) -> None:
+        if self.all_keys:
+            raise BadRule(AFTER_ALL_KEYS)
+        allowed, pattern = READ | WRITE, rule[1:]
+        if rule[:1] == b"%":
+            marks, _, pattern = pattern.partition(b"~")
+            allowed = 0
+            for mark in marks.upper():
+                flag = {ord("R"): READ, ord("W"): WRITE}.get(mark, 0)
+                if not flag or allowed & flag:
+                    raise BadRule(SYNTAX)
+                allowed |= flag
+            if not allowed:
+                raise BadRule(SYNTAX)
+        check_pattern(pattern)
+        self.keys[pattern] = self.keys.get(pattern, 0) | allowed
+
+    def _add_channels(self, pattern: bytes) -> None:
+        if self.all_channels:
+            raise BadRule(AFTER_ALL_CHANNELS)
+        check_pattern(pattern)
+        if pattern not in self.channels:
+            self.channels.append(pattern)
+
+    # --- what it allows ----------------------------------------------------------------------
+
+    def refusal(self, command: Command, argv: Argv) -> Refusal | None:
+        """Return what this call may not do, None if it may do all."""
+        name = command.name
+        if command.flags & INTERNAL:  # what the tools send: no rule can name it
+            name = b"CLUSTER|MEET" if command.flags & ADMIN else b"CLUSTER|NODES"
+        if name not in self.commands and not command.flags & NO_AUTH:
+            first = self.first_arguments.get(name, ())
+            if len(argv) < 2 or argv[1].lower() not in first:
+                return Refusal(COMMAND, 0, command.display_name.encode())
+        if name == b"DEBUG" and not self.all_keys:  # it reads and writes keys, and declares none
+            return Refusal(KEY, 0, b"*")
+        if not self.all_keys and command.specs:
+            for position, access in used_keys(command, argv):
+                if access != "not_key" and not self.allows_key(argv[position], access):
+                    return Refusal(KEY, position, argv[position])
+        if not self.all_channels:
+            return self._refused_channel(name, argv)
+        return None
+
+    def allows_key(self, key: bytes, access: str) -> bool:
+        """Return whether a pattern allows this, in the words of key specifications."""
+        words = access.split()
+        needed = READ if "access" in words else 0
+        if {"insert", "update", "delete"}.intersection(words):
+            needed |= WRITE
+        return any(
+            [
+                allowed & needed == needed and matcher(pattern)(key)
+                for pattern, allowed in self.keys.items()
+            ]
+        )
+
+    def _refused_channel(self, name: bytes, argv: Argv) -> Refusal | None:
+        allowed: Callable[[bytes], bool]
+        if name == b"PSUBSCRIBE":  # a pattern is allowed if it stands in a rule as it is
+            allowed = self.channels.__contains__
+        elif name in _ONE_CHANNEL or name in _MANY_CHANNELS:
+            allowed = self.allows_channel
+        else:
+            return None
+        for position, channel in enumerate(argv[1:2] if name in _ONE_CHANNEL else argv[1:], 1):
+            if not allowed(channel):
+                return Refusal(CHANNEL, position, channel)
+        return None
+
+    def allows_channel(self, channel: bytes) -> bool:
+        """Return whether messages may be sent to a channel, and heard there."""
+        return self.all_channels or any([matcher(each)(channel) for each in self.channels])
+
+    def allows_all_commands(self) -> bool:
+        """Return whether no command is refused."""
+        return self.commands >= all_names()
+
+    def reads_all_keys(self) -> bool:
+        """Return whether every key may be read."""
+        return self.all_keys or self.keys.get(b"*", 0) & READ != 0
+
+    # --- its text ----------------------------------------------------------------------------
+
+    def keys_text(self) -> bytes:
+        """Return the rules about keys."""
+        if self.all_keys:
+            return b"~*"
+        marks = {**_MARKS, READ | WRITE: b"%RW~"} if b"*" in self.keys else _MARKS  # ~* is allkeys
+        return b" ".join([marks[allowed] + pattern for pattern, allowed in self.keys.items()])
+
+    def channels_text(self) -> bytes:
+        """Return the rules about channels."""
+        return b"&*" if self.all_channels else b" ".join([b"&" + each for each in self.channels])
+
+    def commands_text(self) -> bytes:
+        """Return rules that allow the same commands: categories first, then what differs."""
+        everything = all_names()
+        said = set(everything) if self.later_commands else set()
+        # What a rule does with a command, and the commands for which that has still to be said.
+        sign = b"-" if said else b"+"
+        unsaid = set(everything - self.commands if said else self.commands)
+        words = [b"+@all" if said else b"-@all"]
+        unused = list(categories().values())
+        while fitting := [each for each in unused if each.stands_for(unsaid)]:
+            chosen = min(fitting, key=lambda each: each.misfit(unsaid))
+            unused.remove(chosen)
+            unsaid -= chosen.concerned
+            said = said - chosen.concerned if sign == b"-" else said | chosen.concerned
+            words.append(sign + b"@" + chosen.name)
+        for command in commands():
+            for each in (command, *command.subcommands.values()):
+                is_allowed = each.name in self.commands
+                if is_allowed != (each.name in said):
+                    words.append((b"+" if is_allowed else b"-") + each.display_name.encode())
+                    names = _with_subcommands(each)
+                    said = said.union(names) if is_allowed else said.difference(names)
+        for name, arguments in self.first_arguments.items():
+            words += [b"+" + name.lower() + b"|" + argument for argument in arguments]
+        return b" ".join(words)
+
+    def text(self) -> bytes:
+        """Return rules that make such a selector."""
+        channels = self.channels_text()
+        if not self.all_channels:
+            channels = b" ".join([b"resetchannels", *filter(None, [channels])])
+        return b" ".join([*filter(None, [self.keys_text()]), channels, self.commands_text()])
+
+
+def _command(name: bytes) -> Command:
+    command = find(name)
+    if command is None:
+        raise BadRule(UNKNOWN)
+    return command
+
+
+def has_blanks(text: bytes) -> bool:
+    """Return whether a text has spaces or null characters, and so cannot stand among rules."""
+    return b"\0" in text or len(b"".join(text.split())) < len(text)
+
+
+def check_pattern(pattern: bytes) -> None:
+    """Raise a BadRule if a pattern cannot stand in a text of rules, or is too long."""
+    if has_blanks(pattern):
+        raise BadRule(SYNTAX)
+    try:
+        matcher(pattern)
+    except CommandError as error:
+        raise BadRule(error.text.removeprefix(b"ERR ")) from None

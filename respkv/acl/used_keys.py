@@ -1,0 +1,37 @@
+"""The keys that a call really uses.
+
+Key specifications find some keys by a word before them, as in Redis. An argument that reads like the
+word, or the word twice, leads them to other keys than the command takes.
+"""
+
+from typing import Final
+
+from respkv.commands.introspection.key_access import accesses
+from respkv.commands.table import Argv, Command
+
+_OF_GEO: Final = {b"COUNT": 1, b"STORE": 1, b"STOREDIST": 1}
+# Where a command's options begin, and how many arguments each of them has.
+_OPTIONS: Final = {
+    b"SORT": (2, {b"LIMIT": 2, b"BY": 1, b"GET": 1, b"STORE": 1}),
+    b"GEORADIUS": (6, _OF_GEO),
+    b"GEORADIUSBYMEMBER": (5, _OF_GEO),
+    b"XREADGROUP": (1, {b"GROUP": 2, b"COUNT": 1, b"BLOCK": 1}),
+}
+
+
+def used_keys(command: Command, argv: Argv) -> list[tuple[int, str]]:
+    """Return what `accesses` does, and the keys that it misses."""
+    found = accesses(command, argv)
+    if command.name not in _OPTIONS:
+        return found
+    at, arguments = _OPTIONS[command.name]
+    stored: list[tuple[int, str]] = []
+    while at + 1 < len(argv):
+        option = argv[at].upper()
+        at += 1
+        if option == b"STREAMS":
+            return found + [(at + each, "RO access") for each in range((len(argv) - at) // 2)]
+        if option.startswith(b"STORE"):
+            stored = [(at, "OW update")]
+        at += arguments.get(option, 0)
+    return found + stored

@@ -1,0 +1,197 @@
+"""A user: passwords, and what the user may do."""
+
+import hmac
+from functools import lru_cache
+from hashlib import sha256
+from typing import Final
+
+from respkv.acl.denial import COMMAND, Refusal
+from respkv.acl.selector import SYNTAX, BadRule, Selector
+from respkv.commands.table import Argv, Command
+
+DEFAULT: Final = b"default"
+NO_SUCH_PASSWORD: Final = b"The password you are trying to remove from the user does not exist"
+BAD_HASH: Final = (
+    b"The password hash must be exactly 64 characters and contain only lowercase hexadecimal "
+    b"characters"
+)
+_HEXADECIMAL: Final = frozenset(b"0123456789abcdef")
+_SANITIZING: Final = (b"skip-sanitize-payload", b"sanitize-payload")
+_RESET: Final = (
+    *(b"resetpass", b"resetkeys", b"resetchannels", b"off", b"sanitize-payload"),
+    *(b"clearselectors", b"-@all"),
+)
+
+
+class User:
+    """What `rules` make of a new user, who may do nothing."""
+
+    def __init__(self, rules: bytes = b"") -> None:
+        self.is_on = False
+        self.without_password = False  # any will do
+        self.sanitizing = b""  # the last rule about it, which does nothing here
+        self.passwords: list[bytes] = []  # as SHA-256 in hexadecimal digits
+        self.root = Selector()
+        self.selectors: list[Selector] = []
+        for rule in joined_selectors(rules.split()):
+            self.apply(rule)
+
+    def apply(self, rule: bytes) -> None:
+        """Take over a rule.
+
+        Raises:
+            BadRule: it is none, or changes nothing that is there.
+        """
+        word = rule.lower()
+        if word in (b"on", b"off"):
+            self.is_on = word == b"on"
+        elif word in _SANITIZING:
+            self.sanitizing = word
+        elif word in (b"nopass", b"resetpass"):
+            self.without_password, self.passwords = word == b"nopass", []
+        elif rule[:1] in (b">", b"#"):
+            hashed = _hash_in(rule)
+            self.without_password = False
+            if hashed not in self.passwords:
+                self.passwords.append(hashed)
+        elif rule[:1] in (b"<", b"!"):
+            hashed = _hash_in(rule)
+            if hashed not in self.passwords:
+                raise BadRule(NO_SUCH_PASSWORD)
+            self.passwords.remove(hashed)
+        elif rule[:1] == b"(" and rule[-1:] == b")":
+            selector = Selector()
+            for each in rule[1:-1].split():
+                if each[-1:] == b")":  # the text of the rules would end the selector there
+                    raise BadRule(SYNTAX)
+                selector.apply(each)
+            self.selectors.append(selector)
+        elif word == b"clearselectors":
+            self.selectors = []
+        elif word == b"reset":
+            for each in _RESET:
+                self.apply(each)
+        else:
+            self.root.apply(rule)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether anybody may be this user."""
+        return self.is_on and self.without_password
+
+    def accepts(self, hashed: bytes) -> bool:
+        """Return whether somebody may be this user with the password that has this `hash_of`."""
+        known = any([hmac.compare_digest(each, hashed) for each in self.passwords])
+        return self.is_on and (known or self.without_password)
+
+    def refusal(self, command: Command, argv: Argv) -> Refusal | None:
+        """Return what this call may not do, None if the user may make it."""
+        heaviest = self.root.refusal(command, argv)
+        if heaviest is None:
+            return None
+        for selector in self.selectors:
+            refusal = selector.refusal(command, argv)
+            if refusal is None:
+                return None
+            if refusal[:2] > heaviest[:2] and refusal.kind != COMMAND:
+                heaviest = refusal
+        return heaviest
+
+    def reads_all_keys(self, command: Command) -> bool:
+        """Return whether this command may read every key: SORT names its patterns only."""
+        return any(
+            [
+                selector.reads_all_keys() and command.name in selector.commands
+                for selector in (self.root, *self.selectors)
+            ]
+        )
+
+    def hears(self, channel: bytes, is_pattern: bool) -> bool:
+        """Return whether the user may go on listening to a channel, or to all of a pattern."""
+        return any(
+            [
+                selector.all_channels
+                or (
+                    channel in selector.channels if is_pattern else selector.allows_channel(channel)
+                )
+                for selector in (self.root, *self.selectors)
+            ]
+        )
+
+    @property
+    def may_do_all(self) -> bool:
+        """Whether every command is allowed with every key and channel, so nothing is to check."""
+        root = self.root
+        return root.all_keys and root.all_channels and root.allows_all_commands()
+
+    def flags(self) -> list[bytes]:
+        """Return the rules that have one word: on or off, nopass, and so on."""
+        flags = [b"on" if self.is_on else b"off"]
+        if self.without_password:
+            flags.append(b"nopass")
+        return [*flags, *filter(None, [self.sanitizing])]
+
+    def text(self) -> bytes:
+        """Return rules that make such a user, as ACL LIST shows them."""
+        return b" ".join(
+            [
+                *self.flags(),
+                *[b"#" + each for each in self.passwords],
+                self.root.text(),
+                *[b"(" + selector.text() + b")" for selector in self.selectors],
+            ]
+        )
+
+
+@lru_cache(maxsize=10_000)
+def user_of(rules: bytes) -> User:
+    """Return the user that the rules in a keyspace describe; it must not be changed.
+
+    With rules that this release does not know the user may do nothing.
+    """
+    try:
+        return User(rules)
+    except (BadRule, Unmatched):
+        return User()
+
+
+def joined_selectors(words: list[bytes]) -> list[bytes]:
+    """Return rules in which the words of each selector in parentheses are one.
+
+    Raises:
+        Unmatched: a parenthesis is not closed.
+    """
+    rules: list[bytes] = []
+    inside: list[bytes] = []
+    for word in words:
+        if inside or (word[:1] == b"(" and word[-1:] != b")"):
+            inside.append(word)
+            if word[-1:] == b")":
+                rules.append(b" ".join(inside))
+                inside = []
+        else:
+            rules.append(word)
+    if inside:
+        raise Unmatched(inside[0])
+    return rules
+
+
+class Unmatched(Exception):
+    """A selector whose first word is `begins`, without an end."""
+
+    def __init__(self, begins: bytes) -> None:
+        super().__init__(begins)
+        self.begins = begins
+
+
+def hash_of(password: bytes) -> bytes:
+    """Return a password as rules keep it."""
+    return sha256(password).hexdigest().encode()
+
+
+def _hash_in(rule: bytes) -> bytes:
+    if rule[:1] in (b">", b"<"):
+        return hash_of(rule[1:])
+    if len(rule) != 65 or not _HEXADECIMAL.issuperset(rule[1:]):
+        raise BadRule(BAD_HASH)
+    return rule[1:]

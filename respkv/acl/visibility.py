@@ -1,0 +1,43 @@
+"""What MONITOR, SLOWLOG and FUNCTION STATS show a user of other clients' commands."""
+
+from typing import Final
+
+from respkv.acl.used_keys import used_keys
+from respkv.acl.user import User
+from respkv.commands.table import SCRIPT, Argv, resolve
+from respkv.errors import CommandError
+from respkv.wire.reply import Reply
+
+REDACTED: Final = b"(redacted)"
+
+
+def shown_to(user: User | None, argv: Argv, is_whole: bool = True) -> Argv:
+    """Return a command, or only its name if its arguments may hold what the user may not read."""
+    if user is None or len(argv) == 1 or _may_see(user, argv, is_whole):
+        return argv
+    return [argv[0], REDACTED]
+
+
+def _may_see(user: User, argv: Argv, is_whole: bool) -> bool:
+    if argv[0].upper() in (b"PUBLISH", b"SPUBLISH"):
+        return user.hears(argv[1], is_pattern=False)
+    selectors = (user.root, *user.selectors)
+    if any([selector.reads_all_keys() for selector in selectors]):
+        return True
+    try:
+        command = resolve(argv)
+    except CommandError:
+        return False
+    if command.flags & SCRIPT or not is_whole:  # nobody can tell which keys it is about
+        return False
+    return all(
+        any([selector.allows_key(argv[at], "access") for selector in selectors])
+        for at, _ in used_keys(command, argv)
+    )
+
+
+def stats_shown_to(user: User | None, stats: Reply) -> Reply:
+    """Return the reply to FUNCTION STATS, changed so that the user may see it."""
+    if isinstance(stats, dict) and (running := stats[b"running_script"]):
+        running[b"command"] = shown_to(user, running[b"command"])
+    return stats

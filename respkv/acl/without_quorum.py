@@ -1,0 +1,38 @@
+"""What a node answers although no leader has confirmed the users: nothing that shows or changes data.
+
+Operators need these most when a node has no majority.
+"""
+
+from itertools import pairwise
+from typing import Final
+
+from respkv.acl.user import DEFAULT
+from respkv.commands.table import Argv, Command
+
+_NAMES: Final = frozenset(
+    b"""
+    PING ECHO TIME QUIT RESET SELECT READONLY READWRITE ASKING MULTI DISCARD UNWATCH
+    UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE ACL|WHOAMI ACL|CAT ACL|GENPASS ACL|HELP
+    CLIENT|ID CLIENT|INFO CLIENT|GETNAME CLIENT|SETNAME CLIENT|SETINFO CLIENT|REPLY CLIENT|LIST
+    COMMAND COMMAND|COUNT COMMAND|DOCS COMMAND|INFO INFO ROLE SENTINEL LASTSAVE
+    SLOWLOG|LEN LATENCY|LATEST LATENCY|HISTOGRAM
+    CLUSTER|INFO CLUSTER|NODES CLUSTER|SLOTS CLUSTER|SHARDS CLUSTER|LINKS CLUSTER|MYID CLUSTER|KEYSLOT
+    RESPKV.FORM RESPKV.CLUSTER RESPKV.SEMANTICS RESPKV.REPLACEMENT
+    SCRIPT|KILL FUNCTION|KILL FUNCTION|STATS SHUTDOWN
+    """.split()
+)
+
+
+def is_harmless(command: Command, argv: Argv) -> bool:
+    """Return whether the rights that a node knew last are enough for a call."""
+    return command.name in _NAMES or (command.name == b"RESPKV.MEMBERS" and len(argv) == 1)
+
+
+def asks_for_users(command: Command, argv: Argv) -> bool:
+    """Return whether a command is about users, so that it has to know all changes of them."""
+    names: list[bytes] = []
+    if command.name == b"AUTH" and len(argv) > 2:
+        names = argv[1:2]
+    elif command.name == b"HELLO":
+        names = [name for word, name in pairwise(argv) if word.upper() == b"AUTH"]
+    return command.name[:4] == b"ACL|" or any([name != DEFAULT for name in names])

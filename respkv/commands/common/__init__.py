@@ -1,0 +1,1 @@
+"""Helpers that several command groups share: blocking, globs, numbers and incremental work."""

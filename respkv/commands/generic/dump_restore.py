@@ -1,0 +1,87 @@
+"""DUMP and RESTORE: a value as bytes that every Redis understands, and back."""
+
+from typing import Final
+
+from respkv.commands.arguments import INT64_MAX, parse_int64
+from respkv.commands.table import ASKING, DENYOOM, READONLY, VARIES, WEIGHED, WRITE, Argv, command
+from respkv.errors import BadSyntax, BusyKey, CommandError
+from respkv.keyspace.event_classes import GENERIC
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.rdb.containers import neutral_of, shift_times, value_of
+from respkv.keyspace.rdb.payload import body_bytes, seal
+from respkv.keyspace.rdb.values import dump_value, load_value
+from respkv.wire.reply import OK
+
+FREQUENCY_MAX: Final = 255
+
+
+@command(arity=2, flags=READONLY, group="generic", keys=(1, 1, 1), access="RO access", tips=VARIES)
+def dump(keyspace: Keyspace, argv: Argv) -> bytes | None:
+    value = keyspace.lookup(argv[1])
+    if value is None:
+        return None
+    return seal(dump_value(shift_times(neutral_of(value), keyspace.clock_offset_ms)))
+
+
+@command(arity=-4, flags=WRITE | DENYOOM | WEIGHED, group="generic", keys=(1, 1, 1),
+         access="OW update", categories=("dangerous",))  # fmt: skip
+def restore(keyspace: Keyspace, argv: Argv) -> str:
+    options = Options(argv)
+    key = argv[1]
+    if not options.replace and keyspace.contains(key):
+        raise BusyKey
+    ttl_ms = parse_int64(argv[2])
+    if ttl_ms < 0:
+        raise CommandError(b"ERR Invalid TTL value, must be >= 0")
+    neutral = load_value(argv[3], body_bytes(argv[3]))
+    value = value_of(shift_times(neutral, -keyspace.clock_offset_ms))
+    now_ms = keyspace.to_unix_ms(keyspace.now_ms)
+    deadline_ms = ttl_ms if options.absolute else now_ms + ttl_ms
+    if ttl_ms and not now_ms < deadline_ms <= INT64_MAX:  # Redis' clock would wrap around
+        keyspace.delete(key)
+        return OK
+    keyspace.store(
+        keyspace.db_index, key, value, keyspace.to_log_ms(deadline_ms) if ttl_ms else None
+    )
+    keyspace.notify(GENERIC, b"restore", key)
+    if options.idle_seconds >= 0:
+        keyspace.set_idle(key, options.idle_seconds * 1000)
+    elif options.frequency >= 0:
+        keyspace.set_frequency(key, options.frequency)
+    return OK
+
+
+@command(name="RESTORE-ASKING", arity=-4, flags=WRITE | DENYOOM | WEIGHED | ASKING, group="server",
+         keys=(1, 1, 1), access="OW update", categories=("keyspace", "dangerous"))  # fmt: skip
+def restore_asking(keyspace: Keyspace, argv: Argv) -> str:
+    return restore(keyspace, argv)
+
+
+class Options:
+    """The options after the payload; -1 if IDLETIME or FREQ is not given."""
+
+    def __init__(self, argv: Argv) -> None:
+        self.replace = False
+        self.absolute = False
+        self.idle_seconds: int = -1
+        self.frequency: int = -1
+        position = 4
+        while position < len(argv):
+            option = argv[position].upper()
+            position += 1
+            if option == b"REPLACE":
+                self.replace = True
+            elif option == b"ABSTTL":
+                self.absolute = True
+            elif option == b"IDLETIME" and position < len(argv) and self.frequency == -1:
+                self.idle_seconds = parse_int64(argv[position])
+                if self.idle_seconds < 0:
+                    raise CommandError(b"ERR Invalid IDLETIME value, must be >= 0")
+                position += 1
+            elif option == b"FREQ" and position < len(argv) and self.idle_seconds == -1:
+                self.frequency = parse_int64(argv[position])
+                if not 0 <= self.frequency <= FREQUENCY_MAX:
+                    raise CommandError(b"ERR Invalid FREQ value, must be >= 0 and <= 255")
+                position += 1
+            else:
+                raise BadSyntax

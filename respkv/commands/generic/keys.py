@@ -1,0 +1,156 @@
+"""Keys of any type: DEL, RENAME, COPY and their relatives."""
+
+from typing import Final
+
+from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_range
+from respkv.commands.key_specs import KeySpec
+from respkv.commands.table import DENYOOM, FAST, FREES, READONLY, WEIGHED, WRITE, Argv, command
+from respkv.errors import (
+    BadSyntax,
+    CommandError,
+    InvalidDatabase,
+    NoSuchKey,
+    SameObject,
+)
+from respkv.keyspace.event_classes import GENERIC, NEW
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.values import copy_value, type_name
+from respkv.wire.reply import OK
+
+CLUSTER_COPY_DATABASES: Final = 16  # Redis' `databases`: higher numbers get another error first
+
+
+@command(arity=-2, flags=WRITE | FREES, group="generic", keys=(1, -1, 1), access="RM delete",
+         tips=("request_policy:multi_shard", "response_policy:agg_sum"))  # fmt: skip
+def del_(keyspace: Keyspace, argv: Argv) -> int:
+    removed = 0
+    for key in argv[1:]:
+        if keyspace.contains(key):
+            keyspace.delete(key)
+            keyspace.notify(GENERIC, b"del", key)
+            removed += 1
+    return removed
+
+
+@command(arity=-2, flags=WRITE | FAST | FREES, group="generic", keys=(1, -1, 1), access="RM delete",
+         tips=("request_policy:multi_shard", "response_policy:agg_sum"))  # fmt: skip
+def unlink(keyspace: Keyspace, argv: Argv) -> int:
+    return del_(keyspace, argv)
+
+
+@command(arity=-2, flags=READONLY | FAST, group="generic", keys=(1, -1, 1), access="RO",
+         tips=("request_policy:multi_shard", "response_policy:agg_sum"))  # fmt: skip
+def exists(keyspace: Keyspace, argv: Argv) -> int:
+    """Count a key as often as it is named."""
+    found = 0
+    for key in argv[1:]:
+        if keyspace.contains(key):
+            found += 1
+    return found
+
+
+@command(arity=-2, flags=READONLY | FAST, group="generic", keys=(1, -1, 1), access="RO",
+         tips=("request_policy:multi_shard", "response_policy:agg_sum"))  # fmt: skip
+def touch(keyspace: Keyspace, argv: Argv) -> int:
+    """Record an access to each key, see `respkv.keyspace.lru_lfu`."""
+    found = 0
+    for key in argv[1:]:
+        if keyspace.lookup(key) is not None:
+            found += 1
+    return found
+
+
+@command(arity=2, flags=READONLY | FAST, group="generic", keys=(1, 1, 1), access="RO")
+def type_(keyspace: Keyspace, argv: Argv) -> str:
+    value = keyspace.peek(argv[1])
+    return "none" if value is None else type_name(value)
+
+
+@command(arity=3, flags=WRITE, group="generic",
+         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("OW update", (2, 2, 1))))  # fmt: skip
+def rename(keyspace: Keyspace, argv: Argv) -> str:
+    _rename(keyspace, argv[1], argv[2], replace=True)
+    return OK
+
+
+@command(arity=3, flags=WRITE | FAST, group="generic",
+         specs=(KeySpec("RW access delete", (1, 1, 1)), KeySpec("OW insert", (2, 2, 1))))  # fmt: skip
+def renamenx(keyspace: Keyspace, argv: Argv) -> int:
+    return int(_rename(keyspace, argv[1], argv[2], replace=False))
+
+
+@command(arity=-3, flags=WRITE | DENYOOM | WEIGHED, group="generic",
+         specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("OW update", (2, 2, 1))))  # fmt: skip
+def copy(keyspace: Keyspace, argv: Argv) -> int:
+    db, replace = _parse_copy_options(keyspace, argv)
+    key, new_key = argv[1], argv[2]
+    if db == keyspace.db_index and key == new_key:
+        raise SameObject
+    value = keyspace.lookup(key)
+    if value is None:
+        return 0
+    if keyspace.contains_in(db, new_key):
+        if not replace:
+            return 0
+        keyspace.notify(NEW, b"new", new_key, db)  # else `store` tells it
+    keyspace.store(db, new_key, copy_value(value), keyspace.deadline(key))
+    keyspace.notify(GENERIC, b"copy_to", new_key, db)
+    return 1
+
+
+@command(arity=3, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW access update")
+def move(keyspace: Keyspace, argv: Argv) -> int:
+    key = argv[1]
+    if in_cluster(keyspace):
+        raise CommandError(b"ERR MOVE is not allowed in cluster mode")
+    db = parse_range(argv[2], INT32_MIN, INT32_MAX)
+    if not 0 <= db < len(keyspace.databases):
+        raise InvalidDatabase
+    if db == keyspace.db_index:
+        raise SameObject
+    if keyspace.lookup(key) is None or keyspace.contains_in(db, key):
+        return 0
+    keyspace.move(key, db, key)
+    keyspace.notify(GENERIC, b"move_from", key)
+    keyspace.notify(GENERIC, b"move_to", key, db)
+    return 1
+
+
+def in_cluster(keyspace: Keyspace) -> bool:
+    """A cluster has database 0 only (a standalone server has at least 2)."""
+    return len(keyspace.databases) == 1
+
+
+def _rename(keyspace: Keyspace, key: bytes, new_key: bytes, replace: bool) -> bool:
+    if keyspace.lookup(key) is None:
+        raise NoSuchKey
+    if key == new_key:
+        return replace
+    if not replace and keyspace.contains(new_key):
+        return False
+    keyspace.move(key, keyspace.db_index, new_key)
+    keyspace.notify(GENERIC, b"rename_from", key)
+    keyspace.notify(GENERIC, b"rename_to", new_key)
+    return True
+
+
+def _parse_copy_options(keyspace: Keyspace, argv: Argv) -> tuple[int, bool]:
+    db = keyspace.db_index
+    databases = CLUSTER_COPY_DATABASES if in_cluster(keyspace) else len(keyspace.databases)
+    replace = False
+    position = 3
+    while position < len(argv):
+        option = argv[position].upper()
+        position += 1
+        if option == b"REPLACE":
+            replace = True
+        elif option == b"DB" and position < len(argv):
+            db = parse_range(argv[position], INT32_MIN, INT32_MAX)
+            if not 0 <= db < databases:
+                raise InvalidDatabase
+            position += 1
+        else:
+            raise BadSyntax
+    if db >= len(keyspace.databases):
+        raise CommandError(b"ERR Copying to another database is not allowed in cluster mode")
+    return db, replace

@@ -1,0 +1,104 @@
+"""OBJECT: how Redis would store a value."""
+
+from typing import Final
+
+from respkv.commands.arguments import int64_or_none, parse_int64
+from respkv.commands.introspection.help import declare_help
+from respkv.commands.table import READONLY, VARIES, Argv, command, container
+from respkv.errors import BadSyntax, CommandError
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.encoding_limits import Limits
+from respkv.keyspace.types.memory_estimate import DEADLINE_BYTES, memory_of
+from respkv.keyspace.types.values import Container, Value
+
+EMBEDDED_BYTES_MAX: Final = 44
+SHARED_INTEGERS: Final = 10_000
+SHARED_REFERENCES: Final = 2_147_483_647
+
+container("OBJECT", group="generic")
+
+
+@command(name="OBJECT|ENCODING", arity=3, flags=READONLY, group="generic", keys=(2, 2, 1),
+         access="RO", tips=VARIES)  # fmt: skip
+def object_encoding(keyspace: Keyspace, argv: Argv) -> bytes | None:
+    value = keyspace.peek(argv[2])
+    return None if value is None else encoding_of(value, keyspace.limits)
+
+
+@command(name="OBJECT|FREQ", arity=3, flags=READONLY, group="generic", keys=(2, 2, 1), access="RO",
+         tips=VARIES)  # fmt: skip
+def object_freq(keyspace: Keyspace, argv: Argv) -> int | None:
+    if keyspace.peek(argv[2]) is None:
+        return None
+    frequency = keyspace.frequency(argv[2])
+    if frequency < 0:
+        raise CommandError(
+            b"ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please "
+            b"note that when switching between policies at runtime LRU and LFU data will take some "
+            b"time to adjust."
+        )
+    return frequency
+
+
+@command(name="OBJECT|IDLETIME", arity=3, flags=READONLY, group="generic", keys=(2, 2, 1),
+         access="RO", tips=VARIES)  # fmt: skip
+def object_idletime(keyspace: Keyspace, argv: Argv) -> int | None:
+    """In seconds. Without an LRU policy, times are recorded from the first call on."""
+    if keyspace.peek(argv[2]) is None:
+        return None
+    if keyspace.frequency(argv[2]) >= 0:
+        raise CommandError(
+            b"ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that "
+            b"when switching between policies at runtime LRU and LFU data will take some time to "
+            b"adjust."
+        )
+    return keyspace.idle_ms(argv[2]) // 1000
+
+
+@command(name="OBJECT|REFCOUNT", arity=3, flags=READONLY, group="generic", keys=(2, 2, 1),
+         access="RO", tips=VARIES)  # fmt: skip
+def object_refcount(keyspace: Keyspace, argv: Argv) -> int | None:
+    value = keyspace.peek(argv[2])
+    if value is None:
+        return None
+    if isinstance(value, bytes):
+        number = int64_or_none(value)
+        if number is not None and 0 <= number < SHARED_INTEGERS:
+            return SHARED_REFERENCES
+    return 1
+
+
+declare_help("OBJECT", group="generic")
+
+
+def encoding_of(value: Value, limits: Limits) -> bytes:
+    """Return the name of the encoding Redis would choose."""
+    if isinstance(value, Container):
+        return value.encoding(limits)
+    if not isinstance(value, bytes):
+        return b"raw"
+    if int64_or_none(value) is not None:
+        return b"int"
+    return b"embstr" if len(value) <= EMBEDDED_BYTES_MAX else b"raw"
+
+
+# MEMORY USAGE: about how much memory a key takes; the node declares the other subcommands.
+
+container("MEMORY", group="server")
+
+
+@command(name="MEMORY|USAGE", arity=-3, flags=READONLY, group="server", keys=(2, 2, 1), access="RO")
+def memory_usage(keyspace: Keyspace, argv: Argv) -> int | None:
+    """The size is kept up to date while a value changes, so SAMPLES has no effect."""
+    position = 3
+    while position < len(argv):
+        if argv[position].upper() != b"SAMPLES" or position + 1 == len(argv):
+            raise BadSyntax
+        if parse_int64(argv[position + 1]) < 0:
+            raise BadSyntax
+        position += 2
+    value = keyspace.peek(argv[2])
+    if value is None:
+        return None
+    has_deadline = keyspace.deadline(argv[2]) is not None
+    return memory_of(argv[2], value) + (DEADLINE_BYTES if has_deadline else 0)

@@ -1,0 +1,92 @@
+"""Finding keys: KEYS, SCAN, RANDOMKEY."""
+
+from collections.abc import Callable
+from typing import Final
+
+from respkv.commands.common.glob import matcher
+from respkv.commands.common.scan_options import ScanOptions, parse_cursor
+from respkv.commands.generic.sort_lookups import ReadingOn
+from respkv.commands.table import READONLY, Argv, command
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.values import type_name
+from respkv.steps import Steps
+from respkv.wire.reply import Reply, SteppedReply
+from respkv.wire.streamed_reply import LONG_ITEMS
+
+STEP_KEYS: Final = 1_000
+
+
+@command(arity=2, flags=READONLY, group="generic", categories=("dangerous",),
+         tips=("request_policy:all_shards", "nondeterministic_output_order"))  # fmt: skip
+def keys(keyspace: Keyspace, argv: Argv) -> Reply:
+    if keyspace.size() >= LONG_ITEMS:
+        matches = None if argv[1] == b"*" else matcher(argv[1])
+        copied = keyspace.copy_keys()
+        steps = _keys_in_steps(keyspace, keyspace.db_index, copied, matches)
+        return SteppedReply(steps, [copied], looks_up=True)
+    if argv[1] == b"*":
+        return keyspace.all_keys()
+    matches = matcher(argv[1])
+    return [key for key in keyspace.all_keys() if matches(key)]
+
+
+def _keys_in_steps(
+    keyspace: Keyspace,
+    db: int,
+    copied: list[bytes],
+    matches: Callable[[bytes], object] | None,
+    type_name: str | None = None,
+) -> Steps[list[bytes]]:
+    """`db` is given, as others may select another one before the first step."""
+    found: list[bytes] = []
+    for start in range(0, len(copied), STEP_KEYS):
+        with ReadingOn(keyspace, db):
+            some = keyspace.live(copied[start : start + STEP_KEYS])
+            found += _filtered(keyspace, some, matches, type_name)
+        yield 0
+    return found
+
+
+def _filtered(
+    keyspace: Keyspace,
+    keys: list[bytes],
+    matches: Callable[[bytes], object] | None,
+    type_name: str | None,
+) -> list[bytes]:
+    if matches is not None:
+        keys = [key for key in keys if matches(key)]
+    if type_name is not None:
+        keys = [key for key in keys if _type_at(keyspace, key) == type_name]
+    return keys
+
+
+@command(arity=-2, flags=READONLY, group="generic",
+         tips=("nondeterministic_output", "request_policy:special"))  # fmt: skip
+def scan(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Keys that exist from start to end are all returned; some may be returned twice."""
+    options = ScanOptions(parse_cursor(argv[1]))
+    options.parse(argv, 2, takes_type=True)
+    if min(options.count, keyspace.size()) >= LONG_ITEMS:
+        cursor, copied = keyspace.scan_copied(options.cursor, options.count)
+        steps = _scan_in_steps(keyspace, keyspace.db_index, cursor, copied, options)
+        return SteppedReply(steps, [copied], looks_up=True)
+    cursor, keys = keyspace.scan(options.cursor, options.count)
+    return [b"%d" % cursor, _filtered(keyspace, keys, options.matches, options.type_name)]
+
+
+def _scan_in_steps(
+    keyspace: Keyspace, db: int, cursor: int, copied: list[bytes], options: ScanOptions
+) -> Steps[Reply]:
+    found = yield from _keys_in_steps(keyspace, db, copied, options.matches, options.type_name)
+    return [b"%d" % cursor, found]
+
+
+@command(arity=1, flags=READONLY, group="generic",
+         tips=("request_policy:all_shards", "nondeterministic_output"))  # fmt: skip
+def randomkey(keyspace: Keyspace, argv: Argv) -> bytes | None:
+    return keyspace.random_key()
+
+
+def _type_at(keyspace: Keyspace, key: bytes) -> str:
+    value = keyspace.peek(key)
+    return "" if value is None else type_name(value)

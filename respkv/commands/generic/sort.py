@@ -1,0 +1,124 @@
+"""SORT and SORT_RO: the elements of a list, set or sorted set in an order given by options.
+
+ALPHA compares bytes, as Redis does in the C locale.
+"""
+
+from typing import Any, Final
+
+from respkv.commands.arguments import INT64_MAX, INT64_MIN, parse_range
+from respkv.commands.generic.keys import in_cluster
+from respkv.commands.generic.sort_incremental import long_sort, sort_at_once
+from respkv.commands.generic.sort_keys import Options, as_c, elements_of
+from respkv.commands.key_specs import KeySpec
+from respkv.commands.table import (
+    DENYOOM,
+    MAY_STORE,
+    READONLY,
+    WEIGHED,
+    WRITE,
+    Argv,
+    Command,
+    command,
+)
+from respkv.errors import BadSyntax, CommandError
+from respkv.keyspace.event_classes import GENERIC, LIST
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.list import List
+from respkv.keyspace.types.set import Set
+from respkv.keyspace.types.values import Container
+from respkv.wire.reply import Reply, SteppedReply
+from respkv.wire.streamed_reply import LONG_ITEMS
+
+_SKIPPED: Final = {b"LIMIT": 2, b"GET": 1, b"BY": 1}
+
+
+def store_position(argv: Argv) -> list[int]:
+    """Return the position of the key after STORE; if there are several, the last one counts."""
+    found: list[int] = []
+    position = 2
+    while position < len(argv):
+        option = argv[position].upper()
+        if option == b"STORE" and position + 1 < len(argv):
+            found = [position + 1]
+        position += 1 + _SKIPPED.get(option, 0)
+    return found
+
+
+def is_logged(command: Command, argv: Argv) -> bool:
+    """Return whether a command may change the keyspace, so that it has to be logged."""
+    if command.flags & MAY_STORE:
+        return bool(store_position(argv))
+    return command.flags & WRITE != 0
+
+
+@command(arity=-2, flags=WRITE | DENYOOM | WEIGHED | MAY_STORE, group="generic",
+         specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("RO access", (0, 0, 0), unknown=True),
+                KeySpec("OW update", (0, 0, 0), unknown=True, finder=store_position)),
+         categories=("-keyspace", "set", "sortedset", "list", "dangerous"))  # fmt: skip
+def sort(keyspace: Keyspace, argv: Argv) -> Reply:
+    options = _parse_options(keyspace, argv, may_store=True)
+    result = _sort(keyspace, argv[1], options)
+    if options.store is None:
+        return result
+    items = [b"" if item is None else item for item in result]
+    if items:
+        keyspace.set(options.store, List(items))
+        keyspace.notify(LIST, b"sortstore", options.store)
+    elif keyspace.delete(options.store):
+        keyspace.notify(GENERIC, b"del", options.store)
+    return len(items)
+
+
+@command(arity=-2, flags=READONLY, group="generic",
+         specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("RO access", (0, 0, 0), unknown=True)),
+         categories=("-keyspace", "set", "sortedset", "list", "dangerous"))  # fmt: skip
+def sort_ro(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _sort(keyspace, argv[1], _parse_options(keyspace, argv, may_store=False))
+
+
+def _parse_options(keyspace: Keyspace, argv: Argv, may_store: bool) -> Options:
+    options = Options()
+    position = 2
+    while position < len(argv):
+        option = argv[position].upper()
+        left = len(argv) - position - 1
+        position += 1
+        if option in (b"ASC", b"DESC"):
+            options.descending = option == b"DESC"
+        elif option == b"ALPHA":
+            options.alpha = True
+        elif option == b"LIMIT" and left >= 2:
+            options.offset = parse_range(argv[position], INT64_MIN, INT64_MAX)
+            options.count = parse_range(argv[position + 1], INT64_MIN, INT64_MAX)
+            position += 2
+        elif option == b"STORE" and left >= 1 and may_store:
+            options.store = argv[position]
+            position += 1
+        elif option == b"BY" and left >= 1:
+            options.by = argv[position]
+            if b"*" not in as_c(options.by):
+                options.sorts = False
+            elif in_cluster(keyspace):
+                raise CommandError(b"ERR BY option of SORT denied in Cluster mode.")
+            position += 1
+        elif option == b"GET" and left >= 1:
+            if in_cluster(keyspace):
+                raise CommandError(b"ERR GET option of SORT denied in Cluster mode.")
+            options.gets.append(argv[position])
+            position += 1
+        else:
+            raise BadSyntax
+    return options
+
+
+def _sort(keyspace: Keyspace, key: bytes, options: Options) -> Reply:
+    value = keyspace.lookup(key)
+    is_kept = options.store is not None or keyspace.in_script
+    if isinstance(value, Set) and not options.sorts and is_kept:
+        options.sorts = options.alpha = True  # stored results must not depend on a set's own order
+        options.by = None
+    if isinstance(value, Container) and len(value) >= LONG_ITEMS and options.store is None:
+        held: list[list[Any]] = []
+        looks_up = bool(options.gets) or (options.sorts and options.by is not None)
+        return SteppedReply(long_sort(keyspace, key, value, options, held), held, looks_up)
+    return sort_at_once(keyspace, elements_of(keyspace, value, options), options)

@@ -1,0 +1,1 @@
+"""Geospatial commands, which store geohashes as the scores of a sorted set."""

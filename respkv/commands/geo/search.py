@@ -1,0 +1,68 @@
+"""Searches for the members in a circle or a box: GEOSEARCH, and the older GEORADIUS commands."""
+
+from respkv.commands.geo.query import Search
+from respkv.commands.key_specs import KeySpec
+from respkv.commands.table import COMPUTED, DENYOOM, READONLY, WRITE, Argv, command
+from respkv.commands.zsets.basic import lookup_zset
+from respkv.keyspace.keyspace import Keyspace
+from respkv.wire.reply import Reply
+
+
+@command(arity=-6, flags=WRITE | DENYOOM | COMPUTED, group="geo",
+         specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("OW update", (6, 0, 1), keyword="STORE"),
+                KeySpec("OW update", (6, 0, 1), keyword="STOREDIST")))  # fmt: skip
+def georadius(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _around_place(keyspace, argv, True)
+
+
+@command(arity=-6, flags=READONLY, group="geo", keys=(1, 1, 1), access="RO access")
+def georadius_ro(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _around_place(keyspace, argv, False)
+
+
+@command(arity=-5, flags=WRITE | DENYOOM | COMPUTED, group="geo",
+         specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("OW update", (5, 0, 1), keyword="STORE"),
+                KeySpec("OW update", (5, 0, 1), keyword="STOREDIST")))  # fmt: skip
+def georadiusbymember(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _around_member(keyspace, argv, True)
+
+
+@command(arity=-5, flags=READONLY, group="geo", keys=(1, 1, 1), access="RO access")
+def georadiusbymember_ro(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _around_member(keyspace, argv, False)
+
+
+@command(arity=-7, flags=READONLY, group="geo", keys=(1, 1, 1), access="RO access")
+def geosearch(keyspace: Keyspace, argv: Argv) -> Reply:
+    search = Search(lookup_zset(keyspace, argv[1]), argv)
+    search.read_clauses(2, False)
+    return search.run(keyspace)
+
+
+@command(arity=-8, flags=WRITE | DENYOOM | COMPUTED, group="geo",
+         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 2, 1))))  # fmt: skip
+def geosearchstore(keyspace: Keyspace, argv: Argv) -> Reply:
+    search = Search(lookup_zset(keyspace, argv[2]), argv)
+    search.target = argv[1]
+    search.read_clauses(3, True)
+    return search.run(keyspace)
+
+
+def _around_place(keyspace: Keyspace, argv: Argv, may_store: bool) -> Reply:
+    search = Search(lookup_zset(keyspace, argv[1]), argv)
+    search.read_place(2)
+    search.read_radius(4)
+    search.read_options(6, may_store)
+    return search.run(keyspace)
+
+
+def _around_member(keyspace: Keyspace, argv: Argv, may_store: bool) -> Reply:
+    """Run GEORADIUSBYMEMBER, which does not check the radius if the key is missing."""
+    search = Search(lookup_zset(keyspace, argv[1]), argv)
+    search.read_member(2)
+    if search.zset is None:
+        search.width = 0.0
+    else:
+        search.read_radius(3)
+    search.read_options(5, may_store)
+    return search.run(keyspace)

@@ -1,0 +1,1 @@
+"""HyperLogLog commands, with Redis' sparse and dense encodings."""

@@ -1,0 +1,1 @@
+"""Replies of COMMAND and HELP, built from the command declarations."""

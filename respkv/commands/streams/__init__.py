@@ -1,0 +1,1 @@
+"""Stream commands: entries, reads, consumer groups and pending entries."""

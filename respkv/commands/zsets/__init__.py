@@ -1,0 +1,1 @@
+"""Sorted set commands: updates, ranges, pops and set algebra."""

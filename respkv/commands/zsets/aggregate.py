@@ -1,0 +1,237 @@
+"""Computes ZUNION, ZINTER, ZDIFF and their relatives, and reads their arguments."""
+
+from array import array
+from collections.abc import Callable
+from math import copysign, isnan
+from typing import Final
+
+from respkv.commands.arguments import parse_int64, parse_natural
+from respkv.commands.common.scores import parse_score
+from respkv.commands.table import Argv
+from respkv.errors import BadSyntax, CommandError, NotAFloat, WrongType
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.indexed_set import Members
+from respkv.keyspace.types.set import Set
+from respkv.keyspace.types.values import Value
+from respkv.keyspace.types.zset import ZSet
+
+EXACT_MAX: Final = float(1 << 53)  # whole numbers up to this one are added without rounding
+
+
+class Operation:
+    """`numkeys key... [option...]` from argv[position] on; the options depend on the command.
+
+    Raises:
+        CommandError: the arguments are malformed, or a key holds neither a sorted set nor a set.
+    """
+
+    def __init__(self, keyspace: Keyspace, argv: Argv, position: int) -> None:
+        keys_count = parse_int64(argv[position])
+        if keys_count < 1:
+            name = argv[0].lower()
+            raise CommandError(b"ERR at least 1 input key is needed for '%b' command" % name)
+        options = position + 1 + keys_count
+        if options > len(argv):
+            raise BadSyntax
+        self.sources: list[Source] = [
+            source_of(keyspace.lookup(key)) for key in argv[position + 1 : options]
+        ]
+        self.aggregate: Callable[[float, float], float] = _sum
+        self.adds: bool = True
+        self.with_scores: bool = False
+        self.limit: int = 0
+        self._parse(argv, options)
+
+    def union(self) -> dict[bytes, float]:
+        """Return the members of all sources together."""
+        aggregate = self.aggregate
+        result: dict[bytes, float] = {}
+        for source in self.smallest_first():
+            entries = zip(source.members.items, source.weighted_all(), strict=True)
+            times = source.times
+            if times > 1:
+                for member, score in entries:
+                    known = result.get(member)
+                    if known is None:
+                        result[member] = add_times(score, score, times - 1)
+                    else:
+                        result[member] = add_times(known, score, times)
+                continue
+            if not result:
+                result = dict(entries)
+                continue
+            for member, score in entries:
+                known = result.get(member)
+                result[member] = score if known is None else aggregate(known, score)
+        return result
+
+    def intersection(self) -> dict[bytes, float]:
+        """Return the members that all sources have; with a limit, at most so many."""
+        aggregate = self.aggregate
+        smallest, *others = self.smallest_first()
+        result: dict[bytes, float] = {}
+        for position, member in enumerate(smallest.members.items):
+            score = smallest.weighted(position)
+            if isnan(score):
+                score = 0.0
+            if smallest.times > 1:
+                score = add_times(score, smallest.weighted(position), smallest.times - 1)
+            for source in others:
+                other = source.members.positions.get(member, -1)
+                if other < 0:
+                    break
+                if source.times > 1:
+                    score = add_times(score, source.weighted(other), source.times)
+                else:
+                    score = aggregate(score, source.weighted(other))
+            else:
+                result[member] = score
+                if len(result) == self.limit:
+                    break
+        return result
+
+    def difference(self) -> dict[bytes, float]:
+        """Return the members of the first source that no other source has."""
+        first, *others = self.first_and_others()
+        result: dict[bytes, float] = {}
+        for position, member in enumerate(first.members.items):
+            for source in others:
+                if member in source.members.positions:
+                    break
+            else:
+                result[member] = first.weighted(position)
+        return result
+
+    def sizes(self) -> list[int]:
+        """Return how many members each source has."""
+        return list(map(_size, self.sources))
+
+    def smallest_first(self, together: bool = False) -> list["Source"]:
+        """Return the sources in the order in which Redis adds their scores.
+
+        A source that is named several times appears once, and `times` says how often its scores are
+        added. Other sources added in between may change a sum's last digit, so only adjacent ones
+        are merged. With `together`, as for replies, all of them are.
+        """
+        merged: list[Source] = []
+        known: dict[tuple[int, float, float], Source] = {}
+        for source in sorted(self.sources, key=_size):
+            what = (id(source.members), source.weight, copysign(1.0, source.weight))
+            same = known.get(what)
+            if same is None or (self.adds and not together and merged[-1] is not same):
+                known[what] = source
+                merged.append(source)
+            elif self.adds:
+                same.times += 1
+        return merged
+
+    def first_and_others(self) -> list["Source"]:
+        """Return the first source, and each other source once."""
+        others = {id(source.members): source for source in self.sources[1:]}
+        return [self.sources[0], *others.values()]
+
+    def _parse(self, argv: Argv, position: int) -> None:
+        name = argv[0].upper()
+        keys_count = len(self.sources)
+        counts = name == b"ZINTERCARD"
+        weighs = name in (b"ZUNION", b"ZINTER", b"ZUNIONSTORE", b"ZINTERSTORE")
+        replies = name in (b"ZUNION", b"ZINTER", b"ZDIFF")
+        while position < len(argv):
+            option = argv[position].upper()
+            following = len(argv) - position - 1
+            if option == b"WEIGHTS" and weighs and following >= keys_count:
+                for source in self.sources:
+                    position += 1
+                    source.weight = _parse_weight(argv[position])
+            elif option == b"AGGREGATE" and weighs and following:
+                position += 1
+                aggregate = AGGREGATES.get(argv[position].upper())
+                if aggregate is None:
+                    raise BadSyntax
+                self.aggregate = aggregate
+                self.adds = argv[position].upper() == b"SUM"
+            elif option == b"WITHSCORES" and replies:
+                self.with_scores = True
+            elif option == b"LIMIT" and counts and following:
+                position += 1
+                self.limit = parse_natural(argv[position], b"ERR LIMIT can't be negative")
+            else:
+                raise BadSyntax
+            position += 1
+
+
+class Source:
+    """One source: `scores[i]` is that of `members.items[i]`; members of a plain set have 1."""
+
+    def __init__(self, members: Members, scores: "array[float] | None") -> None:
+        self.members = members
+        self.scores = scores
+        self.weight: float = 1.0
+        self.times: int = 1
+
+    def weighted_all(self) -> list[float]:
+        """Return the scores of all members, times the weight; 0 in place of NaN."""
+        if self.scores is None:
+            return [self.weight] * len(self.members)
+        if self.weight == 1.0:
+            return self.scores.tolist()
+        weight = self.weight
+        return [0.0 if isnan(weight * score) else weight * score for score in self.scores]
+
+    def weighted(self, position: int) -> float:
+        """Return the score of the member at a position, times the weight; may be NaN."""
+        return self.weight if self.scores is None else self.weight * self.scores[position]
+
+
+def source_of(value: Value | None) -> Source:
+    """Return the source for a key's value.
+
+    Raises:
+        WrongType: the value is neither a sorted set nor a set.
+    """
+    if value is None:
+        return Source(Members(), None)
+    if isinstance(value, ZSet):
+        return Source(value.members, value.scores)
+    if isinstance(value, Set):
+        return Source(value.members, None)
+    raise WrongType
+
+
+def _size(source: Source) -> int:
+    return len(source.members.items)
+
+
+def _sum(one: float, other: float) -> float:
+    total = one + other
+    return 0.0 if isnan(total) else total
+
+
+def add_times(total: float, score: float, times: int) -> float:
+    """Return the result of adding a score `times` times, one after the other."""
+    if total.is_integer() and score.is_integer() and abs(total) + times * abs(score) <= EXACT_MAX:
+        return total + times * score
+    for _ in range(times):
+        before = total
+        total = _sum(total, score)
+        if total == before:
+            break
+    return total
+
+
+def _min(one: float, other: float) -> float:
+    return other if other < one else one
+
+
+def _max(one: float, other: float) -> float:
+    return other if other > one else one
+
+
+AGGREGATES: Final = {b"SUM": _sum, b"MIN": _min, b"MAX": _max}
+
+
+def _parse_weight(text: bytes) -> float:
+    try:
+        return parse_score(text)
+    except NotAFloat:
+        raise CommandError(b"ERR weight value is not a float") from None

@@ -1,0 +1,287 @@
+"""Sorted sets: members of a key with their scores and ranks."""
+
+from math import isnan
+from typing import Final
+
+from respkv.commands.common.random_picks import parse_picks, picks
+from respkv.commands.common.scan_options import scan_options
+from respkv.commands.common.scores import LexRange, Range, ScoreRange, parse_score, parse_scores
+from respkv.commands.table import DENYOOM, FAST, READONLY, VARIES, WRITE, Argv, command
+from respkv.errors import BadSyntax, CommandError, WrongType
+from respkv.keyspace.event_classes import GENERIC, SORTED_SET
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.indexed_set import BULK
+from respkv.keyspace.types.zset import ZSet
+from respkv.keyspace.types.zset_index import REMOVED_SINGLY
+from respkv.wire.digits import short_number
+from respkv.wire.reply import Pairs, Reply, format_double
+
+NX: Final = 1
+XX: Final = 2
+GT: Final = 4
+LT: Final = 8
+CH: Final = 16
+INCR: Final = 32
+_OPTIONS: Final = {b"NX": NX, b"XX": XX, b"GT": GT, b"LT": LT, b"CH": CH, b"INCR": INCR}
+
+
+@command(
+    arity=-4, flags=WRITE | DENYOOM | FAST, group="sorted-set", keys=(1, 1, 1), access="RW update"
+)
+def zadd(keyspace: Keyspace, argv: Argv) -> float | int | None:
+    if len(argv) == 4 and (short_number(argv[2]) >= 0 or argv[2].upper() not in _OPTIONS):
+        return _add_one(keyspace, argv[1], parse_score(argv[2]), argv[3])
+    return _add(keyspace, argv, 0)
+
+
+@command(arity=4, flags=WRITE | DENYOOM | FAST, group="sorted-set", keys=(1, 1, 1),
+         access="RW access update")  # fmt: skip
+def zincrby(keyspace: Keyspace, argv: Argv) -> float | int | None:
+    return _add(keyspace, argv, INCR)
+
+
+@command(arity=-3, flags=WRITE | FAST, group="sorted-set", keys=(1, 1, 1), access="RW delete")
+def zrem(keyspace: Keyspace, argv: Argv) -> int:
+    zset = lookup_zset(keyspace, argv[1])
+    if zset is None:
+        return 0
+    removed = 0
+    for member in argv[2:]:
+        if zset.remove(member):
+            removed += 1
+    if removed:
+        keyspace.shrunk(argv[1], zset, SORTED_SET, b"zrem")
+    return removed
+
+
+@command(arity=3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access")
+def zscore(keyspace: Keyspace, argv: Argv) -> float | None:
+    zset = lookup_zset(keyspace, argv[1])
+    return None if zset is None else zset.score(argv[2])
+
+
+@command(arity=-3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access")
+def zmscore(keyspace: Keyspace, argv: Argv) -> list[float | None]:
+    zset = lookup_zset(keyspace, argv[1])
+    if zset is None:
+        return [None] * (len(argv) - 2)
+    return [zset.score(member) for member in argv[2:]]
+
+
+@command(arity=2, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO")
+def zcard(keyspace: Keyspace, argv: Argv) -> int:
+    zset = lookup_zset(keyspace, argv[1])
+    return 0 if zset is None else len(zset)
+
+
+@command(arity=4, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access")
+def zcount(keyspace: Keyspace, argv: Argv) -> int:
+    return _count(keyspace, argv[1], ScoreRange(argv[2], argv[3]))
+
+
+@command(arity=4, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access")
+def zlexcount(keyspace: Keyspace, argv: Argv) -> int:
+    return _count(keyspace, argv[1], LexRange(argv[2], argv[3]))
+
+
+@command(arity=3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access")
+def zrank(keyspace: Keyspace, argv: Argv) -> int | None:
+    zset = lookup_zset(keyspace, argv[1])
+    rank = -1 if zset is None else zset.rank(argv[2])
+    return None if rank < 0 else rank
+
+
+@command(arity=3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access")
+def zrevrank(keyspace: Keyspace, argv: Argv) -> int | None:
+    zset = lookup_zset(keyspace, argv[1])
+    if zset is None:
+        return None
+    rank = zset.rank(argv[2])
+    return None if rank < 0 else len(zset) - 1 - rank
+
+
+def lookup_zset(keyspace: Keyspace, key: bytes) -> ZSet | None:
+    """Return the sorted set at `key`, None when there is none.
+
+    Raises:
+        WrongType: the key holds another type.
+    """
+    value = keyspace.lookup(key)
+    if value is None or isinstance(value, ZSet):
+        return value
+    raise WrongType
+
+
+def remove_ranks(
+    keyspace: Keyspace, key: bytes, zset: ZSet, start: int, stop: int, event: bytes
+) -> None:
+    """Remove the members of ranks start <= rank < stop; there must be some."""
+    removed = stop - start
+    left = len(zset) - removed
+    keyspace.notify(SORTED_SET, event, key)
+    if left == 0:
+        keyspace.delete(key)
+        keyspace.notify(GENERIC, b"del", key)
+    elif removed > REMOVED_SINGLY and left < 2 * removed and keyspace.semantics >= 2:
+        keyspace.set(
+            key, zset.without(start, stop), keeps_deadline=True
+        )  # the old one is freed in slices
+    else:
+        zset.remove_slice(start, stop)
+        keyspace.modified(key)
+
+
+def _add_one(keyspace: Keyspace, key: bytes, score: float, member: bytes) -> int:
+    """Run a ZADD of one member without options, which is the usual case."""
+    zset = lookup_zset(keyspace, key)
+    if zset is None:
+        zset = ZSet()
+        zset.set(member, score)
+        keyspace.set(key, zset)
+        keyspace.notify(SORTED_SET, b"zadd", key)
+        return 1
+    if zset.score(member) == score:
+        return 0
+    added = zset.set(member, score)
+    keyspace.modified(key)
+    keyspace.notify(SORTED_SET, b"zadd", key)
+    return 1 if added else 0
+
+
+def _add(keyspace: Keyspace, argv: Argv, flags: int) -> float | int | None:
+    """Run a ZADD; with INCR in `flags` a ZINCRBY."""
+    first = 2
+    while first < len(argv):
+        flag = _OPTIONS.get(argv[first].upper(), 0)
+        if not flag:
+            break
+        flags |= flag
+        first += 1
+    _check_options(flags, len(argv) - first)
+    scores = parse_scores(argv[first::2])
+    key = argv[1]
+    zset = lookup_zset(keyspace, key)
+    if flags & INCR:
+        return _increment(keyspace, key, zset, argv[first + 1], scores[0], flags)
+    if zset is None:
+        if flags & XX:
+            return 0
+        zset = ZSet()
+        keyspace.set(key, zset)
+    added = updated = 0
+    members = argv[first + 1 :: 2]
+    if not flags & XX and len(scores) >= BULK and zset.add_new(members, scores):
+        keyspace.modified(key)
+        keyspace.notify(SORTED_SET, b"zadd", key)
+        return len(members)
+    for member, score in zip(members, scores, strict=True):
+        old = zset.score(member)
+        if old is None:
+            if not flags & XX:
+                zset.set(member, score)
+                added += 1
+        elif score != old and _allowed(score, old, flags):
+            zset.set(member, score)
+            updated += 1
+    if added + updated:
+        keyspace.modified(key)
+        keyspace.notify(SORTED_SET, b"zadd", key)
+    return added + updated if flags & CH else added
+
+
+def _check_options(flags: int, rest: int) -> None:
+    if rest % 2 or not rest:
+        raise BadSyntax
+    if flags & NX and flags & XX:
+        raise CommandError(b"ERR XX and NX options at the same time are not compatible")
+    if (flags & NX and flags & (GT | LT)) or (flags & GT and flags & LT):
+        raise CommandError(b"ERR GT, LT, and/or NX options at the same time are not compatible")
+    if flags & INCR and rest > 2:
+        raise CommandError(b"ERR INCR option supports a single increment-element pair")
+
+
+def _allowed(score: float, old: float, flags: int) -> bool:
+    """Return whether the options allow a new score for an existing member."""
+    return not (flags & NX or (flags & GT and score <= old) or (flags & LT and score >= old))
+
+
+def _increment(
+    keyspace: Keyspace, key: bytes, zset: ZSet | None, member: bytes, score: float, flags: int
+) -> float | None:
+    """Add `score` to a member's score; return the sum, None if the options forbid it."""
+    old = None if zset is None else zset.score(member)
+    if old is None:
+        if flags & XX:
+            return None
+    else:
+        if flags & NX:
+            return None
+        score += old
+        if isnan(score):
+            raise CommandError(b"ERR resulting score is not a number (NaN)")
+        if not _allowed(score, old, flags):
+            return None
+        if score == old:
+            return score
+    if zset is None:
+        zset = ZSet()
+        keyspace.set(key, zset)
+    zset.set(member, score)
+    keyspace.modified(key)
+    keyspace.notify(SORTED_SET, b"zincr", key)
+    return score
+
+
+def _count(keyspace: Keyspace, key: bytes, wanted: Range) -> int:
+    zset = lookup_zset(keyspace, key)
+    if zset is None:
+        return 0
+    start, stop = wanted.ranks(zset)
+    return max(stop - start, 0)
+
+
+# Commands that return members of a sorted set without naming them: ZRANDMEMBER and ZSCAN.
+
+
+@command(
+    arity=-2, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access", tips=VARIES
+)
+def zrandmember(keyspace: Keyspace, argv: Argv) -> Reply:
+    key = argv[1]
+    if len(argv) == 2:
+        zset = lookup_zset(keyspace, key)
+        if zset is None:
+            return None
+        return zset.members.items[keyspace.chance().below(len(zset))]
+    count, with_scores = parse_picks(argv[2:], b"WITHSCORES")
+    zset = lookup_zset(keyspace, key)
+    if zset is None or count == 0:
+        return []
+    if count >= len(zset):  # all of them, from the highest score down
+        picked = zset.order.members(0, len(zset), reverse=True)
+        if not with_scores:
+            return picked
+        return Pairs(picked, zset.order.scores(0, len(zset), reverse=True))
+    return picks(keyspace.chance(), count, zset.members.items, zset.scores if with_scores else None)
+
+
+@command(
+    arity=-3, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access", tips=VARIES
+)
+def zscan(keyspace: Keyspace, argv: Argv) -> Reply:
+    options = scan_options(argv)
+    zset = lookup_zset(keyspace, argv[1])
+    if zset is None:
+        return [b"0", []]
+    options.parse(argv, 3)
+    if zset.encoding(keyspace.limits) == b"listpack":
+        members, scores = zset.order.members(0, len(zset)), zset.order.scores(0, len(zset))
+        return options.shown_with_values(0, members, list(scores), _listpack_score)
+    return options.reply_with_values(zset.members, zset.scores, format_double)
+
+
+def _listpack_score(score: float) -> bytes:
+    """Return a score as ZSCAN shows it for a listpack: whole numbers with all their digits."""
+    if abs(score) < 1 << 62 and score.is_integer():
+        return b"%d" % int(score)
+    return format_double(score)

@@ -1,0 +1,128 @@
+"""Commands that remove the members with the lowest or highest scores, now or when there are any."""
+
+from respkv.commands.arguments import parse_natural
+from respkv.commands.common.blocking import (
+    NOT_SERVED,
+    first_served,
+    parse_timeout,
+    serve_or_park,
+    serves,
+)
+from respkv.commands.common.mpop import ManyPop
+from respkv.commands.key_specs import KeySpec
+from respkv.commands.table import BLOCKING, FAST, NOSCRIPT, WRITE, Argv, command
+from respkv.commands.zsets.basic import lookup_zset, remove_ranks
+from respkv.errors import BadSyntax
+from respkv.keyspace.event_classes import SORTED_SET
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.zset import ZSet
+from respkv.keyspace.types.zset_index import REMOVED_SINGLY
+from respkv.wire.reply import NULL_ARRAY, Pairs, Reply
+
+
+@command(
+    arity=-2, flags=WRITE | FAST, group="sorted-set", keys=(1, 1, 1), access="RW access delete"
+)
+def zpopmin(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _pop(keyspace, argv, lowest=True)
+
+
+@command(
+    arity=-2, flags=WRITE | FAST, group="sorted-set", keys=(1, 1, 1), access="RW access delete"
+)
+def zpopmax(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _pop(keyspace, argv, lowest=False)
+
+
+@command(arity=-4, flags=WRITE, group="sorted-set",
+         specs=(KeySpec("RW access delete", (1, 0, 1), counted=True),))  # fmt: skip
+def zmpop(keyspace: Keyspace, argv: Argv) -> Reply:
+    wanted = ManyPop(argv, 1, b"MIN", b"MAX")
+    reply = first_served(wanted.keys, lambda key: _pop_many(keyspace, wanted, key))
+    return NULL_ARRAY if reply is NOT_SERVED else reply
+
+
+@command(arity=-3, flags=WRITE | NOSCRIPT | BLOCKING | FAST, group="sorted-set", keys=(1, -2, 1),
+         access="RW access delete")  # fmt: skip
+def bzpopmin(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _pop_or_wait(keyspace, argv)
+
+
+@command(arity=-3, flags=WRITE | NOSCRIPT | BLOCKING | FAST, group="sorted-set", keys=(1, -2, 1),
+         access="RW access delete")  # fmt: skip
+def bzpopmax(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _pop_or_wait(keyspace, argv)
+
+
+@command(arity=-5, flags=WRITE | BLOCKING, group="sorted-set",
+         specs=(KeySpec("RW access delete", (2, 0, 1), counted=True),))  # fmt: skip
+def bzmpop(keyspace: Keyspace, argv: Argv) -> Reply:
+    wanted = ManyPop(argv, 2, b"MIN", b"MAX")
+    timeout_ms = parse_timeout(argv[1])
+    return serve_or_park(
+        keyspace, argv, wanted.keys, timeout_ms, lambda key: _pop_many(keyspace, wanted, key)
+    )
+
+
+@serves("BZPOPMIN", "BZPOPMAX", type_name="zset")
+def _serve_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
+    zset = lookup_zset(keyspace, key)
+    if zset is None:
+        return NOT_SERVED
+    lowest = argv[0].upper() == b"BZPOPMIN"
+    score, member = zset.pop_some(1, lowest)[0]
+    keyspace.shrunk(key, zset, SORTED_SET, _event(lowest))
+    return [key, member, score]
+
+
+@serves("BZMPOP", type_name="zset")
+def _serve_many_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
+    return _pop_many(keyspace, ManyPop(argv, 2, b"MIN", b"MAX"), key)
+
+
+def _pop_or_wait(keyspace: Keyspace, argv: Argv) -> Reply:
+    timeout_ms = parse_timeout(argv[-1])
+    return serve_or_park(
+        keyspace, argv, argv[1:-1], timeout_ms, lambda key: _serve_pop(keyspace, argv, key)
+    )
+
+
+def _pop_many(keyspace: Keyspace, wanted: ManyPop, key: bytes) -> Reply:
+    zset = lookup_zset(keyspace, key)
+    if zset is None:
+        return NOT_SERVED
+    popped = _pop_some(keyspace, key, zset, wanted.count, wanted.from_first)
+    return [key, [[*each] for each in zip(popped.items, popped.values, strict=True)]]
+
+
+def _event(lowest: bool) -> bytes:
+    return b"zpopmin" if lowest else b"zpopmax"
+
+
+def _pop_some(keyspace: Keyspace, key: bytes, zset: ZSet, count: int, lowest: bool) -> Pairs:
+    """Remove at most `count` members at one end; return them with scores, outermost first."""
+    if count <= REMOVED_SINGLY or keyspace.semantics < 2:
+        popped = zset.pop_some(count, lowest)
+        keyspace.shrunk(key, zset, SORTED_SET, _event(lowest))
+        return Pairs([member for _, member in popped], [score for score, _ in popped])
+    end = min(count, len(zset)) if lowest else len(zset)
+    start = 0 if lowest else max(end - count, 0)
+    order = zset.order
+    members = order.members(start, end, reverse=not lowest)
+    scores = order.scores(start, end, reverse=not lowest)
+    remove_ranks(keyspace, key, zset, start, end, _event(lowest))
+    return Pairs(members, scores)
+
+
+def _pop(keyspace: Keyspace, argv: Argv, lowest: bool) -> Reply:
+    if len(argv) > 3:
+        raise BadSyntax
+    count = parse_natural(argv[2]) if len(argv) == 3 else 1
+    zset = lookup_zset(keyspace, argv[1])
+    if zset is None or count == 0:
+        return []
+    if len(argv) == 3:
+        return _pop_some(keyspace, argv[1], zset, count, lowest)
+    score, member = zset.pop_some(1, lowest)[0]
+    keyspace.shrunk(argv[1], zset, SORTED_SET, _event(lowest))
+    return [member, score]

@@ -1,0 +1,196 @@
+"""Ranges of sorted sets, by rank, score or text: read, stored and removed."""
+
+from typing import Final
+
+from respkv.commands.arguments import parse_int64
+from respkv.commands.common.scores import LexRange, Range, RankRange, ScoreRange
+from respkv.commands.key_specs import KeySpec
+from respkv.commands.table import DENYOOM, READONLY, WEIGHED, WRITE, Argv, command
+from respkv.commands.zsets.basic import lookup_zset, remove_ranks
+from respkv.errors import BadSyntax, CommandError
+from respkv.keyspace.event_classes import GENERIC, SORTED_SET
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.zset import ZSet, zset_of
+from respkv.keyspace.types.zset_index import Entry
+from respkv.wire.reply import Pairs, Reply
+
+# How a range is given; for ZRANGE it is ANY, and options decide.
+ANY: Final = 0
+RANK: Final = 1
+SCORE: Final = 2
+LEX: Final = 3
+
+
+@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access")
+def zrange(keyspace: Keyspace, argv: Argv) -> Reply:
+    return RangeOptions(argv, 1, ANY).reply(keyspace, argv[1])
+
+
+@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access")
+def zrevrange(keyspace: Keyspace, argv: Argv) -> Reply:
+    return RangeOptions(argv, 1, RANK, backwards=True).reply(keyspace, argv[1])
+
+
+@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access")
+def zrangebyscore(keyspace: Keyspace, argv: Argv) -> Reply:
+    return RangeOptions(argv, 1, SCORE).reply(keyspace, argv[1])
+
+
+@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access")
+def zrevrangebyscore(keyspace: Keyspace, argv: Argv) -> Reply:
+    return RangeOptions(argv, 1, SCORE, backwards=True).reply(keyspace, argv[1])
+
+
+@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access")
+def zrangebylex(keyspace: Keyspace, argv: Argv) -> Reply:
+    return RangeOptions(argv, 1, LEX).reply(keyspace, argv[1])
+
+
+@command(arity=-4, flags=READONLY, group="sorted-set", keys=(1, 1, 1), access="RO access")
+def zrevrangebylex(keyspace: Keyspace, argv: Argv) -> Reply:
+    return RangeOptions(argv, 1, LEX, backwards=True).reply(keyspace, argv[1])
+
+
+@command(arity=-5, flags=WRITE | DENYOOM | WEIGHED, group="sorted-set",
+         specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 2, 1))))  # fmt: skip
+def zrangestore(keyspace: Keyspace, argv: Argv) -> int:
+    entries = RangeOptions(argv, 2, ANY, store=True).entries(keyspace, argv[2])
+    if not entries:
+        if keyspace.delete(argv[1]):
+            keyspace.notify(GENERIC, b"del", argv[1])
+        return 0
+    members = [member for _, member in entries]
+    keyspace.set(argv[1], zset_of(members, [score for score, _ in entries]))
+    keyspace.notify(SORTED_SET, b"zrangestore", argv[1])
+    return len(entries)
+
+
+@command(arity=4, flags=WRITE, group="sorted-set", keys=(1, 1, 1), access="RW delete")
+def zremrangebyrank(keyspace: Keyspace, argv: Argv) -> int:
+    return _remove(
+        keyspace, argv[1], RankRange(argv[2], argv[3], reverse=False), b"zremrangebyrank"
+    )
+
+
+@command(arity=4, flags=WRITE, group="sorted-set", keys=(1, 1, 1), access="RW delete")
+def zremrangebyscore(keyspace: Keyspace, argv: Argv) -> int:
+    return _remove(keyspace, argv[1], ScoreRange(argv[2], argv[3]), b"zremrangebyscore")
+
+
+@command(arity=4, flags=WRITE, group="sorted-set", keys=(1, 1, 1), access="RW delete")
+def zremrangebylex(keyspace: Keyspace, argv: Argv) -> int:
+    return _remove(keyspace, argv[1], LexRange(argv[2], argv[3]), b"zremrangebylex")
+
+
+class RangeOptions:
+    """The arguments after the source key, argv[source]: both ends of the range, then options.
+
+    Most commands fix `kind` and direction (`backwards`); ZRANGE (ANY) has options for them.
+
+    Raises:
+        CommandError: an option or an end of the range is wrong.
+    """
+
+    def __init__(
+        self, argv: Argv, source: int, kind: int, backwards: bool = False, store: bool = False
+    ) -> None:
+        self.with_scores: bool = False
+        self.reverse: bool = backwards
+        self.offset: int = 0
+        self.limit: int = -1
+        self.kind: int = kind
+        self._parse(argv, source + 3, store)
+        if self.kind == ANY:
+            self.kind = RANK
+        if self.limit != -1 and self.kind == RANK:
+            raise CommandError(
+                b"ERR syntax error, LIMIT is only supported in combination with either BYSCORE or "
+                b"BYLEX"
+            )
+        if self.with_scores and self.kind == LEX:
+            raise CommandError(
+                b"ERR syntax error, WITHSCORES not supported in combination with BYLEX"
+            )
+        first, last = argv[source + 1], argv[source + 2]
+        self.range: Range = self._range(first, last)
+
+    def entries(self, keyspace: Keyspace, key: bytes) -> list[Entry]:
+        """Return the members of the sorted set at `key` that are in the range, as ordered."""
+        zset = lookup_zset(keyspace, key)
+        if zset is None:
+            return []
+        start, stop = self._ranks(keyspace, zset)
+        return zset.order.slice(start, stop, self.reverse) if start < stop else []
+
+    def reply(self, keyspace: Keyspace, key: bytes) -> Reply:
+        """Return these members as the command's reply."""
+        zset = lookup_zset(keyspace, key)
+        if zset is None:
+            return []
+        start, stop = self._ranks(keyspace, zset)
+        if start >= stop:
+            return []
+        members = zset.order.members(start, stop, self.reverse)
+        if not self.with_scores:
+            return members
+        return Pairs(members, zset.order.scores(start, stop, self.reverse))
+
+    def _ranks(self, keyspace: Keyspace, zset: ZSet) -> tuple[int, int]:
+        start, stop = _ranks(keyspace, zset, self.range)
+        if self.kind != RANK:
+            if self.offset < 0:
+                return 0, 0
+            if self.reverse:
+                stop -= self.offset
+                start = start if self.limit < 0 else max(start, stop - self.limit)
+            else:
+                start += self.offset
+                stop = stop if self.limit < 0 else min(stop, start + self.limit)
+        return start, stop
+
+    def _parse(self, argv: Argv, position: int, store: bool) -> None:
+        any_kind = self.kind == ANY
+        any_direction = any_kind
+        while position < len(argv):
+            option = argv[position].upper()
+            if option == b"WITHSCORES" and not store:
+                self.with_scores = True
+            elif option == b"LIMIT" and position + 2 < len(argv):
+                self.offset = parse_int64(argv[position + 1])
+                self.limit = parse_int64(argv[position + 2])
+                position += 2
+            elif option == b"REV" and any_direction:
+                self.reverse = True
+                any_direction = False
+            elif option in (b"BYSCORE", b"BYLEX") and any_kind:
+                self.kind = SCORE if option == b"BYSCORE" else LEX
+                any_kind = False
+            else:
+                raise BadSyntax
+            position += 1
+
+    def _range(self, first: bytes, last: bytes) -> Range:
+        if self.kind == RANK:
+            return RankRange(first, last, self.reverse)
+        if self.reverse:
+            first, last = last, first
+        if self.kind == SCORE:
+            return ScoreRange(first, last)
+        return LexRange(first, last, self.reverse)
+
+
+def _remove(keyspace: Keyspace, key: bytes, wanted: Range, event: bytes) -> int:
+    zset = lookup_zset(keyspace, key)
+    if zset is None:
+        return 0
+    start, stop = _ranks(keyspace, zset, wanted)
+    if start >= stop:
+        return 0
+    remove_ranks(keyspace, key, zset, start, stop, event)
+    return stop - start
+
+
+def _ranks(keyspace: Keyspace, zset: ZSet, wanted: Range) -> tuple[int, int]:
+    if keyspace.semantics < 4 and isinstance(wanted, LexRange):
+        return wanted.ranks_of_equal_scores(zset)
+    return wanted.ranks(zset)

@@ -1,0 +1,168 @@
+"""Parameters of Redis 7.0 that do nothing here: checked as Redis does, kept and reported.
+
+A line has the name, the kind (with its choices or its range), `=` and the default. They were
+checked against CONFIG GET and CONFIG SET of redis-server 7.0.15
+(tests/node/test_config_parameters.py).
+"""
+
+from collections.abc import Callable
+from typing import Any, Final
+
+from respkv.config import parsers, unsupported_directives
+from respkv.config.option import Option
+
+_MUTABLE: Final = """
+    dbfilename dump-file = dump.rdb
+    acl-pubsub-default one-of allchannels|resetchannels = resetchannels
+    active-defrag-cycle-max number 1 99 = 25
+    active-defrag-cycle-min number 1 99 = 1
+    active-defrag-ignore-bytes size 1 max = 104857600
+    active-defrag-max-scan-fields number 1 max = 1000
+    active-defrag-threshold-lower number 0 1000 = 10
+    active-defrag-threshold-upper number 0 1000 = 100
+    active-expire-effort number 1 10 = 1
+    activedefrag yes-no = no
+    activerehashing yes-no = yes
+    aof-disable-auto-gc yes-no = no
+    aof-load-truncated yes-no = yes
+    aof-rewrite-incremental-fsync yes-no = yes
+    aof-timestamp-enabled yes-no = no
+    aof-use-rdb-preamble yes-no = yes
+    auto-aof-rewrite-min-size size 0 max = 67108864
+    auto-aof-rewrite-percentage number 0 int32 = 100
+    bind-source-addr text = ""
+    cluster-allow-pubsubshard-when-down yes-no = yes
+    cluster-allow-reads-when-down yes-no = no
+    cluster-allow-replica-migration yes-no = yes
+    cluster-link-sendbuf-limit size 0 18446744073709551615 = 0
+    cluster-migration-barrier number 0 int32 = 1
+    cluster-node-timeout number 0 max = 15000
+    cluster-replica-no-failover yes-no = no
+    cluster-replica-validity-factor number 0 int32 = 10
+    cluster-require-full-coverage yes-no = yes
+    crash-log-enabled yes-no = yes
+    crash-memcheck-enabled yes-no = yes
+    dynamic-hz yes-no = yes
+    hll-sparse-max-bytes size 0 max = 3000
+    hz frequency = 10
+    ignore-warnings text = ""
+    jemalloc-bg-thread yes-no = yes
+    lazyfree-lazy-eviction yes-no = no
+    lazyfree-lazy-expire yes-no = no
+    lazyfree-lazy-server-del yes-no = no
+    lazyfree-lazy-user-del yes-no = no
+    lazyfree-lazy-user-flush yes-no = no
+    list-compress-depth number 0 int32 = 0
+    list-max-listpack-size number int32-min int32 = -2
+    masterauth bytes = ""
+    masteruser text = ""
+    maxmemory-clients size-or-percent = 0
+    maxmemory-eviction-tenacity number 0 100 = 10
+    min-replicas-max-lag number 0 int32 = 10
+    min-replicas-to-write number 0 int32 = 0
+    no-appendfsync-on-rewrite yes-no = no
+    oom-score-adj one-of no|yes|relative|absolute = no
+    oom-score-adj-values scores = "0 200 800"
+    proc-title-template title = "{title} {listen-addr} {server-mode}"
+    propagation-error-behavior one-of ignore|panic|panic-on-replicas = ignore
+    rdb-del-sync-files yes-no = no
+    rdb-save-incremental-fsync yes-no = yes
+    rdbcompression yes-no = yes
+    repl-backlog-size backlog = 1048576
+    repl-backlog-ttl number 0 max = 3600
+    repl-disable-tcp-nodelay yes-no = no
+    repl-diskless-load one-of disabled|on-empty-db|swapdb = disabled
+    repl-diskless-sync yes-no = yes
+    repl-diskless-sync-delay number 0 int32 = 5
+    repl-diskless-sync-max-replicas number 0 int32 = 0
+    repl-ping-replica-period number 1 int32 = 10
+    repl-timeout number 1 int32 = 60
+    replica-announce-ip text = ""
+    replica-announce-port number 0 65535 = 0
+    replica-announced yes-no = yes
+    replica-ignore-disk-write-errors yes-no = no
+    replica-ignore-maxmemory yes-no = yes
+    replica-lazy-flush yes-no = no
+    replica-priority number 0 int32 = 100
+    replica-read-only yes-no = yes
+    replica-serve-stale-data yes-no = yes
+    sanitize-dump-payload one-of no|yes|clients = no
+    shutdown-on-sigint shutdown = default
+    shutdown-on-sigterm shutdown = default
+    shutdown-timeout number 0 int32 = 10
+    stop-writes-on-bgsave-error yes-no = yes
+    stream-node-max-bytes size 0 max = 4096
+    stream-node-max-entries number 0 max = 100
+    tls-session-cache-size number 0 int32 = 20480
+    tls-session-cache-timeout number 0 int32 = 300
+    tls-session-caching yes-no = yes
+"""
+
+_IMMUTABLE: Final = """
+    always-show-logo yes-no = no
+    aof_rewrite_cpulist text = ""
+    appenddirname log-directory = appendonlydir
+    appendfilename log-file = appendonly.aof
+    bgsave_cpulist text = ""
+    bio_cpulist text = ""
+    cluster-config-file text = nodes.conf
+    disable-thp yes-no = yes
+    enable-module-command one-of no|yes|local = no
+    enable-protected-configs one-of no|yes|local = no
+    io-threads number 1 128 = 1
+    io-threads-do-reads yes-no = no
+    rdbchecksum yes-no = yes
+    replicaof no-leader = ""
+    server_cpulist text = ""
+    set-proc-title yes-no = yes
+    socket-mark-id number 0 4294967295 = 0
+    syslog-enabled yes-no = no
+    syslog-facility one-of user|local0|local1|local2|local3|local4|local5|local6|local7 = local0
+    syslog-ident text = redis
+"""
+
+_KINDS: Final[dict[str, Callable[[str], Any]]] = {
+    "text": parsers.plain,
+    "bytes": str,
+    "dump-file": parsers.base_name("dbfilename", "filename", may_be_empty=True),
+    "log-directory": parsers.base_name("appenddirname", "dirname"),
+    "log-file": parsers.base_name("appendfilename", "filename"),
+    "yes-no": parsers.yes_no,
+    "no-leader": unsupported_directives.no_leader,
+    "shutdown": parsers.shutdown_options,
+    "size-or-percent": parsers.size_or_percent,
+    "scores": parsers.three_scores,
+    "title": parsers.title_template,
+    "frequency": parsers.frequency,
+    "backlog": parsers.at_least(16_384, parsers.size(1, parsers.INT64_MAX)),
+}
+_OF_MANY_WORDS: Final = ("no-leader", "scores", "shutdown")
+_BOUNDS: Final = {
+    "max": parsers.INT64_MAX,
+    "int32": parsers.INT32_MAX,
+    "int32-min": parsers.INT32_MIN,
+}
+
+
+def _kind(words: list[str]) -> Callable[[str], Any]:
+    name, arguments = words[0], words[1:]
+    if name == "one-of":
+        return parsers.one_of(*arguments[0].split("|"))
+    if name in ("number", "size"):
+        low, high = [_BOUNDS[word] if word in _BOUNDS else int(word) for word in arguments]
+        return parsers.number(low, high) if name == "number" else parsers.size(low, high)
+    return _KINDS[name]
+
+
+def kept_options() -> list[Option]:
+    """Return the parameters as options; none has a text for --help."""
+    options = []
+    for lines, mutable in ((_MUTABLE, True), (_IMMUTABLE, False)):
+        for line in lines.strip().splitlines():
+            words, default = line.split(" = ")
+            name, *kind = words.split()
+            many = kind[0] in _OF_MANY_WORDS
+            options.append(
+                Option(name, default.strip('"'), _kind(kind), mutable, "", is_kept=True, many=many)
+            )
+    return options

@@ -1,0 +1,1 @@
+"""ASGI middleware: authentication, request limits and the fast path for keys."""

@@ -1,0 +1,1 @@
+"""The HTTP routes: keys, commands, status, metrics, membership and the dashboard."""

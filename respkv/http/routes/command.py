@@ -1,0 +1,76 @@
+"""`POST /command`: any Redis command."""
+
+from typing import Any, Final
+
+from fastapi import APIRouter
+from starlette.requests import Request
+from starlette.responses import Response
+
+from respkv.http.backend import commands
+from respkv.http.json_values import from_base64, reply
+from respkv.http.offload import aside
+from respkv.http.problems import Problem
+from respkv.http.routes.common import (
+    JSON,
+    PlainRoute,
+    answer,
+    body,
+    json_of,
+    nodes_of,
+    options_of,
+    problems,
+)
+
+router = APIRouter(route_class=PlainRoute, tags=["commands"])
+
+_ARGUMENT: Final = {
+    "anyOf": [
+        {"type": "string"},
+        {"type": "number"},
+        {
+            "type": "object",
+            "required": ["base64"],
+            "properties": {"base64": {"type": "string", "format": "byte"}},
+            "additionalProperties": False,
+        },
+    ]
+}
+
+
+@router.post(
+    "/command",
+    summary="Run a Redis command",
+    responses={
+        200: answer("The reply", {"result": 42}),
+        **problems(400, 401, 403, 413, 415, 429, 503, 504),
+    },
+    openapi_extra={
+        "requestBody": body(
+            {"type": "array", "minItems": 1, "items": _ARGUMENT},
+            {
+                "add a field to a hash": ["HSET", "users:7", "name", "Ada"],
+                "the three best": ["ZRANGE", "scores", 0, 2, "REV", "WITHSCORES"],
+                "an argument of bytes": ["SET", "blob", {"base64": "/wD/"}],
+            },
+        )
+    },
+)
+async def run_command(request: Request) -> Response:
+    """Run a command wherever its keys are, and return `{"result": ...}`.
+
+    Bytes that are no text stand as `{"base64": "..."}`, in arguments and replies. What needs a
+    connection of its own is refused: SUBSCRIBE, MULTI, BLPOP and the like.
+    """
+    options_of(request)
+    words = commands.words_of(await json_of(request), _from_object)
+    told = await commands.run(nodes_of(request), words)
+    return Response(await aside(reply, told), media_type=JSON)
+
+
+def _from_object(argument: Any) -> bytes:
+    if isinstance(argument, dict) and argument.keys() == {"base64"}:
+        try:
+            return from_base64(argument["base64"])
+        except ValueError as error:
+            raise Problem(400, str(error)) from None
+    raise Problem(400, 'An argument is a text, a number or {"base64": "..."}')

@@ -1,0 +1,198 @@
+"""What takes time, who is connected, and which keys are large, over all nodes that answer."""
+
+import asyncio
+from typing import Any, Final
+
+from fastapi import APIRouter, Request
+from typing_extensions import TypedDict  # pydantic reads that of `typing` from Python 3.12 on
+
+from respkv.cluster.client_ids import may_be_of
+from respkv.cluster.info_parser import fields_told, parts_of
+from respkv.http.backend.client import CLIENT_NAME, NOT_REACHED, Nodes
+from respkv.http.backend.collector import OWN_CALLS
+from respkv.http.backend.overview import NodeRow
+from respkv.http.json_values import text_or_base64
+from respkv.http.problems import Problem, unavailable
+
+ANSWER_SECONDS: Final = 3.0  # of a node; one that takes longer is left out
+SAMPLE: Final = 200  # keys of each node
+SCANS: Final = 8
+AT_ONCE: Final = 8  # questions to a node
+KEYS_MAX: Final = 50  # of them are returned
+
+router = APIRouter(prefix="/diagnose", tags=["diagnose"])
+
+
+class CommandRow(TypedDict):
+    """What a command has cost since the nodes started."""
+
+    command: str
+    calls: int
+    failed: int
+    mean_ms: float
+    total_ms: float
+
+
+class ClientRow(TypedDict):
+    """A connection; `node` is the id of the node that has it."""
+
+    node: str
+    id: int
+    name: str
+    address: str
+    command: str  # the last
+    idle_seconds: int
+    age_seconds: int
+
+
+class KeyRow(TypedDict):
+    """A key and the memory it takes; one that is no text is {"base64": ...}."""
+
+    key: str | dict[str, str]
+    type: str
+    memory_bytes: int
+
+
+class Sample(TypedDict):
+    """The largest of some keys; `cursor` leads to others, and is empty once all were seen."""
+
+    seen: int
+    keys: list[KeyRow]
+    cursor: str
+
+
+@router.get("/commands")
+async def commands(request: Request) -> list[CommandRow]:
+    """What each command has cost on all nodes, the slowest first."""
+    names = ("calls", "usec", "failed_calls", "rejected_calls")  # the last are not among the first
+    sums: dict[str, list[int]] = {}
+    for _, info in await _ask_all(request, "INFO", "commandstats"):
+        for name, value in fields_told(info.decode()).items():
+            command = name.removeprefix("cmdstat_")
+            if command not in OWN_CALLS:
+                parts = parts_of(value)
+                before = sums.get(command, [0] * len(names))
+                more = [int(parts[each]) for each in names]
+                sums[command] = [sum(both) for both in zip(before, more, strict=True)]
+    rows = [
+        CommandRow(
+            command=command.replace("|", " ").upper(),
+            calls=calls + rejected,
+            failed=failed + rejected,
+            mean_ms=usec / calls / 1000,
+            total_ms=usec / 1000,
+        )
+        for command, (calls, usec, failed, rejected) in sums.items()
+        if calls
+    ]
+    return sorted(rows, key=lambda row: -row["mean_ms"])
+
+
+@router.get("/clients")
+async def clients(request: Request) -> list[ClientRow]:
+    """Who is connected, but for processes like this one; by node in the order in which they came."""
+    rows = []
+    for node, listed in await _ask_all(request, "CLIENT", "LIST"):
+        for line in listed.decode(errors="replace").splitlines():
+            fields = dict(field.partition("=")[::2] for field in line.split(" "))
+            if fields["name"] != CLIENT_NAME and may_be_of(int(fields["id"]), node["id"]):
+                rows.append(
+                    ClientRow(
+                        node=node["id"],
+                        id=int(fields["id"]),
+                        name=fields["name"],
+                        address=fields["addr"],
+                        command=fields["cmd"].replace("|", " ").upper(),
+                        idle_seconds=int(fields["idle"]),
+                        age_seconds=int(fields["age"]),
+                    )
+                )
+    return sorted(rows, key=lambda row: (row["node"], row["id"]))
+
+
+@router.delete("/clients/{node}/{client}")
+async def close_client(request: Request, node: str, client: int) -> dict[str, int]:
+    """Close a client's connection with a node, named by its id."""
+    for row in await _nodes_up(request):
+        if row["id"] == node:
+            nodes: Nodes = request.app.state.nodes
+            try:
+                closed = await nodes.ask_node(
+                    row["host"], row["port"], "CLIENT", "KILL", "ID", client
+                )
+            except NOT_REACHED as error:
+                raise unavailable(str(error)) from None
+            if closed:
+                return {"closed": closed}
+            raise Problem(404, "This client has gone already")
+    raise Problem(404, "No node of this id answers: GET /overview lists them")
+
+
+@router.get("/keys")
+async def keys(request: Request, cursor: str = "") -> Sample:
+    """The largest among some hundred keys; `cursor` of the last answer goes on from there."""
+    nodes = {row["id"]: row for row in await _nodes_up(request)}
+    begins = dict(part.partition(":")[::2] for part in cursor.split(",") if part)
+    if not all(at.isdecimal() for at in begins.values()):
+        raise Problem(400, "cursor: leave it out, or send that of the last answer")
+    found = await asyncio.gather(
+        *(
+            _largest(request, node, begins.get(node_id, "0"))
+            for node_id, node in nodes.items()
+            if node_id in begins or not begins
+        )
+    )
+    rows = sorted((row for _, some in found for row in some), key=lambda row: -row["memory_bytes"])
+    following = ",".join(begin for begin, _ in found if begin)
+    return Sample(seen=len(rows), keys=rows[:KEYS_MAX], cursor=following)
+
+
+async def _largest(request: Request, node: NodeRow, begin: str) -> tuple[str, list[KeyRow]]:
+    """Return where a node's next keys begin, empty at their end, and what some keys take."""
+    names: list[bytes] = []
+    for _ in range(SCANS):  # each ends with the partition it is in
+        reply = await _ask(request, node, "SCAN", begin, "COUNT", SAMPLE)
+        if reply is None:
+            return "", []
+        begin = reply[0].decode()
+        names += reply[1]
+        if begin == "0" or len(names) >= SAMPLE:
+            break
+    rows: list[KeyRow] = []
+    left = iter(names)
+
+    async def weigh() -> None:
+        for name in left:
+            kind = await _ask(request, node, "TYPE", name)
+            size = await _ask(request, node, "MEMORY", "USAGE", name)
+            if kind and size:  # else it has just gone
+                key = text_or_base64(name)
+                rows.append(KeyRow(key=key, type=kind.decode(), memory_bytes=size))
+
+    await asyncio.gather(*(weigh() for _ in range(AT_ONCE)))
+    return "" if begin == "0" else f"{node['id']}:{begin}", rows
+
+
+async def _nodes_up(request: Request) -> list[NodeRow]:
+    overview = await request.app.state.collector.latest()
+    return [row for row in overview["nodes"] if row["up"]]
+
+
+async def _ask(request: Request, node: NodeRow, *argv: bytes | str | int) -> Any:
+    """Return a node's reply, None when it refuses or gives none in time."""
+    nodes: Nodes = request.app.state.nodes
+    return await nodes.ask_in_time(ANSWER_SECONDS, node["host"], node["port"], *argv)
+
+
+async def _ask_all(request: Request, *argv: bytes | str | int) -> list[tuple[NodeRow, Any]]:
+    """Return the replies of the nodes that answer.
+
+    Raises:
+        Problem: none does.
+    """
+    rows = await _nodes_up(request)
+    replies = await asyncio.gather(*(_ask(request, row, *argv) for row in rows))
+    answered = [(row, reply) for row, reply in zip(rows, replies, strict=True) if reply is not None]
+    if not answered:
+        raise unavailable("No node answers")
+    return answered

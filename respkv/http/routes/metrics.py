@@ -1,0 +1,312 @@
+"""`GET /metrics`: the node that this process belongs to, as Prometheus reads it.
+
+Series have the names that redis_exporter gives them, so that dashboards and alerts made for it go on
+working. What only respkv has is called `respkv_*`.
+"""
+
+import time
+from typing import Final
+
+from fastapi import APIRouter, Request
+from fastapi.responses import PlainTextResponse
+
+from respkv.cluster.info_parser import fields_told, partitions_told, parts_of
+from respkv.http.backend.client import Nodes
+
+router = APIRouter(tags=["monitoring"])
+
+ANSWER_SECONDS: Final = 5.0  # less than Prometheus waits
+CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
+
+# Fields of INFO and CLUSTER INFO, and how redis_exporter calls them behind "redis_".
+GAUGES: Final = {
+    "uptime_in_seconds": "uptime_in_seconds",
+    "process_id": "process_id",
+    "hz": "hz",
+    "configured_hz": "configured_hz",
+    "connected_clients": "connected_clients",
+    "blocked_clients": "blocked_clients",
+    "maxclients": "max_clients",
+    "tracking_clients": "tracking_clients",
+    "clients_in_timeout_table": "clients_in_timeout_table",
+    "used_memory": "memory_used_bytes",
+    "used_memory_rss": "memory_used_rss_bytes",
+    "used_memory_peak": "memory_used_peak_bytes",
+    "used_memory_lua": "memory_used_lua_bytes",
+    "used_memory_vm_eval": "memory_used_vm_eval_bytes",
+    "used_memory_scripts_eval": "memory_used_scripts_eval_bytes",
+    "used_memory_scripts": "memory_used_scripts_bytes",
+    "number_of_cached_scripts": "number_of_cached_scripts",
+    "total_system_memory": "total_system_memory_bytes",
+    "maxmemory": "memory_max_bytes",
+    "mem_fragmentation_ratio": "mem_fragmentation_ratio",
+    "lazyfree_pending_objects": "lazyfree_pending_objects",
+    "loading": "loading_dump_file",
+    "async_loading": "async_loading",
+    "rdb_changes_since_last_save": "rdb_changes_since_last_save",
+    "rdb_bgsave_in_progress": "rdb_bgsave_in_progress",
+    "rdb_last_save_time": "rdb_last_save_timestamp_seconds",
+    "rdb_last_bgsave_status": "rdb_last_bgsave_status",
+    "rdb_last_bgsave_time_sec": "rdb_last_bgsave_duration_sec",
+    "rdb_current_bgsave_time_sec": "rdb_current_bgsave_duration_sec",
+    "rdb_saves": "rdb_saves_total",
+    "aof_enabled": "aof_enabled",
+    "aof_rewrite_in_progress": "aof_rewrite_in_progress",
+    "aof_rewrite_scheduled": "aof_rewrite_scheduled",
+    "aof_last_write_status": "aof_last_write_status",
+    "aof_current_size": "aof_current_size_bytes",
+    "pubsub_channels": "pubsub_channels",
+    "pubsub_patterns": "pubsub_patterns",
+    "pubsubshard_channels": "pubsubshard_channels",
+    "tracking_total_keys": "tracking_total_keys",
+    "tracking_total_items": "tracking_total_items",
+    "tracking_total_prefixes": "tracking_total_prefixes",
+    "connected_slaves": "connected_slaves",
+    "master_repl_offset": "master_repl_offset",
+    "repl_backlog_size": "replication_backlog_bytes",
+    "repl_backlog_active": "repl_backlog_is_active",
+    "cluster_enabled": "cluster_enabled",
+    "cluster_state": "cluster_state",
+    "cluster_slots_assigned": "cluster_slots_assigned",
+    "cluster_slots_ok": "cluster_slots_ok",
+    "cluster_slots_pfail": "cluster_slots_pfail",
+    "cluster_slots_fail": "cluster_slots_fail",
+    "cluster_known_nodes": "cluster_known_nodes",
+    "cluster_size": "cluster_size",
+    "cluster_current_epoch": "cluster_current_epoch",
+    "cluster_my_epoch": "cluster_my_epoch",
+    "cluster_stats_messages_sent": "cluster_messages_sent_total",
+    "cluster_stats_messages_received": "cluster_messages_received_total",
+}
+COUNTERS: Final = {
+    "total_connections_received": "connections_received_total",
+    "total_commands_processed": "commands_processed_total",
+    "rejected_connections": "rejected_connections_total",
+    "total_net_input_bytes": "net_input_bytes_total",
+    "total_net_output_bytes": "net_output_bytes_total",
+    "expired_keys": "expired_keys_total",
+    "evicted_keys": "evicted_keys_total",
+    "evicted_clients": "evicted_clients_total",
+    "keyspace_hits": "keyspace_hits_total",
+    "keyspace_misses": "keyspace_misses_total",
+    "used_cpu_sys": "cpu_sys_seconds_total",
+    "used_cpu_user": "cpu_user_seconds_total",
+    "used_cpu_sys_children": "cpu_sys_children_seconds_total",
+    "used_cpu_user_children": "cpu_user_children_seconds_total",
+    "total_error_replies": "total_error_replies",
+}
+STATES: Final = {"ok": "1", "err": "0", "fail": "0"}
+
+# Fields of INFO, and how they are called here: the type, the name behind "respkv_", the meaning.
+OWN: Final = {
+    "partitions": ("gauge", "partitions", "Partitions that the node votes in"),
+    "partitions_led": ("gauge", "partitions_led", "Partitions that the node leads"),
+    "term": ("gauge", "raft_term", "The highest term of its partitions"),
+    "elections_started": ("counter", "raft_elections_total", "Elections that the node started"),
+    "transfers": ("counter", "raft_transfers_total", "Partitions that it handed to another leader"),
+    "commit_index": ("gauge", "raft_commit_index", "Entries committed, over its partitions"),
+    "applied_index": ("gauge", "raft_applied_index", "Entries applied, over its partitions"),
+    "snapshot_index": ("gauge", "snapshot_index", "Entries that its snapshots hold"),
+    "syncs": ("counter", "syncs_total", "Syncs of the log"),
+    "sync_seconds": ("counter", "sync_seconds_total", "Time that they took"),
+    "writes_waited": ("counter", "writes_waited_total", "Commands answered with a log entry"),
+    "write_wait_seconds": ("counter", "write_wait_seconds_total", "Time from arrival to answer"),
+    "reads_waited": ("counter", "reads_waited_total", "Reads answered once a majority had said"),
+    "read_wait_seconds": ("counter", "read_wait_seconds_total", "Time from arrival to answer"),
+    "ready": ("gauge", "ready", "1 while the node serves clients"),
+    "alarms": ("gauge", "alarms", "Conditions of the node that need an operator"),
+    "aof_current_size": ("gauge", "log_bytes", "Size of the log"),
+    "lease_reads": ("counter", "lease_reads_total", "Reads that asked no other node"),
+    "peer_queue_bytes": ("gauge", "peer_queue_bytes", "What waits to be sent to the slowest peer"),
+    "publications_sent": ("counter", "publications_sent_total", "Messages sent to other nodes"),
+    "publications_received": (
+        "counter",
+        "publications_received_total",
+        "Messages that came from other nodes",
+    ),
+    "publications_dropped": (
+        "counter",
+        "publications_dropped_total",
+        "Messages lost as a peer was too slow",
+    ),
+    "respkv_unknown_outcomes": (
+        "counter",
+        "unknown_outcomes_total",
+        "Connections closed as nobody knew if a command had been done",
+    ),
+    "respkv_internal_errors": ("counter", "internal_errors_total", "Commands that met a bug"),
+    "tls_server_cert_expires_in_seconds": (
+        "gauge",
+        "tls_server_certificate_seconds",
+        "Time until tls-cert-file expires",
+    ),
+    "tls_ca_cert_expires_in_seconds": (
+        "gauge",
+        "tls_ca_certificate_seconds",
+        "Time until tls-ca-cert-file expires",
+    ),
+    "respkv_pending_bytes": ("gauge", "pending_bytes", "Writes that are not committed yet"),
+}
+
+
+class Page:
+    """Series by their names, as text."""
+
+    def __init__(self) -> None:
+        self._series: dict[str, list[str]] = {}
+
+    def add(self, kind: str, name: str, value: str | float, meaning: str, **labels: str) -> None:
+        """Add one value; `kind` is Prometheus' name for its type."""
+        if name not in self._series:
+            self._series[name] = [f"# HELP {name} {meaning}", f"# TYPE {name} {kind}"]
+        shown = ",".join([f'{label}="{_escaped(text)}"' for label, text in labels.items()])
+        self._series[name].append(f"{name}{{{shown}}} {value}" if shown else f"{name} {value}")
+
+    def text(self) -> str:
+        """Return the page."""
+        return "".join([line + "\n" for lines in self._series.values() for line in lines])
+
+
+def _escaped(text: str) -> str:
+    return text.replace("\\", r"\\").replace('"', r"\"").replace("\n", r"\n")
+
+
+@router.get("/metrics", response_class=PlainTextResponse)
+async def metrics(request: Request) -> PlainTextResponse:
+    """The node's figures for Prometheus: redis_exporter's names, and `respkv_*`."""
+    nodes: Nodes = request.app.state.nodes
+    page = Page()
+    began = time.monotonic()
+    info = await _ask(nodes, "INFO", "all")
+    up = "Whether the node answers"
+    page.add("gauge", "redis_up", int(info is not None), up)
+    if info is not None:
+        fields = fields_told(info)
+        if fields.get("cluster_enabled") == "1":
+            fields.update(fields_told(await _ask(nodes, "CLUSTER", "INFO") or ""))
+        _add_redis(page, fields)
+        await _add_slow(page, nodes)
+        _add_own(page, fields, info)
+    page.add(
+        "gauge",
+        "redis_exporter_last_scrape_duration_seconds",
+        round(time.monotonic() - began, 6),
+        "Time that it took to ask the node",
+    )
+    return PlainTextResponse(page.text(), media_type=CONTENT_TYPE)
+
+
+async def _ask(nodes: Nodes, *argv: str) -> str | None:
+    reply: bytes | None = await nodes.ask_in_time(ANSWER_SECONDS, nodes.host, nodes.port, *argv)
+    return None if reply is None else reply.decode(errors="replace")
+
+
+async def _add_slow(page: Page, nodes: Nodes) -> None:
+    """Add what SLOWLOG has."""
+    length, latest = [
+        await nodes.ask_in_time(ANSWER_SECONDS, nodes.host, nodes.port, "SLOWLOG", *words)
+        for words in (("LEN",), ("GET", "1"))
+    ]
+    number, _, microseconds, *_ = latest[0] if latest else (0, 0, 0)
+    page.add("gauge", "redis_slowlog_length", length or 0, "Commands in the slow log")
+    page.add("gauge", "redis_slowlog_last_id", number, "Number of the last of them")
+    page.add(
+        "gauge",
+        "redis_last_slow_execution_duration_seconds",
+        microseconds / 1e6,
+        "How long it took",
+    )
+
+
+def _add_redis(page: Page, fields: dict[str, str]) -> None:
+    """Add what redis_exporter tells of any Redis server."""
+    for kind, names in (("gauge", GAUGES), ("counter", COUNTERS)):
+        for field, name in names.items():
+            if field in fields:
+                value = STATES.get(fields[field], fields[field])
+                page.add(kind, f"redis_{name}", value, f"{field} of INFO")
+    started = int(time.time()) - int(fields["uptime_in_seconds"])
+    page.add("gauge", "redis_start_time_seconds", started, "When the server started")
+    about = (
+        "role redis_version redis_build_id redis_mode os maxmemory_policy tcp_port run_id "
+        "process_id master_replid"
+    )
+    labels = {name: fields.get(name, "") for name in about.split()}
+    page.add("gauge", "redis_instance_info", 1, "About the server", **labels)
+    fields.setdefault("db0", "keys=0,expires=0,avg_ttl=0")
+    for field, text in fields.items():
+        if field.startswith("cmdstat_"):
+            _add_command(page, field.removeprefix("cmdstat_"), parts_of(text))
+        elif field.startswith("latency_percentiles_usec_"):
+            name = field.removeprefix("latency_percentiles_usec_")
+            for percentile, microseconds in parts_of(text).items():
+                page.add(
+                    "summary",
+                    "redis_latency_percentiles_usec",
+                    microseconds,
+                    "Time within which so many calls were done",
+                    cmd=name,
+                    quantile=f"{float(percentile[1:]) / 100:g}",
+                )
+        elif field.startswith("errorstat_"):
+            name = field.removeprefix("errorstat_")
+            count = parts_of(text)["count"]
+            page.add("counter", "redis_errors_total", count, "Error replies by name", err=name)
+        elif field.startswith("db") and field[2:].isdigit():
+            parts = parts_of(text)
+            page.add("gauge", "redis_db_keys", parts["keys"], "Keys", db=field)
+            page.add("gauge", "redis_db_keys_expiring", parts["expires"], "With a TTL", db=field)
+        elif field.startswith("slave") and field[5:].isdigit():
+            parts = parts_of(text)
+            peer = {f"slave_{name}": parts[name] for name in ("ip", "port", "state")}
+            behind = "Seconds that a follower is behind"
+            page.add("gauge", "redis_connected_slave_lag_seconds", parts["lag"], behind, **peer)
+            holds = "Entries that a follower holds"
+            page.add("gauge", "redis_connected_slave_offset_bytes", parts["offset"], holds, **peer)
+
+
+def _add_command(page: Page, name: str, parts: dict[str, str]) -> None:
+    for series, value, meaning in (
+        ("total", parts["calls"], "Calls"),
+        ("duration_seconds_total", int(parts["usec"]) / 1e6, "Time that calls took"),
+        ("rejected_calls_total", parts["rejected_calls"], "Calls refused before they ran"),
+        ("failed_calls_total", parts["failed_calls"], "Calls that answered an error"),
+    ):
+        page.add("counter", f"redis_commands_{series}", value, meaning, cmd=name)
+
+
+def _add_own(page: Page, fields: dict[str, str], info: str) -> None:
+    """Add what only respkv has."""
+    version = fields.get("respkv_version", "")
+    page.add("gauge", "respkv_info", 1, "About the server", version=version)
+    for field, (kind, name, meaning) in OWN.items():
+        if field in fields:
+            page.add(kind, f"respkv_{name}", fields[field], meaning)
+    partitions = partitions_told(info)
+    headless = sum([row["leader"] == 0 for row in partitions])
+    page.add(
+        "gauge",
+        "respkv_partitions_without_leader",
+        headless,
+        "Partitions of the node whose leader it does not know",
+    )
+    for row in partitions:
+        page.add(
+            "gauge",
+            "respkv_partition_leader",
+            int(row["role"] == "leader"),
+            "Whether the node leads a partition",
+            partition=str(row["partition"]),
+        )
+    for field, text in fields.items():
+        if field.startswith("follower_"):
+            peer = _name_of(fields, field.removeprefix("follower_"))
+            parts = parts_of(text)
+            lacks, heard = "Entries that a follower lacks", "Seconds since a follower was heard"
+            page.add("gauge", "respkv_raft_lag_entries", parts["lag_entries"], lacks, peer=peer)
+            page.add("gauge", "respkv_raft_lag_seconds", parts["lag_seconds"], heard, peer=peer)
+
+
+def _name_of(fields: dict[str, str], number: str) -> str:
+    """Return the id of the node with this number in the log."""
+    return parts_of(fields.get(f"node{number}", "")).get("id", number)

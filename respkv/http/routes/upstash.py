@@ -1,0 +1,211 @@
+"""`/upstash`: Redis commands as Upstash's REST interface has them, for its client libraries.
+
+https://upstash.com/docs/redis/features/restapi says what they send and expect.
+"""
+
+import json
+from collections.abc import Callable, Coroutine
+from typing import Any, Final
+from urllib.parse import parse_qsl
+
+from fastapi import APIRouter
+from redis.exceptions import ResponseError
+from starlette.requests import Request
+from starlette.responses import Response
+
+from respkv.http.backend import commands as any_command
+from respkv.http.json_values import dumps, upstash_answer
+from respkv.http.offload import aside
+from respkv.http.problems import Problem, refused, text_of
+from respkv.http.routes.common import (
+    JSON,
+    PlainRoute,
+    answer,
+    body,
+    nodes_of,
+    option,
+    parsed,
+    segments_of,
+)
+
+COMMANDS_MAX: Final = 10_000  # of one pipeline
+
+
+class UpstashRoute(PlainRoute):
+    """Tells of errors as Upstash does: {"error": "..."}."""
+
+    def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
+        """Return what answers a request."""
+
+        async def handle(request: Request) -> Response:
+            in_base64 = request.headers.get("upstash-encoding") == "base64"
+            try:
+                told = await aside(upstash_answer, await self.endpoint(request), in_base64)
+                return Response(told, media_type=JSON)
+            except ResponseError as error:
+                return _refusal(text_of(error), refused(error).status)
+            except Problem as problem:
+                return _refusal(problem.detail, problem.status, problem.headers)
+
+        return handle
+
+
+router = APIRouter(prefix="/upstash", route_class=UpstashRoute, tags=["upstash"])
+
+_ERRORS: Final[dict[int | str, dict[str, Any]]] = {
+    status: {
+        "description": description,
+        "content": {
+            JSON: {"example": {"error": "ERR wrong number of arguments for 'get' command"}}
+        },
+    }
+    for status, description in {
+        400: "The command is refused",
+        401: "The token is not the password",
+        503: "Nothing was done: try again",
+        504: "It may or may not have been done",
+    }.items()
+}
+_COMMAND: Final = {"type": "array", "minItems": 1, "items": {}}
+_COMMANDS: Final = {"type": "array", "items": _COMMAND}
+_ENCODING: Final = option(
+    "Upstash-Encoding",
+    "`base64`: texts of the reply come in base64",
+    {"type": "string"},
+    "header",
+)
+
+
+@router.post(
+    "",
+    summary="Run a command",
+    responses={200: answer("The reply", {"result": "OK"}), **_ERRORS},
+    openapi_extra={
+        "parameters": [_ENCODING],
+        "requestBody": body(_COMMAND, {"SET": ["SET", "greeting", "hello", "EX", 60]}),
+    },
+)
+async def run_command(request: Request) -> Any:
+    """What `@upstash/redis` and `upstash-redis` send for a single command."""
+    words = any_command.words_of(parsed(await request.body()), _from_object)
+    return await _result(request, words)
+
+
+router.post("/", include_in_schema=False)(run_command)
+
+
+@router.post(
+    "/pipeline",
+    summary="Run many commands",
+    responses={
+        200: answer("A reply for each", [{"result": "OK"}, {"error": "ERR syntax error"}]),
+        **_ERRORS,
+    },
+    openapi_extra={
+        "parameters": [_ENCODING],
+        "requestBody": body(_COMMANDS, {"two": [["SET", "a", 1], ["INCR", "a"]]}),
+    },
+)
+async def run_pipeline(request: Request) -> Any:
+    """Each succeeds or fails by itself, and others may come between them."""
+    nodes = nodes_of(request)
+
+    async def run(words: list[bytes]) -> dict[str, Any]:
+        try:
+            return {"result": await any_command.run(nodes, words)}
+        except ResponseError as error:
+            return {"error": text_of(error)}
+        except Problem as problem:
+            return {"error": problem.detail}
+
+    return await any_command.run_all(await _commands(request), run)
+
+
+@router.post(
+    "/multi-exec",
+    summary="Run a transaction",
+    responses={200: answer("A reply for each", [{"result": "OK"}, {"result": 2}]), **_ERRORS},
+    openapi_extra={
+        "parameters": [_ENCODING],
+        "requestBody": body(_COMMANDS, {"two": [["SET", "a", 1], ["INCR", "a"]]}),
+    },
+)
+async def run_transaction(request: Request) -> Any:
+    """All are done, and nothing of others comes between them.
+
+    In a cluster their keys have to be in one slot: give them a common part in braces, `{user:7}:name`.
+    """
+    commands = await _commands(request)
+    replies = await nodes_of(request).transaction(commands) if commands else []
+    return [
+        {"error": text_of(reply)} if isinstance(reply, Exception) else {"result": reply}
+        for reply in replies
+    ]
+
+
+async def run_path(request: Request) -> Any:
+    """Run the command that the path spells; a body and the query are further arguments.
+
+    It asks for the header `Authorization: Bearer`, with any token if there is no password: no link or
+    picture on a page can send that.
+    """
+    if not request.headers.get("authorization", "").lower().startswith("bearer "):
+        raise Problem(401, "Send Authorization: Bearer TOKEN; any token if there is no password")
+    words: list[Any] = [_Raw(word) for word in segments_of(request)]
+    data = await request.body()
+    if data:
+        words.append(_Raw(data))
+    query = request.scope["query_string"].decode("latin-1")
+    for name, value in parse_qsl(query, True, encoding="latin-1"):
+        words += [_Raw(part.encode("latin-1")) for part in (name, value) if part]
+    return await _result(request, any_command.words_of(words, bytes))
+
+
+for method in ("GET", "POST"):
+    router.add_api_route(
+        "/{command:rest}",
+        run_path,
+        methods=[method],
+        summary="Run the command that the path spells",
+        responses={200: answer("The reply", {"result": "hello"}), **_ERRORS},
+        operation_id=f"run_path_{method.lower()}",
+        openapi_extra={
+            "parameters": [
+                option(
+                    "command",
+                    "The command and its arguments, separated by slashes",
+                    {"type": "string"},
+                    "path",
+                    required=True,
+                    example="get/greeting",
+                ),
+                _ENCODING,
+            ]
+        },
+    )
+
+
+class _Raw(bytes):
+    """An argument that is taken as it is."""
+
+
+def _from_object(argument: Any) -> bytes:
+    """Return what Upstash stores for an object: its JSON."""
+    return dumps(argument).encode() if argument is not None else b"null"
+
+
+async def _commands(request: Request) -> list[list[bytes]]:
+    commands = parsed(await request.body())
+    if not isinstance(commands, list):
+        raise Problem(400, 'Send an array of commands, such as [["GET", "a"], ["GET", "b"]]')
+    if len(commands) > COMMANDS_MAX:
+        raise Problem(400, f"Send {COMMANDS_MAX:,} commands at most, and the rest in others")
+    return [any_command.words_of(command, _from_object) for command in commands]
+
+
+async def _result(request: Request, words: list[bytes]) -> dict[str, Any]:
+    return {"result": await any_command.run(nodes_of(request), words)}
+
+
+def _refusal(error: str, status: int, headers: dict[str, str] | None = None) -> Response:
+    return Response(json.dumps({"error": error}), status, headers, JSON)

@@ -1,0 +1,1 @@
+"""State that all partitions share: ACL users and function libraries."""

@@ -1,0 +1,159 @@
+"""Frees what FLUSHALL and DEL dropped, in slices, so that the event loop never stops for long.
+
+Releasing the last reference of a million objects takes 100 ms and more.
+"""
+
+from ctypes import byref, c_int, c_ssize_t, c_void_p, py_object, pythonapi
+from typing import Final
+
+from respkv.keyspace.database import Database
+from respkv.keyspace.key_index import Positions
+from respkv.keyspace.strings.long_string import Block, LongString
+from respkv.keyspace.types.values import Container, Value
+
+ELEMENTS_AT_ONCE: Final = 64  # smaller containers are freed at once
+BLOCK_ITEMS: Final = 40  # freeing a block of a long string takes as long as so many elements
+
+
+class Garbage:
+    """Dropped values, emptied a little at each `free_some`."""
+
+    def __init__(self) -> None:
+        self._keys: list[Positions] = []
+        self._values: list[dict[bytes, Value]] = []
+        self._dicts: list[dict[bytes, int]] = []
+        self._windows: list[dict[int, dict[bytes, None]]] = []
+        self._containers: list[Container] = []
+        self._texts: list[HugeText] = []
+        self._blocks: list[dict[int, Block]] = []
+
+    def add_value(self, value: Value) -> None:
+        """Take a value that no key holds any more."""
+        if isinstance(value, Container) and value.references() > ELEMENTS_AT_ONCE:
+            self._containers.append(value)
+        elif isinstance(value, bytes) and len(value) > HUGE_BYTES:
+            self._texts.append(HugeText(value))
+        elif isinstance(value, LongString):
+            self._blocks.append(value.blocks)
+            self.add_value(value.base)
+
+    def add_database(self, database: Database) -> None:
+        """Take a whole database that was replaced by an empty one."""
+        self._keys.append(database.positions)
+        self._values.append(database.values)
+        self._dicts.append(database.deadlines.by_key)
+        self._dicts.append(database.accesses)
+        self._dicts.append(database.grown_bytes)
+        self._windows.append(database.deadlines.take_buckets())
+
+    def free_some(self, items: int) -> bool:
+        """Drop about `items` references; return whether any are left."""
+        while items > 0:
+            if self._containers:
+                freed = self._containers[-1].free_some(items)
+                if freed == 0:
+                    self._containers.pop()
+                items -= freed + 1
+            elif self._texts:
+                if not self._texts[-1].free_some():
+                    self._texts.pop()
+                items = 0
+            elif self._blocks:
+                items -= self._free_blocks(items)
+            elif self._values:
+                items -= self._free_values(items)
+            elif self._keys:
+                freed = self._keys[-1].free_some(items)
+                if freed == 0:
+                    self._keys.pop()
+                items -= freed + 1
+            elif self._dicts:
+                items -= _pop_some(self._dicts, items)
+            elif self._windows:
+                items -= self._free_windows(items)
+            else:
+                return False
+        return True
+
+    def _free_values(self, items: int) -> int:
+        values = self._values[-1]
+        for freed in range(items):
+            if not values:
+                self._values.pop()
+                return freed + 1
+            self.add_value(values.popitem()[1])
+        return items
+
+    def _free_blocks(self, items: int) -> int:
+        blocks = self._blocks[-1]
+        for freed in range(0, items, BLOCK_ITEMS):
+            if not blocks:
+                self._blocks.pop()
+                return freed + 1
+            blocks.popitem()
+        return items
+
+    def _free_windows(self, items: int) -> int:
+        buckets = self._windows[-1]
+        if not buckets:
+            self._windows.pop()
+            return 1
+        window, bucket = buckets.popitem()
+        for freed in range(items):
+            if not bucket:
+                return freed + 1
+            bucket.popitem()
+        buckets[window] = bucket
+        return items
+
+
+def _pop_some(dicts: list[dict[bytes, int]], items: int) -> int:
+    entries = dicts[-1]
+    for freed in range(items):
+        if not entries:
+            dicts.pop()
+            return freed + 1
+        entries.popitem()
+    return items
+
+
+# Gives the memory of a huge text back to the system in steps.
+#
+# Releasing 512 MiB takes 50 to 110 ms, and Python releases a bytes object only as a whole. But
+# CPython can shorten one, as long as nothing else refers to it.
+
+HUGE_BYTES: Final = 16 << 20  # freeing a shorter text takes 3 ms at most
+
+_resize = pythonapi._PyBytes_Resize
+_resize.argtypes = [c_void_p, c_ssize_t]
+_resize.restype = c_int
+_keep = pythonapi.Py_IncRef
+_keep.argtypes = [py_object]
+_keep.restype = None
+_release = pythonapi.Py_DecRef
+_release.argtypes = [c_void_p]
+_release.restype = None
+
+
+class HugeText:
+    """A text that no key holds any more."""
+
+    def __init__(self, text: bytes) -> None:
+        _keep(text)  # kept by its address: a Python reference would be one too many
+        self._address = c_void_p(id(text))
+        self._size: int = len(text)
+
+    def free_some(self) -> bool:
+        """Free the last 16 MiB; return whether any are left.
+
+        If a reply or a long string still refers to the text, its last reference frees everything.
+        """
+        if self._size <= HUGE_BYTES:
+            _release(self._address)
+            return False
+        self._size -= HUGE_BYTES
+        try:
+            _resize(byref(self._address), self._size)
+        except SystemError:  # CPython has dropped our reference by now
+            return False
+        return True

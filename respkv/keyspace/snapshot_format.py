@@ -1,0 +1,224 @@
+"""How a keyspace is written: for snapshots, for transfers to a follower, and for the digest.
+
+A chunk is one kind byte and a body, little endian throughout:
+
+    header     H  version u16, log time u64, databases u32, counters u32, counter u64 each
+    strings    S  db u32, n u32, key length u32 each, value length u32 each, keys, values
+    container  C  db u32, type code u8, key length u32, key, the type's own form
+    deadlines  D  db u32, n u32, position u32 each, deadline u64 each
+    offset     O  Unix time minus log time, i64; missing when it is 0
+    waiters    W  see `respkv.keyspace.blocked`; missing when nobody waits
+    functions  F  see `respkv.keyspace.cluster_wide.functions`; missing where there has never been any
+    users      U  see `respkv.keyspace.cluster_wide.users`; missing where none was ever changed
+    text       T  the next text that stands in several places; see `respkv.keyspace.strings.packed`
+    long       L  db u32, key length u32, key, what `respkv.keyspace.strings.shared` writes of a string
+                  that was changed in place
+    part       +  what the next chunk begins with
+
+The last three are written only where needed, so other dumps keep their old form. Chunks of a
+database follow the order of its keys; deadlines follow the order of their buckets.
+"""
+
+from collections.abc import Iterator
+from hashlib import blake2b
+from struct import Struct, pack, unpack_from
+from typing import Final
+
+from respkv.errors import InvariantViolation
+from respkv.keyspace.database import Database
+from respkv.keyspace.strings.digests import TextHashes
+from respkv.keyspace.strings.long_string import LongString
+from respkv.keyspace.strings.packed import WHOLE, Packer, unpack_items
+from respkv.keyspace.strings.shared import SharedTexts, unpack_long
+from respkv.keyspace.types.memory_estimate import KEY_BYTES
+from respkv.keyspace.types.values import LOADERS, Container, Value
+
+VERSION: Final = 1
+CHUNK_BYTES: Final = 64 << 10
+CHUNK_DEADLINES: Final = CHUNK_BYTES // 12
+PART_BYTES: Final = 1 << 30  # of one chunk
+CHUNK_BYTES_MAX: Final = (1 << 32) - 1  # files with chunks have 32-bit sizes
+
+_HEADER: Final = Struct("<sHQII")
+_OFFSET: Final = Struct("<sq")
+_COUNTED: Final = Struct("<sII")
+_CONTAINER: Final = Struct("<sIBI")
+_LONG: Final = Struct("<sII")
+
+
+class Digest:
+    """A hash over the chunks of `digest_chunks`: equal exactly if the states are equal."""
+
+    def __init__(self) -> None:
+        self._hash = blake2b(digest_size=32)
+
+    def add(self, chunk: bytes) -> None:
+        """Take the next chunk."""
+        self._hash.update(b"%d\n" % len(chunk))
+        self._hash.update(chunk)
+
+    def value(self) -> bytes:
+        """Return the hash of all chunks added so far."""
+        return self._hash.digest()
+
+
+def header(now_ms: int, databases: int, counters: list[int]) -> bytes:
+    """Return the first chunk."""
+    count = len(counters)
+    return _HEADER.pack(b"H", VERSION, now_ms, databases, count) + pack(f"<{count}Q", *counters)
+
+
+def read_header(chunk: bytes) -> tuple[int, int, list[int]]:
+    """Return log time, the number of databases and the modification counters."""
+    if chunk[:1] != b"H":
+        raise InvariantViolation("a dump that does not begin with its header")
+    _, version, now_ms, databases, count = _HEADER.unpack_from(chunk)
+    if version != VERSION:
+        raise InvariantViolation(f"a dump of format {version}, which this version cannot read")
+    return now_ms, databases, list(unpack_from(f"<{count}Q", chunk, _HEADER.size))
+
+
+def clock_offset(offset_ms: int) -> bytes:
+    """Return the chunk for the clock offset."""
+    return _OFFSET.pack(b"O", offset_ms)
+
+
+def read_clock_offset(chunk: bytes) -> int:
+    """Return the offset that `clock_offset` wrote."""
+    offset_ms: int = _OFFSET.unpack(chunk)[1]
+    return offset_ms
+
+
+def database_chunks(db: int, database: Database, texts: SharedTexts | None) -> Iterator[bytes]:
+    """Return the chunks of one database; none when it is empty.
+
+    `texts` is None for semantics 3, whose nodes know neither shared texts nor parts of strings.
+    """
+    if texts is None:
+        for chunk in _chunks(db, database, WHOLE):
+            yield from in_parts(chunk, CHUNK_BYTES_MAX)
+        return
+    for chunk in _chunks(db, database, texts):
+        for text in texts.take_new():
+            yield from in_parts(b"T" + text, PART_BYTES)
+        yield from in_parts(chunk, PART_BYTES)
+
+
+def digest_chunks(db: int, database: Database, hashes: TextHashes) -> Iterator[bytes]:
+    """Return the chunks for a database's digest; equal content gives equal chunks."""
+    return _chunks(db, database, hashes)
+
+
+def in_parts(chunk: bytes, part_bytes: int) -> Iterator[bytes]:
+    """Return a chunk, cut into parts if it is longer than `part_bytes`."""
+    if len(chunk) <= part_bytes:
+        yield chunk
+        return
+    last = (len(chunk) - 1) // part_bytes * part_bytes
+    for at in range(0, last, part_bytes):
+        yield b"+" + chunk[at : at + part_bytes]
+    yield chunk[last:]
+
+
+def _chunks(db: int, database: Database, packer: Packer) -> Iterator[bytes]:
+    keys: list[bytes] = []
+    values: list[bytes | bytearray] = []
+    size = 0
+    value_of = database.values
+    for key in database.keys:
+        value = value_of[key]
+        if not isinstance(value, Container) and not packer.is_long(value):
+            keys.append(key)
+            values.append(bytes(value) if isinstance(value, LongString) else value)
+            size += len(key) + len(value) + 8
+            if size < CHUNK_BYTES:
+                continue
+        if keys:
+            yield _strings(db, keys, values, packer)
+            keys, values, size = [], [], 0
+        if isinstance(value, Container):
+            head = _CONTAINER.pack(b"C", db, value.type_code, len(key))
+            yield head + key + value.dump(packer)
+        elif packer.is_long(value):
+            yield _LONG.pack(b"L", db, len(key)) + key + packer.pack_long(value)
+    if keys:
+        yield _strings(db, keys, values, packer)
+    ordered = database.deadlines.in_order()
+    for start in range(0, len(ordered), CHUNK_DEADLINES):
+        yield _deadlines(db, ordered[start : start + CHUNK_DEADLINES], database)
+
+
+class Reader:
+    """Adds the content of the chunks after the header, which must come in order."""
+
+    def __init__(self, databases: list[Database]) -> None:
+        self._databases = databases
+        self._texts: list[bytes] = []
+        self._parts: list[bytes] = []
+
+    def join(self, chunk: bytes) -> bytes:
+        """Return a chunk joined with the parts before it; empty if this is one of those parts."""
+        if chunk[:1] == b"+":
+            self._parts.append(chunk[1:])
+            return b""
+        if self._parts:
+            self._parts.append(chunk)
+            chunk = b"".join(self._parts)
+            self._parts = []
+        return chunk
+
+    def read(self, chunk: bytes) -> None:
+        """Add the content of a whole chunk."""
+        kind = chunk[:1]
+        databases = self._databases
+        if kind == b"S":
+            _read_strings(chunk, databases, self._texts)
+        elif kind == b"C":
+            _, db, type_code, key_size = _CONTAINER.unpack_from(chunk)
+            start = _CONTAINER.size + key_size
+            value = LOADERS[type_code](chunk[start:], self._texts)
+            _append(databases[db], chunk[_CONTAINER.size : start], value)
+        elif kind == b"D":
+            _, db, count = _COUNTED.unpack_from(chunk)
+            database = databases[db]
+            positions = unpack_from(f"<{count}I", chunk, _COUNTED.size)
+            deadlines = list(unpack_from(f"<{count}Q", chunk, _COUNTED.size + 4 * count))
+            keys = database.keys
+            database.deadlines.restore([keys[position] for position in positions], deadlines)
+        elif kind == b"T":
+            self._texts.append(chunk[1:])
+        elif kind == b"L":
+            _, db, key_size = _LONG.unpack_from(chunk)
+            start = _LONG.size + key_size
+            long = unpack_long(chunk[start:], self._texts)
+            _append(databases[db], chunk[_LONG.size : start], long)
+        else:
+            raise InvariantViolation(f"a dump with a chunk of unknown kind {kind!r}")
+
+
+def _strings(db: int, keys: list[bytes], values: list[bytes | bytearray], packer: Packer) -> bytes:
+    return _COUNTED.pack(b"S", db, len(keys)) + packer.pack([*keys, *values])
+
+
+def _read_strings(chunk: bytes, databases: list[Database], texts: list[bytes]) -> None:
+    _, db, count = _COUNTED.unpack_from(chunk)
+    database = databases[db]
+    parts = unpack_items(chunk, _COUNTED.size, 2 * count, texts)
+    keys = parts[:count]
+    database.positions.extend(keys)
+    database.values.update(zip(keys, parts[count:], strict=True))
+    database.used_bytes += sum(map(len, parts)) + KEY_BYTES * count
+
+
+def _deadlines(db: int, keys: list[bytes], database: Database) -> bytes:
+    count = len(keys)
+    positions = list(map(database.positions.position, keys))
+    deadlines = [database.deadlines.by_key[key] for key in keys]
+    return _COUNTED.pack(b"D", db, count) + pack(f"<{count}I{count}Q", *positions, *deadlines)
+
+
+def _append(database: Database, key: bytes, value: Value) -> None:
+    database.positions.append(key)
+    database.values[key] = value
+    database.used_bytes += KEY_BYTES + len(key)
+    database.count(key, value)

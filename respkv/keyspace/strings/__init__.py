@@ -1,0 +1,1 @@
+"""Representations of string values: long, shared and packed strings."""

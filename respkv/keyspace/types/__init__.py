@@ -1,0 +1,1 @@
+"""The collection types: hashes, lists, sets, sorted sets and streams."""

@@ -1,0 +1,34 @@
+"""Up to which size Redis keeps a value in its compact encoding, as OBJECT ENCODING reports it.
+
+Our own layout does not depend on it: these are options of a node, not part of the state.
+"""
+
+from collections.abc import Callable
+from typing import Final
+
+
+class Limits:
+    """Redis' options of the same names; negative values and zero mean what they mean in Redis."""
+
+    def __init__(self) -> None:
+        self.hash_max_listpack_entries: int = 512
+        self.hash_max_listpack_value: int = 64
+        self.set_max_intset_entries: int = 512
+        self.zset_max_listpack_entries: int = 128
+        self.zset_max_listpack_value: int = 64
+        self.in_cluster: bool = False  # True: a script may use the keys of one slot only
+        self.refuses_huge: bool = False  # see `respkv.commands.cost`
+
+    def take(self, option: Callable[[str], int]) -> None:
+        """Read the current options; `option` returns the value for a name."""
+        self.hash_max_listpack_entries = option("hash-max-listpack-entries")
+        self.hash_max_listpack_value = option("hash-max-listpack-value")
+        self.set_max_intset_entries = option("set-max-intset-entries")
+        self.zset_max_listpack_entries = option("zset-max-listpack-entries")
+        self.zset_max_listpack_value = option("zset-max-listpack-value")
+        self.in_cluster = bool(option("cluster-enabled"))
+        self.refuses_huge = bool(option("refuse-huge-commands"))
+
+
+# For values that are stored: they must not depend on the options of one node.
+DEFAULT_LIMITS: Final = Limits()

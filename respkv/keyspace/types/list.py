@@ -1,0 +1,349 @@
+"""The list type."""
+
+from collections.abc import Iterator, Sequence
+from struct import pack, unpack_from
+from typing import ClassVar, Final
+
+from respkv.keyspace.strings.packed import AS_THEY_ARE, Packer, unpack_parts
+from respkv.keyspace.types.encoding_limits import Limits
+from respkv.keyspace.types.list_block import BLOCK_ITEMS, Block
+from respkv.keyspace.types.values import LOADERS, Container
+
+# Measured: an empty list, a block without its items, a bytes object with its slot in a block.
+LIST_BYTES: Final = 200
+BLOCK_BYTES: Final = 170
+LOOSE_ITEM_BYTES: Final = 48
+PART_ITEMS: Final = 32 * BLOCK_ITEMS
+
+
+class List(Container):
+    """Byte strings from left to right, in blocks; those between the two ends are packed.
+
+    No block is empty.
+    """
+
+    type_code: ClassVar[int] = 2
+    type_name: ClassVar[str] = "list"
+
+    def __init__(self, items: list[bytes] | None = None) -> None:
+        self.count: int = 0
+        self.payload_bytes: int = 0
+        self._blocks: list[Block] = []
+        self._packed_items: int = 0
+        if items:
+            self.push(items, left=False)
+
+    def __len__(self) -> int:
+        return self.count
+
+    # --- the ends ----------------------------------------------------------------------------
+
+    def push(self, items: list[bytes], left: bool) -> None:
+        """Add items at one end, one after the other."""
+        blocks = self._blocks
+        end = 0 if left else -1
+        start = 0
+        while start < len(items):
+            if not blocks or blocks[end].count == BLOCK_ITEMS:
+                if len(blocks) > 1:
+                    self._pack(blocks[end])
+                blocks.insert(0 if left else len(blocks), Block([]))
+            block = blocks[end]
+            loose = self._loose(block)
+            if len(items) == 1:
+                loose.insert(0 if left else len(loose), items[0])
+            elif left:
+                loose[:0] = items[start : start + BLOCK_ITEMS - block.count][::-1]
+            else:
+                loose += items[start : start + BLOCK_ITEMS - block.count]
+            start += len(loose) - block.count
+            block.count = len(loose)
+        self.count += len(items)
+        self.payload_bytes += len(items[0]) if len(items) == 1 else sum(map(len, items))
+
+    def pop(self, left: bool) -> bytes:
+        """Remove and return the item at one end; the list must not be empty."""
+        end = 0 if left else -1
+        block = self._blocks[end]
+        item = self._loose(block).pop(end)
+        block.count -= 1
+        if not block.count:
+            self._blocks.pop(end)
+        self.count -= 1
+        self.payload_bytes -= len(item)
+        return item
+
+    def pop_some(self, count: int, left: bool) -> list[bytes]:
+        """Remove and return at most `count` items of one end, the outermost first."""
+        end = 0 if left else -1
+        popped: list[bytes] = []
+        while len(popped) < count and self._blocks:
+            block = self._blocks[end]
+            loose = self._loose(block)
+            taken = min(count - len(popped), block.count)
+            if left:
+                popped += loose[:taken]
+                del loose[:taken]
+            else:
+                popped += loose[: -taken - 1 : -1]
+                del loose[-taken:]
+            block.count -= taken
+            if not block.count:
+                self._blocks.pop(end)
+        self.count -= len(popped)
+        self.payload_bytes -= sum(len(item) for item in popped)
+        return popped
+
+    def drop(self, count: int, left: bool) -> None:
+        """Remove what `pop_some` would; whole blocks are not unpacked."""
+        blocks = self._blocks
+        whole = 0
+        while whole < len(blocks) and blocks[whole if left else -1 - whole].count <= count:
+            block = blocks[whole if left else -1 - whole]
+            count -= block.count
+            self._count_block(block, -1)
+            whole += 1
+        if left:
+            del blocks[:whole]
+        else:
+            del blocks[len(blocks) - whole :]
+        self.pop_some(count, left)
+
+    # --- by position -------------------------------------------------------------------------
+
+    def get(self, index: int) -> bytes:
+        """Return the item at an existing position, counted from the end if negative."""
+        at, place = self._locate(index % self.count)
+        return self._blocks[at].item(place)
+
+    def set(self, index: int, item: bytes) -> None:
+        """Replace the item at an existing position, counted from the end if negative."""
+        at, place = self._locate(index % self.count)
+        loose = self._loose(self._blocks[at])
+        self.payload_bytes += len(item) - len(loose[place])
+        loose[place] = item
+        self._tidy(at, at + 1)
+
+    def insert(self, index: int, item: bytes) -> None:
+        """Add an item in front of position `index`, or at the end."""
+        if index == self.count:
+            self.push([item], left=False)
+            return
+        at, place = self._locate(index)
+        loose = self._loose(self._blocks[at])
+        loose.insert(place, item)
+        parts = [loose]
+        if len(loose) > BLOCK_ITEMS:
+            parts = [loose[: BLOCK_ITEMS // 2], loose[BLOCK_ITEMS // 2 :]]
+        self._blocks[at : at + 1] = [Block(part) for part in parts]
+        self.count += 1
+        self.payload_bytes += len(item)
+        self._tidy(at, at + len(parts))
+
+    def bounds(self, first: int, last: int) -> tuple[int, int]:
+        """Return positions `first` to `last` (from the end if negative) as a half-open range.
+
+        It is (0, 0) if there are none.
+        """
+        count = self.count
+        if first < 0:
+            first = max(first + count, 0)
+        if last < 0:
+            last += count
+        last = min(last, count - 1)
+        return (0, 0) if first > last else (first, last + 1)
+
+    def between(self, start: int, end: int) -> list[bytes]:
+        """Return the items of the existing positions start <= position < end."""
+        if start == end:
+            return []
+        at, place = self._locate(start)
+        items = self._blocks[at].read()[place : place + end - start]
+        while len(items) < end - start:
+            at += 1
+            block = self._blocks[at]
+            missing = end - start - len(items)
+            items += block.read() if block.count <= missing else block.read()[:missing]
+        return items
+
+    def all(self) -> list[bytes]:
+        """Return all items."""
+        return self.between(0, self.count)
+
+    def part(self, start: int, end: int) -> "List":
+        """Return the same items as `between`, as a new list; whole blocks are not unpacked."""
+        other = List()
+        if start == end:
+            return other
+        first, before = self._locate(start)
+        last, place = self._locate(end - 1)
+        for block in self._blocks[first : last + 1]:
+            other._blocks.append(block.copy())
+            other._count_block(block, 1)
+        other.pop_some(self._blocks[last].count - place - 1, left=False)
+        other.pop_some(before, left=True)
+        return other
+
+    def parts(self) -> Iterator[list[bytes]]:
+        """Yield all items, some thousands at a time; nothing may change the list meanwhile."""
+        for start in range(0, self.count, PART_ITEMS):
+            yield self.between(start, min(start + PART_ITEMS, self.count))
+
+    def pop_part(self, left: bool = True) -> list[bytes]:
+        """Do `pop_some` with as many as a part has."""
+        return self.pop_some(PART_ITEMS, left)
+
+    # --- by value ----------------------------------------------------------------------------
+
+    def find(self, item: bytes, left: bool, skip: int, limit: int, within: int) -> list[int]:
+        """Return positions that hold `item`, beginning at one end, without the first `skip`.
+
+        At most `limit` of them, 0 for all, among the `within` items next to that end.
+        """
+        found: list[int] = []
+        passed = 0
+        for at in range(len(self._blocks)):
+            block = self._blocks[at if left else -1 - at]
+            if passed >= within:
+                break
+            if block.may_hold(item) and item in (candidates := block.read()):
+                for step in range(min(block.count, within - passed)):
+                    if candidates[step if left else -1 - step] != item:
+                        continue
+                    if skip:
+                        skip -= 1
+                        continue
+                    found.append(passed + step if left else self.count - 1 - passed - step)
+                    if len(found) == limit:
+                        return found
+            passed += block.count
+        return found
+
+    def remove(self, item: bytes, left: bool, limit: int) -> int:
+        """Remove at most `limit` items (0: all) equal to `item`, beginning at one end."""
+        blocks = self._blocks
+        wanted = limit or self.count
+        removed = 0
+        changed: list[int] = []
+        for step in range(len(blocks)):
+            at = step if left else len(blocks) - 1 - step
+            block = blocks[at]
+            if not block.may_hold(item):
+                continue
+            block.items = _without(self._loose(block), item, left, wanted - removed)
+            removed += block.count - len(block.items)
+            block.count = len(block.items)
+            changed.append(at)
+            if removed == wanted:
+                break
+        self.count -= removed
+        self.payload_bytes -= len(item) * removed
+        for at in sorted(changed, reverse=True):
+            self._tidy(at, at + 1)
+        return removed
+
+    # --- blocks ------------------------------------------------------------------------------
+
+    def _locate(self, index: int) -> tuple[int, int]:
+        """Return the block of an existing position, and the place there."""
+        blocks = self._blocks
+        first = blocks[0].count
+        if index < first:
+            return 0, index
+        if self.count - first - blocks[-1].count == BLOCK_ITEMS * (len(blocks) - 2):  # all are full
+            return 1 + (index - first) // BLOCK_ITEMS, (index - first) % BLOCK_ITEMS
+        if 2 * index < self.count:
+            at, start = 0, 0
+            while start + blocks[at].count <= index:
+                start += blocks[at].count
+                at += 1
+        else:
+            at, start = len(blocks), self.count
+            while start > index:
+                at -= 1
+                start -= blocks[at].count
+        return at, index - start
+
+    def _count_block(self, block: Block, sign: int) -> None:
+        self.count += sign * block.count
+        self.payload_bytes += sign * block.payload_bytes()
+        if block.packed:
+            self._packed_items += sign * block.count
+
+    def _loose(self, block: Block) -> list[bytes]:
+        """Return a block's items, to change them."""
+        if block.packed:
+            block.unpack()
+            self._packed_items -= block.count
+        return block.items
+
+    def _pack(self, block: Block) -> None:
+        if block.pack():
+            self._packed_items += block.count
+
+    def _tidy(self, start: int, end: int) -> None:
+        """Join changed blocks with neighbours that have room, drop empty ones, and pack the rest."""
+        blocks = self._blocks
+        start = max(start - 1, 0)
+        kept: list[Block] = []
+        for block in blocks[start : end + 1]:
+            if not block.count:
+                continue
+            if kept and kept[-1].count + block.count <= BLOCK_ITEMS:
+                self._loose(kept[-1]).extend(self._loose(block))
+                kept[-1].count += block.count
+            else:
+                kept.append(block)
+        blocks[start : end + 1] = kept
+        for at in range(max(start, 1), min(start + len(kept), len(blocks) - 1)):
+            self._pack(blocks[at])
+
+    # --- as a value --------------------------------------------------------------------------
+
+    def encoding(self, limits: Limits) -> bytes:
+        return b"quicklist"
+
+    def memory_bytes(self) -> int:
+        items = self._packed_items + LOOSE_ITEM_BYTES * (self.count - self._packed_items)
+        return LIST_BYTES + BLOCK_BYTES * len(self._blocks) + items + self.payload_bytes
+
+    def unpacked_bytes(self) -> int:
+        return self.memory_bytes() + LOOSE_ITEM_BYTES * self._packed_items
+
+    def copy(self) -> "List":
+        return self.part(0, self.count)
+
+    def dump(self, packer: Packer = AS_THEY_ARE) -> bytes:
+        head = pack("<I", self.count)
+        if not self._packed_items:
+            return head + packer.pack(self.all())
+        longest = max([max(map(len, block.items), default=0) for block in self._blocks])
+        return head + packer.pack_parts(self.parts(), longest)
+
+    def free_some(self, items: int) -> int:
+        freed = min(items, self.count)
+        self.drop(freed, left=False)
+        return freed
+
+
+def _without(items: list[bytes], item: bytes, left: bool, limit: int) -> list[bytes]:
+    """Return the items without at most `limit` that equal `item`, beginning at one end."""
+    kept: list[bytes] = []
+    for each in items if left else items[::-1]:
+        if limit and each == item:
+            limit -= 1
+        else:
+            kept.append(each)
+    return kept if left else kept[::-1]
+
+
+def load(dumped: bytes, texts: Sequence[bytes] = ()) -> List:
+    """Return the list that `List.dump` described."""
+    (count,) = unpack_from("<I", dumped)
+    list_ = List()
+    for items in unpack_parts(dumped, 4, count, texts):
+        list_.push(items, left=False)
+    return list_
+
+
+LOADERS[List.type_code] = load

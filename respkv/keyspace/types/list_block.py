@@ -1,0 +1,70 @@
+"""Neighbouring items of a list: objects of their own, or packed into one text."""
+
+from functools import lru_cache
+from io import BytesIO
+from typing import Final
+
+from respkv.keyspace.strings.shared import SHORT_BYTES
+
+BLOCK_ITEMS: Final = 128  # at most
+UNPACKED_KEPT: Final = 64  # blocks that were read last, of all lists
+
+
+class Block:
+    """Either `items` or `packed` is empty; that has a byte for each item's size, then their bytes."""
+
+    def __init__(self, items: list[bytes]) -> None:
+        self.count = len(items)
+        self.items = items
+        self.packed = b""
+
+    def read(self) -> list[bytes]:
+        """Return the items, not to be changed."""
+        return _recently_unpacked(self.packed, self.count) if self.packed else self.items
+
+    def item(self, place: int) -> bytes:
+        """Return one item."""
+        packed = self.packed
+        if not packed:
+            return self.items[place]
+        start = self.count + sum(packed[:place])
+        return packed[start : start + packed[place]]
+
+    def may_hold(self, item: bytes) -> bool:
+        """Return False only if no item equals this one."""
+        packed = self.packed
+        if not packed:
+            return item in self.items
+        return len(item) < SHORT_BYTES and len(item) in packed[: self.count] and item in packed
+
+    def payload_bytes(self) -> int:
+        """Return the size of all items."""
+        return len(self.packed) - self.count if self.packed else sum(map(len, self.items))
+
+    def pack(self) -> bool:
+        """Pack loose items if all are short, as longer ones may be shared; return whether it did."""
+        sizes: list[int] = [len(item) for item in self.items]
+        if not sizes or max(sizes) >= SHORT_BYTES:
+            return False
+        self.packed = bytes(sizes) + b"".join(self.items)
+        self.items = []
+        return True
+
+    def unpack(self) -> None:
+        """Make packed items loose, to change them."""
+        self.items = _unpacked(self.packed, self.count)
+        self.packed = b""
+
+    def copy(self) -> "Block":
+        """Return an independent copy."""
+        other = Block(self.items.copy())
+        other.count, other.packed = self.count, self.packed
+        return other
+
+
+def _unpacked(packed: bytes, count: int) -> list[bytes]:
+    source = BytesIO(packed)  # it copies nothing, and cuts in a third of the time of slices
+    return list(map(source.read, source.read(count)))
+
+
+_recently_unpacked: Final = lru_cache(UNPACKED_KEPT)(_unpacked)

@@ -1,0 +1,81 @@
+"""What a key can hold.
+
+A string is `bytes`. After APPEND or SETRANGE grew it in place it is a `bytearray`, and above 1 MiB
+a `LongString`. Every other type is a `Container`, with a class and a module of its own that this
+module does not import.
+"""
+
+from collections.abc import Callable
+from typing import ClassVar, Final
+
+from respkv.keyspace.strings.long_string import LongString
+from respkv.keyspace.strings.packed import AS_THEY_ARE, Packer
+from respkv.keyspace.types.encoding_limits import Limits
+
+
+class Container:
+    """Base class of all values that are not strings.
+
+    Type codes are part of the dump format: 1 hash, 2 list, 3 set, 4 zset, 5 stream. A command that
+    empties a container deletes it (streams excepted).
+    """
+
+    type_code: ClassVar[int] = -1
+    type_name: ClassVar[str] = ""
+    counted_bytes: int = 0  # the part of `memory_bytes()` that the database has counted
+
+    def __len__(self) -> int:
+        """Return the number of elements."""
+        raise NotImplementedError
+
+    def references(self) -> int:
+        """Return about how many elements `free_some` will have to drop."""
+        return len(self)
+
+    def encoding(self, limits: Limits) -> bytes:
+        """Return what OBJECT ENCODING reports."""
+        raise NotImplementedError
+
+    def memory_bytes(self) -> int:
+        """Return about how much memory it takes, without walking through it."""
+        raise NotImplementedError
+
+    def unpacked_bytes(self) -> int:
+        """Return the same for the time in which a command works on all elements."""
+        return self.memory_bytes()
+
+    def copy(self) -> "Container":
+        """Return an independent copy (COPY)."""
+        raise NotImplementedError
+
+    def dump(self, packer: Packer = AS_THEY_ARE) -> bytes:
+        """Return the content, order included, in a form `LOADERS[type_code]` reads back.
+
+        `packer` may replace texts that other values hold too by references. The loader gets those
+        texts as an argument.
+        """
+        raise NotImplementedError
+
+    def free_some(self, items: int) -> int:
+        """Drop at most `items` elements and return how many were dropped; 0 when none is left."""
+        raise NotImplementedError
+
+
+Text = bytes | bytearray | LongString
+Value = Text | Container
+
+# For each type, the function that reads its dump back, given the texts that were written before.
+# The module of each container adds its own.
+LOADERS: Final[dict[int, Callable[..., Container]]] = {}
+
+
+def type_name(value: Value) -> str:
+    """Return the word TYPE replies."""
+    return value.type_name if isinstance(value, Container) else "string"
+
+
+def copy_value(value: Value) -> Value:
+    """Return a value that shares nothing mutable with `value`."""
+    if isinstance(value, bytes):
+        return value
+    return value.copy()

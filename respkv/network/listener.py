@@ -1,0 +1,132 @@
+"""Listens for connections: on TCP, at addresses as in redis.conf's `bind`, and on a Unix socket."""
+
+import asyncio
+import contextlib
+import errno
+import os
+import socket
+import stat
+from collections.abc import Callable
+from typing import Final
+
+from respkv.network.acceptor import Accepting
+from respkv.system import system
+
+EVERYWHERE: Final = {"*": "0.0.0.0", "::*": "::"}
+_NOT_THERE: Final = {errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT}
+
+
+class ListeningPorts:
+    """The addresses and port for one kind of connection, which can change while the node runs."""
+
+    def __init__(
+        self, factory: Callable[[], asyncio.BaseProtocol], options: str, backlog: int = 100
+    ) -> None:
+        self._factory = factory
+        self._options = options  # those that choose the place, for error messages
+        self._backlog = backlog
+        self._addresses: list[str] = []
+        self._port = 0
+        self._sockets: list[socket.socket] = []
+        self._servers: list[Accepting] = []
+
+    @property
+    def port(self) -> int:
+        """The port in use, also if a free one was asked for; 0: none."""
+        return int(self._sockets[0].getsockname()[1]) if self._sockets else 0
+
+    def listen(self, addresses: list[str], port: int) -> None:
+        """Listen at these addresses, and nowhere else any more; established connections stay.
+
+        An address written with a `-` may be missing on this machine.
+
+        Raises:
+            OSError: it cannot listen there, and still listens where it did before; the text says
+            which options choose another place.
+        """
+        if (addresses, port) == (self._addresses, self._port):
+            return
+        if port != self._port:
+            sockets = self._open(addresses, port)
+            self.close()
+        else:  # an address cannot be listened on beside *
+            self.close()
+            try:
+                sockets = self._open(addresses, port)
+            except OSError:
+                self._serve(self._open(self._addresses, port))
+                raise
+        self._addresses, self._port = addresses, port
+        self._serve(sockets)
+
+    def close(self) -> None:
+        """Listen no more."""
+        for server in self._servers:
+            server.close()
+        self._sockets, self._servers = [], []
+
+    def _open(self, addresses: list[str], port: int) -> list[socket.socket]:
+        with contextlib.ExitStack() as opened:
+            sockets = []
+            for address in addresses:
+                name = address.removeprefix("-")
+                host = EVERYWHERE.get(name, name)
+                family = socket.AF_INET6 if ":" in host else socket.AF_INET
+                try:
+                    sockets.append(
+                        socket.create_server((host, port), family=family, backlog=self._backlog)
+                    )
+                except (OSError, ValueError, TypeError) as error:  # the last two: not a host name
+                    number = getattr(error, "errno", 0) or 0  # below 0: a name that is not found
+                    if name != address and number in _NOT_THERE:
+                        continue
+                    why = os.strerror(number) if number > 0 else str(error)
+                    raise OSError(
+                        f"cannot listen on {name} port {port}: {why}; free it, or choose another "
+                        f"with {self._options}"
+                    ) from None
+                opened.enter_context(sockets[-1])
+            opened.pop_all()
+            return sockets
+
+    def _serve(self, sockets: list[socket.socket]) -> None:
+        self._sockets = sockets
+        self._servers = [Accepting(opened, self._factory) for opened in sockets]
+
+
+def refuse_taken(address: str, port: int, options: str) -> None:
+    """Refuse a place where this process could not listen.
+
+    Raises:
+        OSError: as `ListeningPorts.listen`.
+    """
+    for opened in ListeningPorts(asyncio.Protocol, options)._open([address], port):
+        opened.close()
+
+
+def listen_at_path(
+    factory: Callable[[], asyncio.BaseProtocol], path: str, permissions: int, backlog: int
+) -> Accepting:
+    """Listen on a Unix socket; a socket that an earlier server has left there is removed.
+
+    With permissions of 0 the umask decides, as in Redis.
+
+    Raises:
+        OSError: it cannot listen there; the text says which option chooses another place.
+    """
+    if not system.has_unix_sockets:
+        raise OSError("this system has no Unix sockets: remove --unixsocket, and name a --port")
+    listener = socket.socket(socket.AF_UNIX)
+    try:
+        with contextlib.suppress(FileNotFoundError):
+            if stat.S_ISSOCK(os.lstat(path).st_mode):
+                os.remove(path)
+        listener.bind(path)
+        if permissions:
+            os.chmod(path, permissions)
+        listener.listen(backlog)
+    except OSError as error:
+        listener.close()
+        why = os.strerror(error.errno) if error.errno else str(error)
+        raise OSError(f"cannot listen on {path}: {why}; choose another --unixsocket") from None
+    return Accepting(listener, factory)

@@ -1,0 +1,1 @@
+"""Links between nodes: handshake, framing, send queues and reconnection."""

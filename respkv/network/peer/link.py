@@ -1,0 +1,336 @@
+"""This node's link to one peer: a queue, and a connection that only sends and is kept open."""
+
+import asyncio
+import contextlib
+import os
+from collections.abc import Callable
+from typing import Final
+
+from respkv.network.peer.handshake import NONCE_BYTES, Dialer, Identity, Malformed
+from respkv.network.peer.protocol import (
+    ANNOUNCEMENT,
+    CHALLENGE,
+    HELLO,
+    PROOF,
+    WELCOME,
+    PeerCounters,
+    PeerProtocol,
+    RefusalLog,
+    logger,
+)
+from respkv.network.peer.publish_queue import PublicationQueue
+from respkv.network.peer.send_queue import PeerQueue
+from respkv.network.peer.tls import PeerTls
+from respkv.network.resolver import NameResolver
+from respkv.network.socket_writer import Outlet
+from respkv.network.tls.transport import TlsTransport
+from respkv.replica.protocol.codec import PeerMessage
+
+RECONNECT_SECONDS_MIN: Final = 0.01
+RECONNECT_SECONDS_MAX: Final = 0.5
+CONNECT_SECONDS: Final = 1.0
+WRITE_BYTES_MAX: Final = 512 << 10  # one write
+# While the link is down the queue is short: most messages are out of date when it is up again.
+DOWN_QUEUE_BYTES_MAX: Final = 256 << 10
+
+
+def link_grace_ms(election_timeout_ms: int) -> int:
+    """Return how long a lost link may take to reopen before its peer counts as down."""
+    return election_timeout_ms // 6
+
+
+class DialingProtocol(PeerProtocol):
+    """The connection that this node opened: after the handshake it only sends."""
+
+    def __init__(self, link: "PeerLink", address: str, peer_id: str) -> None:
+        super().__init__(link.identity, link.refusals, link.counters)
+        self.address = address
+        self.peer_id = peer_id
+        self.paused = False
+        self._outlet: Outlet | None = None
+        self._link = link
+        self._dialer = Dialer(link.identity, peer_id, os.urandom(NONCE_BYTES))
+        self._expected = CHALLENGE
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Say who we are."""
+        super().connection_made(transport)
+        self._outlet = Outlet(transport)
+        self.send_frame(HELLO, self._dialer.hello())
+
+    def take_frame(self, kind: int, flags: int, body: bytes) -> None:
+        """Go on with the handshake; after it the peer sends nothing on this connection."""
+        if kind != self._expected:
+            raise Malformed(f"a frame of type {kind}")
+        if kind == CHALLENGE:
+            self.send_frame(PROOF, self._dialer.proof(body))
+            self._expected = WELCOME
+        else:
+            self._dialer.finish(body)
+            self._expected = 0
+            self.let_in()
+            self._link.opened(self)
+
+    def send(self, parts: list[bytes]) -> None:
+        """Write at once."""
+        if self._outlet is not None:
+            self.counters.bytes_sent += self._outlet.send(b"".join(parts))
+
+    def pause_writing(self) -> None:
+        """The kernel takes no more: messages stay in the queue, where heartbeats can overtake."""
+        self.paused = True
+
+    def resume_writing(self) -> None:
+        """Go on where the last write stopped."""
+        self.paused = False
+        self._link.flush()
+
+    def too_late(self) -> None:
+        """Hang up, but count no refusal: a suspended peer accepts connections and says nothing."""
+        self.transport.abort()
+
+    def connection_lost(self, error: Exception | None) -> None:
+        """The link dials again."""
+        super().connection_lost(error)
+        self._link.lost(self)
+
+
+class PeerLink:
+    """Dials until `close`. A lost link stays `up` until dialing fails, or for `grace_seconds()`.
+
+    For a new link `up` is None for as long. So a peer that has never been reached is reported as
+    down, too.
+    """
+
+    def __init__(
+        self,
+        identity: Identity,
+        refusals: RefusalLog,
+        counters: PeerCounters,
+        queue_bytes_max: int,
+        on_state: Callable[[bool], None],
+        names: NameResolver,
+        announcement: Callable[[], bytes],
+        tls: PeerTls,
+        grace_seconds: Callable[[], float],
+    ) -> None:
+        self.identity = identity
+        self.refusals = refusals
+        self.counters = counters
+        self.up: bool | None = None
+        self.queue = PeerQueue(DOWN_QUEUE_BYTES_MAX)
+        self.publications = PublicationQueue(queue_bytes_max)
+        self._queue_bytes_max = queue_bytes_max
+        self._on_state = on_state
+        self._names = names
+        self._tls = tls
+        self._grace_seconds = grace_seconds
+        self.announcement = announcement
+        self._loop = asyncio.get_running_loop()
+        # Node id, hosts, port, and if it wants TLS.
+        self._target: tuple[str, tuple[str, ...], int, bool] = ("", (), 0, False)
+        self._connection: DialingProtocol | None = None  # authenticated
+        self._dialed: DialingProtocol | None = None  # the newest, perhaps not authenticated yet
+        self._down_timer: asyncio.TimerHandle | None = None
+        self._flush_soon = False
+        self._closing = False
+        self._opened_before = False
+        self._dial_now = asyncio.Event()
+        self._task: asyncio.Task[None] | None = None
+
+    @property
+    def node_id(self) -> str:
+        """The id that the peer must have."""
+        return self._target[0]
+
+    def set_target(
+        self, node_id: str, hosts: tuple[str, ...], port: int, wants_tls: bool = False
+    ) -> None:
+        """From now on, dial the first of these hosts where this node answers.
+
+        An open link stays if only the alternative to the first host has changed.
+        """
+        target = (node_id, hosts, port, wants_tls)
+        if target != self._target:
+            known_id, known_hosts, *known = self._target
+            same = (node_id, hosts[:1], [port, wants_tls]) == (known_id, known_hosts[:1], known)
+            if self._connection is None or not same:
+                self.hang_up()
+            self._target = target
+        if self._task is None:
+            self._down_timer = self._loop.call_later(self._grace_seconds(), self._down)
+            self._task = self._loop.create_task(self._keep_dialing())
+            self._task.add_done_callback(_report_failure)
+        self.dial_soon()
+
+    def dial_soon(self) -> None:
+        """Dial now instead of at the next attempt: there is a sign that the peer is there."""
+        self._dial_now.set()
+
+    def send(self, partition: int, message: PeerMessage) -> None:
+        """Queue a message, or drop it, counted."""
+        if not self.queue.add(partition, message):
+            self.counters.messages_dropped += 1
+
+    def publish(self, encoded: bytes) -> None:
+        """Queue a message for the subscribers there, or drop it, counted."""
+        if self._connection is not None and self.publications.add(encoded):
+            self.counters.publications_sent += 1
+        else:
+            self.counters.publications_dropped += 1
+
+    @property
+    def open_since_ms(self) -> int:
+        """When the connection was opened, Unix milliseconds; 0: there is none."""
+        return self._connection.since_ms if self._connection is not None else 0
+
+    @property
+    def waiting_bytes(self) -> int:
+        """How much is still to be written."""
+        return self.queue.bytes + self.publications.bytes
+
+    def flush(self) -> None:
+        """Write what waits, as far as the kernel takes it; one write a turn."""
+        connection = self._connection
+        if connection is None or connection.paused or not self.waiting_bytes:
+            return
+        sent_before = self.queue.messages_taken
+        parts = self.queue.take(WRITE_BYTES_MAX)
+        self.counters.messages_sent += self.queue.messages_taken - sent_before
+        if self.publications.bytes:
+            parts += self.publications.take()
+        connection.send(parts)
+        if self.waiting_bytes and not connection.paused and not self._flush_soon:
+            self._flush_soon = True
+            self._loop.call_soon(self._flush_more)
+
+    def _flush_more(self) -> None:
+        self._flush_soon = False
+        self.flush()
+
+    def tell(self, announcement: bytes) -> None:
+        """Send an announcement ahead of all queued messages; send nothing if it is empty."""
+        if self._connection is not None and announcement:
+            self._connection.send_frame(ANNOUNCEMENT, announcement)
+
+    async def close(self) -> None:
+        """Stop dialing, and close what is open once it has been written."""
+        self._closing = True
+        if self._down_timer is not None:
+            self._down_timer.cancel()
+        if self._task is not None:
+            self._task.cancel()
+            with contextlib.suppress(asyncio.CancelledError):
+                await self._task
+        if self._connection is not None:
+            self._connection.transport.close()
+        else:
+            self.hang_up()
+
+    def hang_up(self) -> None:
+        """End the connection. Before `close` it is reopened, with a new introduction."""
+        if self._dialed is not None and self._dialed.transport is not None:
+            self._dialed.transport.abort()
+
+    # --- what the connection reports ---------------------------------------------------------
+
+    def opened(self, connection: DialingProtocol) -> None:
+        """The peer has let us in, and is who it should be."""
+        if self._closing:
+            connection.transport.abort()
+            return
+        self._connection = connection
+        self.tell(self.announcement())
+        self.queue.bytes_max = self._queue_bytes_max
+        if self._opened_before:
+            self.counters.reconnects += 1
+        self._opened_before = True
+        if self._down_timer is not None:
+            self._down_timer.cancel()
+            self._down_timer = None
+        if not self.up:
+            self.up = True
+            self._on_state(True)
+        self.flush()
+
+    def lost(self, connection: DialingProtocol) -> None:
+        """A connection has ended. Drop the queue: it is out of date, or Raft sends it again."""
+        if connection is self._dialed:
+            self._dialed = None
+        if connection is not self._connection:
+            return
+        self._connection = None
+        self.counters.messages_dropped += self.queue.messages
+        self.queue.clear()
+        self.counters.publications_sent -= self.publications.messages
+        self.counters.publications_dropped += self.publications.messages
+        self.publications.clear()
+        self.queue.bytes_max = DOWN_QUEUE_BYTES_MAX
+        if not self._closing and self._down_timer is None:
+            self._down_timer = self._loop.call_later(self._grace_seconds(), self._down)
+
+    def _down(self) -> None:
+        self._down_timer = None
+        if self._connection is None and self.up is not False:
+            self.up = False
+            self._on_state(False)
+
+    # --- dialing -----------------------------------------------------------------------------
+
+    async def _keep_dialing(self) -> None:
+        delay = RECONNECT_SECONDS_MIN
+        while not self._closing:
+            self._dial_now.clear()
+            if await self._converse():
+                delay = 0.0  # dial at once, to learn whether the peer is still there
+            elif self._down_timer is not None:
+                self._down_timer.cancel()
+                self._down()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(delay):  # `wait_for` may swallow a cancellation
+                    await self._dial_now.wait()
+            delay = min(max(delay * 2, RECONNECT_SECONDS_MIN), RECONNECT_SECONDS_MAX)
+
+    async def _converse(self) -> bool:
+        """Dial, and wait until the connection ends; return whether the peer had let us in."""
+        target = self._target
+        _, hosts, port, _ = target
+        for host in hosts:
+            try:
+                addresses = await self._names.addresses(host, port)
+            except (OSError, UnicodeError):
+                continue
+            for address in addresses:
+                connection = await self._connect(host, address)
+                if connection is not None:
+                    if self._closing or self._target != target:
+                        connection.transport.abort()  # things changed while we dialed
+                    await connection.closed
+                    if connection.authenticated or self._target != target:
+                        return connection.authenticated
+        return False
+
+    async def _connect(self, host: str, address: str) -> DialingProtocol | None:
+        node_id, _, port, wants_tls = self._target
+        with contextlib.suppress(OSError, TimeoutError):
+            async with asyncio.timeout(max(CONNECT_SECONDS, self._grace_seconds())):
+                _, made = await self._loop.create_connection(
+                    lambda: self._tls.dialed(self._dialing(host, port, node_id), wants_tls),
+                    address,
+                    port,
+                )
+                is_secured = isinstance(made, TlsTransport)
+                connection: DialingProtocol = made.protocol if is_secured else made
+                if is_secured:
+                    connection.transport = made  # to hang up; it hears of it once TLS is set up
+                return connection
+        return None
+
+    def _dialing(self, host: str, port: int, node_id: str) -> DialingProtocol:
+        self._dialed = DialingProtocol(self, f"{host}:{port}", node_id)
+        return self._dialed
+
+
+def _report_failure(dialing: "asyncio.Task[None]") -> None:
+    if not dialing.cancelled() and dialing.exception() is not None:
+        logger.error("dialing a peer has stopped after an error", exc_info=dialing.exception())

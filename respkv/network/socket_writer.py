@@ -1,0 +1,42 @@
+"""The sending end of a connection."""
+
+import os
+from typing import Any, Final
+
+from respkv.network.tls.transport import TlsTransport
+from respkv.system import system
+
+_write: Final = os.write  # compiled code would look it up each time
+
+
+class Outlet:
+    """Writes to the socket at once, and leaves to the transport what the kernel does not take.
+
+    A transport would write after the loop's turn, and so after the disk, and takes longer for it.
+    """
+
+    def __init__(self, transport: Any) -> None:
+        self._tls: TlsTransport | None = None
+        if isinstance(transport, TlsTransport):
+            self._tls, transport = transport, transport.socket_transport
+        self._transport = transport
+        self._is_closing = transport.is_closing
+        self._waiting_bytes = transport.get_write_buffer_size
+        connected = transport.get_extra_info("socket") if system.sockets_are_files else None
+        self._fd: int = -1 if connected is None else connected.fileno()
+
+    def send(self, data: bytes) -> int:
+        """Send, unless the connection is closing; return how many bytes go over the network."""
+        if self._is_closing():  # its descriptor may be another file's by now
+            return 0
+        if self._tls is not None:
+            data = self._tls.seal(data)
+        sent = 0
+        if self._fd >= 0 and not self._waiting_bytes():
+            try:
+                sent = _write(self._fd, data)
+            except OSError:  # a broken connection is the transport's business
+                sent = 0
+        if sent < len(data):
+            self._transport.write(memoryview(data)[sent:] if sent else data)
+        return len(data)

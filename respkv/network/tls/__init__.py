@@ -1,0 +1,1 @@
+"""TLS for clients and peers: certificates, contexts, handshakes and the transport."""

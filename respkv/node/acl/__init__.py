@@ -1,0 +1,1 @@
+"""A node's access control: the users in effect, the ACL file and ACL LOG."""

@@ -1,0 +1,1 @@
+"""Per-client state: sessions, tracking, CLIENT PAUSE, WAIT and streamed replies."""

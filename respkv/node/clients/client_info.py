@@ -1,0 +1,48 @@
+"""The line about a client in CLIENT LIST, and in ACL LOG."""
+
+from respkv.node.clients.session import Session
+from respkv.node.pubsub.broker import KINDS, Subscriptions
+
+
+def describe(client: Session, now: float) -> str:
+    """Return a client's line of CLIENT LIST."""
+    transaction = client.transaction
+    tracking = client.tracking
+    queued = len(transaction.commands) if transaction else -1
+    redirect = -1 if tracking is None else tracking.redirect
+    return (
+        f"id={client.id} addr={client.peer} laddr={client.local} fd={client.fd()} "
+        f"name={client.name.decode()} age={max(0, int(now - client.created))} "
+        f"idle={max(0, int(now - client.last_input))} flags={_flags(client)} "
+        f"db={client.db} {_subscribed(client)} multi={queued} qbuf=0 qbuf-free=0 argv-mem=0 "
+        f"multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem={client.output_bytes()} tot-mem=0 events=r "
+        f"cmd={client.last_command or 'NULL'} user={client.user_name.decode(errors='replace')} "
+        f"redir={redirect} resp={client.resp} "
+        f"lib-name={client.library.decode()} lib-ver={client.library_version.decode()}"
+    )
+
+
+def _subscribed(client: Session) -> str:
+    own = client.subscriptions or Subscriptions()
+    sub, psub, ssub = [len(own.names[kind]) for kind in KINDS]
+    return f"sub={sub} psub={psub} ssub={ssub}"
+
+
+def _flags(client: Session) -> str:
+    tracking = client.tracking
+    flags = "O" if client.monitors else ""
+    if client.subscriptions is not None:
+        flags += "P"
+    if client.transaction:
+        flags += "x"
+    if client.is_waiting:
+        flags += "b"
+    if tracking is not None:
+        flags += "t" + ("R" if tracking.broken_redirect else "") + ("B" if tracking.bcast else "")
+    if client.is_unix:
+        flags += "U"
+    if client.reads_followers:
+        flags += "r"
+    if client.no_evict:
+        flags += "e"
+    return flags or "N"

@@ -1,0 +1,1 @@
+"""Cluster coordination: bootstrap, the metadata group, rebalancing, upgrades and health."""

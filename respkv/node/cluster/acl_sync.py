@@ -1,0 +1,66 @@
+"""What nodes ask each other about the users."""
+
+from collections.abc import Callable
+from typing import Final
+
+from respkv.acl.commands import SEMANTICS
+from respkv.cluster.view import ClusterView
+from respkv.errors import LeadersChanged
+from respkv.keyspace.cluster_wide.users import Users
+from respkv.node.multiraft.node_rpc import Answered, NodeCalls
+from respkv.node.node import Node
+from respkv.wire.reply import OK, Reply
+from respkv.wire.run import Argv
+
+USERS: Final = b"USERS"  # has another node go by all changes of users
+USERS_WANTED: Final = b"USERS-WANTED"  # the answer has them, as of now
+
+
+class UsersOfPeers:
+    """One node's part of it; `has_joined`: it was not there when the cluster formed."""
+
+    def __init__(self, node: Node, view: ClusterView, calls: NodeCalls, has_joined: bool) -> None:
+        self._node = node
+        self._view = view
+        self._calls = calls
+        calls.verbs[USERS] = lambda _, argv, answered: node.users.refresh(lambda: answered(OK))
+        calls.verbs[USERS_WANTED] = self._answer
+        node.tell_of_users = self._tell
+        node.users.confirm = self._confirm
+        if has_joined:
+            node.users.doubt_if_new()
+
+    def _tell(self, then: Callable[[], None]) -> None:
+        others = self._view.others_reached() if self._view.semantics >= SEMANTICS else []
+        self._calls.ask(others, [USERS], lambda _: then())
+
+    def _confirm(self, done: Callable[[bool], None]) -> None:
+        """Ask a copy here, or else a leader: a new node waits long for its first copy."""
+        node, view = self._node, self._view
+        if view.semantics < SEMANTICS:  # the data has no users, and others may know no such call
+            done(not node.loading)
+            return
+        if any([replica.applied_index for replica in node.replicas()]):
+            node.confirm_users(done)
+            return
+        leaders = set(map(view.live_leader, range(view.partitions))) - {0, view.own_number}
+        if node.loading or not leaders:
+            node.confirm_users(done)
+            return
+
+        def answered(replies: dict[int, Reply]) -> None:
+            dump = replies.get(min(leaders))
+            if isinstance(dump, bytes):
+                users = Users()
+                users.load(dump)
+                node.users.learn(users)
+            done(isinstance(dump, bytes))
+
+        self._calls.ask([min(leaders)], [USERS_WANTED], answered)
+
+    def _answer(self, _: int, argv: Argv, answered: Answered) -> None:
+        def confirmed(are_current: bool) -> None:
+            users = self._node.users.newest() if are_current else None
+            answered(LeadersChanged() if users is None else users.dump())
+
+        self._node.confirm_users(confirmed)

@@ -1,0 +1,245 @@
+"""Watches whether a node with peers can serve, and notifies its clients when it cannot.
+
+A partition is *unavailable* here once it has had no leader for longer than an election explains.
+The node is *cut off* when all partitions are unavailable, or when some are and it reaches only a
+minority of the members. A node that has started, stalled or been cut off is *catching up* until a
+linearizable read completes promptly on each of its replicas. A follower cannot tell that from its
+own state, as heartbeats carry no commit index beyond what the follower holds.
+"""
+
+import asyncio
+from typing import Final
+
+from respkv.commands.table import resolve
+from respkv.consensus.election_timer import TICK_MS
+from respkv.errors import CommandError
+from respkv.node.clients.internal_client import Asker
+from respkv.node.multiraft.node_rpc import NodeCalls
+from respkv.node.multiraft.partitions import Partitions
+from respkv.node.node import Node
+from respkv.node.stats.readiness import CATCHING_UP, NO_LEADER, NO_QUORUM
+from respkv.replica.replica import Replica
+from respkv.wire.reply import OK, Reply
+
+# Election timeouts without a leader until a partition is unavailable. With a quorum in reach there
+# is time for several split votes.
+TIMEOUTS_WITHOUT_QUORUM: Final = 1
+TIMEOUTS_WITH_QUORUM: Final = 5
+EVICTION_TICKS: Final = 10  # while cut off, clients that have subscribed since are closed so often
+REPLAY_POLL_SECONDS: Final = 0.005
+REPLAY_STALLED_MS: Final = 1_500
+
+CUT_OFF_ALARM: Final = "no_quorum"
+LEADERLESS_ALARM: Final = "no_leader"
+
+
+class HealthMonitor:
+    """Updates `node.readiness` and two alarms on each tick."""
+
+    def __init__(self, node: Node, partitions: Partitions, calls: NodeCalls) -> None:
+        self._node = node
+        self._partitions = partitions
+        self._view = partitions.view
+        self._calls = calls
+        self._leaderless_ticks = [0] * self._view.partitions
+        self._unavailable: set[int] = set()
+        self._cut_off_ticks = 0
+        self._was_blocked = False  # by an alarm
+        self._has_seen_leader = False
+        self._behind = set(partitions.replicas)  # not yet shown to have caught up
+        self._reads: dict[int, Asker] = {}  # by partition: the open read that is to show it
+        self._ticked_ms = node.runtime.monotonic_ms()
+        node.readiness.cluster_fields = self._info_fields
+        self._update_readiness()
+
+    def tick(self) -> None:
+        """One heartbeat interval has passed."""
+        self._calls.abandon_all_but(self._view.others_reached())
+        now_ms = self._node.runtime.monotonic_ms()
+        has_stalled = now_ms - self._ticked_ms > 2 * self._timeout_ms
+        self._ticked_ms = now_ms
+        before, self._unavailable = self._unavailable, self._find_unavailable()
+        self._cut_off_ticks = self._cut_off_ticks + 1 if self._is_cut_off() else 0
+        is_blocked = bool(self._node.alarms.blocking)
+        if has_stalled or is_blocked or self._cut_off_ticks:
+            self._behind = set(self._partitions.replicas)
+        has_lost_replica = not (self._unavailable - before).isdisjoint(self._partitions.replicas)
+        if has_lost_replica or (is_blocked and not self._was_blocked):
+            self._node.tracking.invalidate_all()
+        self._was_blocked = is_blocked
+        if self._cut_off_ticks % EVICTION_TICKS == 1:
+            self._evict_clients()
+        self._update_alarms()
+        if not (is_blocked or self._cut_off_ticks):
+            self._check_replicas()
+        self._update_readiness()
+
+    async def replay(self) -> None:
+        """Return once the replicas that have a leader have applied the log they hold now.
+
+        Also return when they make no progress, so that a node never stays in LOADING for lack of a
+        quorum.
+        """
+        runtime, readiness = self._node.runtime, self._node.readiness
+        ends = [(each, each.raft.last_index) for each in self._node.replicas()]
+        left_before, progress_ms = 0, 0
+        readiness.is_replaying = True
+        while left := sum([_entries_left(replica, end) for replica, end in ends]):
+            if left != left_before:
+                left_before, progress_ms = left, runtime.monotonic_ms()
+            elif runtime.monotonic_ms() - progress_ms > REPLAY_STALLED_MS:
+                break
+            await asyncio.sleep(REPLAY_POLL_SECONDS)
+        readiness.is_replaying = False
+
+    @property
+    def _timeout_ms(self) -> int:
+        timeout_ms: int = self._node.config["cluster-election-timeout-ms"]
+        return timeout_ms
+
+    # --- leaders and quorums -----------------------------------------------------------------
+
+    def _voter_sets(self, partition: int) -> list[list[int]]:
+        """Return the sets of voters of which a partition needs a majority each."""
+        replica = self._partitions.replicas.get(partition)
+        if replica is not None and replica.raft.voters:
+            return replica.raft.electorates
+        return [list(self._view.voters[partition])]
+
+    def _reaches_quorum(self, partition: int, reached: set[int]) -> bool:
+        sets = self._voter_sets(partition)
+        return all([2 * len(reached.intersection(voters)) > len(voters) for voters in sets])
+
+    def _find_unavailable(self) -> set[int]:
+        view = self._view
+        reached = {view.own_number, *view.others_reached()}
+        reaches_all = len(reached) == len(view.nodes)
+        unavailable = set()
+        for partition in range(view.partitions):
+            has_quorum = reaches_all or self._reaches_quorum(partition, reached)
+            # A leader that steps down does not tell the nodes without a replica.
+            is_informed = has_quorum or partition in self._partitions.replicas
+            if view.live_leader(partition) and is_informed:
+                self._leaderless_ticks[partition] = 0
+                continue
+            self._leaderless_ticks[partition] += 1
+            timeouts = TIMEOUTS_WITH_QUORUM if has_quorum else TIMEOUTS_WITHOUT_QUORUM
+            is_overdue = self._leaderless_ticks[partition] * TICK_MS >= timeouts * self._timeout_ms
+            if is_overdue or partition in self._unavailable:
+                unavailable.add(partition)
+        return unavailable
+
+    def _is_cut_off(self) -> bool:
+        view = self._view
+        if not self._unavailable:
+            return False
+        is_in_minority = 2 * (1 + len(view.others_reached())) < len(view.nodes)
+        return is_in_minority or len(self._unavailable) == view.partitions
+
+    def _evict_clients(self) -> None:
+        """Close subscribers and invalidate caches: this node misses messages and changes.
+
+        A closed connection is the one signal after which every client library subscribes again.
+        """
+        node = self._node
+        if node.tracking.readers:
+            node.tracking.invalidate_all()
+        for client in list(node.clients.values()):
+            if client.subscriptions is not None:
+                node.close_soon(client)
+        node.readiness.on_cut_off()
+
+    def _update_alarms(self) -> None:
+        alarms, view = self._node.alarms, self._view
+        if self._cut_off_ticks:
+            alarms.set(
+                CUT_OFF_ALARM,
+                f"it has no quorum, and reaches {len(view.others_reached())} of "
+                f"{len(view.nodes) - 1} other nodes; start them, or repair the network between them",
+            )
+        else:
+            alarms.clear(CUT_OFF_ALARM)
+        if self._unavailable and not self._cut_off_ticks:
+            alarms.set(
+                LEADERLESS_ALARM,
+                f"it knows no leader for {len(self._unavailable)} of {view.partitions} partitions; "
+                "start the nodes that hold their replicas, or repair the network between them",
+            )
+        else:
+            alarms.clear(LEADERLESS_ALARM)
+
+    # --- catching up -------------------------------------------------------------------------
+
+    def _check_replicas(self) -> None:
+        replicas = self._partitions.replicas
+        self._behind.intersection_update(replicas)
+        for partition, replica in replicas.items():
+            if replica.is_distrusted:
+                self._behind.add(partition)
+            elif partition in self._behind and partition not in self._reads and replica.follows:
+                self._read(replica)
+
+    def _read(self, replica: Replica) -> None:
+        """Start a linearizable read on a follower; it has caught up if that completes promptly."""
+        partition, runtime = replica.partition, self._node.runtime
+        calls = self._partitions.calls
+        if self._node.in_cluster_mode and not calls.may_ask:  # the leader may be of release 0.1.0
+            if replica.applied_index == replica.raft.commit_index:
+                self._behind.discard(partition)
+            return
+        began_ms = runtime.monotonic_ms()
+
+        def ended(has_succeeded: bool) -> None:
+            self._reads.pop(partition, None)
+            if has_succeeded and runtime.monotonic_ms() - began_ms <= self._timeout_ms:
+                self._behind.discard(partition)
+                self._update_readiness()
+
+        def answered(reply: Reply) -> None:
+            ended(not isinstance(reply, CommandError))
+
+        client = self._reads[partition] = Asker(0, answered, lambda: ended(False))
+        argv = [b"DBSIZE"]
+        command = resolve(argv).with_handler(lambda *_: OK)
+        if self._node.in_cluster_mode:
+            calls.read(replica, command, argv, client)
+        else:
+            replica.begin_input()
+            replica.submit_read(client, command, [argv])
+
+    def _update_readiness(self) -> None:
+        view, replicas = self._view, self._partitions.replicas
+        if self._behind:
+            self._behind -= {number for number, replica in replicas.items() if replica.serving}
+        if not self._has_seen_leader:
+            self._has_seen_leader = any(map(view.live_leader, range(view.partitions)))
+        state = ""
+        if self._cut_off_ticks:
+            state = NO_QUORUM
+        elif not self._has_seen_leader:
+            state = NO_LEADER
+        elif self._behind - self._unavailable:
+            state = CATCHING_UP
+        self._node.readiness.replication = state
+
+    def _info_fields(self) -> dict[str, object]:
+        """Return, by node numbers, the unreachable peers and the distinct sets of voters."""
+        view = self._view
+        unreachable = view.nodes.keys() - {view.own_number, *view.others_reached()}
+        sets = {
+            "/".join(map(str, sorted(voters)))
+            for partition in range(view.partitions)
+            for voters in self._voter_sets(partition)
+            if voters
+        }
+        return {
+            "unreachable_nodes": "/".join(map(str, sorted(unreachable))),
+            "voter_sets": ",".join(sorted(sets)),
+        }
+
+
+def _entries_left(replica: Replica, end: int) -> int:
+    """Return how many entries up to `end` a replica has yet to apply; 0 without a leader."""
+    if not replica.raft.leader_id:
+        return 0
+    return max(0, min(end, replica.raft.last_index) - replica.applied_index)

@@ -1,0 +1,105 @@
+"""Checks a member's options against its cluster: the addresses of its peers, and its password."""
+
+from typing import Final
+
+from respkv.acl.user import DEFAULT
+from respkv.cluster.topology import Register
+from respkv.config import Config
+from respkv.log.damage import ForeignDirectory
+from respkv.node.multiraft.cluster_file import Membership
+from respkv.node.node import Node
+
+Address = tuple[str, int]
+
+NO_PASSWORD: Final = (
+    "requirepass is not set, but other nodes of this cluster had a password when this node last "
+    "heard from them. It stops, since it would serve the same data to anybody. Start it with "
+    "--requirepass or RESPKV_REQUIREPASS. To remove the password, start all nodes with one, and run "
+    "CONFIG SET requirepass '' on each"
+)
+NO_PASSWORD_ALARM: Final = (
+    "this node serves its data without a password, while other nodes require one: set requirepass "
+    "here too"
+)
+
+
+def check_options(node: Node, membership: Membership, topology: Register, directory: str) -> None:
+    """Check the options of this start against those of the last one, before any peer is dialed.
+
+    Raises:
+        ForeignDirectory: the options name another cluster's nodes, or lack the password.
+    """
+    config = node.config
+    configured: list[Address] = sorted({*config["cluster-peers"], *config["cluster-join"]})
+    if len(topology.members) > 1:
+        stored = _stored_addresses(membership, topology)
+        if configured and not _overlaps(configured, stored, membership, config):
+            raise ForeignDirectory(
+                f"{directory} belongs to node {membership.node_id} of a cluster at "
+                f"{_shown(stored)}, but the options name only {_shown(configured)}. This node stops "
+                "before it connects to that cluster. If the directory is a copy, start with an "
+                "empty --dir. If this is the original node and addresses have changed, keep one of "
+                "the old addresses in cluster-peers or cluster-join for one start"
+            )
+        stricter = _stricter_peers(node, membership, topology)
+        if stricter and (membership.has_requirepass or len(stricter) == len(topology.members) - 1):
+            raise ForeignDirectory(NO_PASSWORD)
+    membership.keep_options(configured or membership.configured, bool(config["requirepass"]))
+
+
+def check_password(node: Node, membership: Membership, topology: Register) -> None:
+    """Keep an alarm raised while a running node has no password and other members have one.
+
+    The node goes on serving, because a password is introduced at one node after the other.
+    """
+    if _stricter_peers(node, membership, topology):
+        node.alarms.set("no_password", NO_PASSWORD_ALARM)
+    else:
+        node.alarms.clear("no_password")
+
+
+def _stricter_peers(node: Node, membership: Membership, topology: Register) -> list[str]:
+    """Return the members that last had `requirepass`, if this node lacks it and needs it."""
+    if node.config["requirepass"] or DEFAULT in node.users.rules:
+        return []
+    return [
+        node_id
+        for node_id, said in membership.peers.items()
+        if said.get("requirepass") and topology.number_of(node_id)
+    ]
+
+
+def _stored_addresses(membership: Membership, topology: Register) -> list[Address]:
+    """Return every client address by which the directory knows a node of its cluster."""
+    addresses = set(membership.configured)
+    for each in topology.members.values():
+        member = each.member
+        said = membership.peers.get(member.node_id, {})
+        hosts = member.peer_host, member.host, said.get("host"), said.get("hostname")
+        ports = member.port, said.get("port"), said.get("tls_port")
+        addresses.update((host, port) for host in hosts if host for port in ports if port)
+    return sorted(addresses)
+
+
+def _overlaps(
+    configured: list[Address], stored: list[Address], membership: Membership, config: Config
+) -> bool:
+    if {*map(_canonical, configured)} & {*map(_canonical, stored)}:
+        return True
+    if membership.configured:
+        return False
+    # Releases before 0.3.0 did not store the options. The members' addresses cannot stand in for a
+    # load balancer in cluster-join, nor for the ports in cluster-peers if others are announced.
+    if config["cluster-announce-port"] or config["cluster-announce-tls-port"]:
+        return bool(config["cluster-join"] or dict(configured).keys() & dict(stored).keys())
+    return bool(config["cluster-join"])
+
+
+def _canonical(address: Address) -> Address:
+    """Names are not resolved: where a copy runs, they may lead anywhere."""
+    host = address[0].lower()
+    return "127.0.0.1" if host == "localhost" else host, address[1]
+
+
+def _shown(addresses: list[Address]) -> str:
+    return " ".join(f"{host}:{port}" for host, port in addresses)

@@ -1,0 +1,209 @@
+"""Commands that act on the connection: handshake, transactions, CLIENT (as in Redis 7.0)."""
+
+from typing import Final
+
+from respkv.acl.user import DEFAULT
+from respkv.commands.arguments import parse_int64
+from respkv.commands.table import (
+    ALLOW_BUSY,
+    CONNECTION,
+    FAST,
+    LOADING,
+    NO_AUTH,
+    NOSCRIPT,
+    SKIP_SLOWLOG,
+    STALE,
+    command,
+)
+from respkv.errors import BadSyntax, CommandError, InvalidDatabase, SelectInCluster, WrongArity
+from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.dispatch import LATER
+from respkv.node.info import REDIS_VERSION
+from respkv.replica.batch import database_number
+from respkv.wire.reply import OK, Reply
+from respkv.wire.run import Argv
+
+_ALWAYS: Final = CONNECTION | NOSCRIPT | LOADING | STALE
+
+
+@command(arity=-1, flags=CONNECTION | FAST, group="connection",
+         tips=("request_policy:all_shards", "response_policy:all_succeeded"))  # fmt: skip
+def ping(session: Connection, argv: Argv) -> Reply:
+    """PONG, or the message given."""
+    if len(argv) > 2:
+        raise WrongArity(b"ping")
+    if session.hears_messages_only:
+        return [b"pong", argv[1] if len(argv) == 2 else b""]
+    return argv[1] if len(argv) == 2 else "PONG"
+
+
+@command(arity=2, flags=CONNECTION | FAST | LOADING | STALE, group="connection")
+def echo(session: Connection, argv: Argv) -> Reply:
+    """The message given."""
+    return argv[1]
+
+
+def checked_name(name: bytes, of: bytes = b"Client names") -> bytes:
+    """Return a name that CLIENT LIST can print.
+
+    Raises:
+        CommandError: it holds blanks or unprintable bytes.
+    """
+    if any(byte < 0x21 or byte > 0x7E for byte in name):
+        raise CommandError(b"ERR %b cannot contain spaces, newlines or special characters." % of)
+    return name
+
+
+def _authenticate(session: Connection, argv: Argv, user: bytes, password: bytes) -> None:
+    users = session.node.users
+    if not users.authenticate(session, user, password, argv[0]):
+        raise CommandError(b"WRONGPASS invalid username-password pair or user is disabled.")
+
+
+@command(arity=-2, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY, group="connection")
+def auth(session: Connection, argv: Argv) -> Reply:
+    """AUTH [username] password."""
+    if len(argv) > 3:
+        raise BadSyntax()
+    if len(argv) == 2:
+        default = session.node.users.find(DEFAULT)
+        if default is None or default.without_password:
+            raise CommandError(
+                b"ERR AUTH <password> called without any password configured for the default "
+                b"user. Are you sure your configuration is correct?"
+            )
+        _authenticate(session, argv, DEFAULT, argv[1])
+    else:
+        _authenticate(session, argv, argv[1], argv[2])
+    return OK
+
+
+@command(arity=-1, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY, group="connection")
+def hello(session: Connection, argv: Argv) -> Reply:
+    """Choose the protocol version, and return facts about the server and the connection."""
+    version = session.resp
+    if len(argv) > 1:
+        try:
+            version = parse_int64(argv[1])
+        except CommandError:
+            raise CommandError(b"ERR Protocol version is not an integer or out of range") from None
+        if version not in (2, 3):
+            raise CommandError(b"NOPROTO unsupported protocol version")
+    at = 2
+    while at < len(argv):
+        option = argv[at].upper()
+        if option == b"AUTH" and at + 2 < len(argv):
+            _authenticate(session, argv, argv[at + 1], argv[at + 2])
+            at += 3
+        elif option == b"SETNAME" and at + 1 < len(argv):
+            session.name = checked_name(argv[at + 1])
+            at += 2
+        else:
+            raise CommandError(b"ERR Syntax error in HELLO option '%b'" % argv[at])
+    if not session.authenticated:
+        raise CommandError(
+            b"NOAUTH HELLO must be called with the client already authenticated, otherwise the "
+            b"HELLO AUTH <user> <pass> option can be used to authenticate the client and "
+            b"select the RESP protocol version at the same time"
+        )
+    session.node.users.close_outdated_http(session)
+    session.resp = version
+    return {
+        b"server": b"redis",
+        b"version": REDIS_VERSION.encode(),
+        b"proto": version,
+        b"id": session.id,
+        b"mode": b"cluster" if session.node.in_cluster_mode else b"standalone",
+        b"role": b"master",
+        b"modules": [],
+    }
+
+
+@command(arity=2, flags=CONNECTION | FAST | LOADING | STALE, group="connection")
+def select(session: Connection, argv: Argv) -> Reply:
+    """Make later commands of this connection run in another database; a cluster has one."""
+    if session.node.in_cluster_mode:
+        try:
+            database_number(argv, 1)
+        except InvalidDatabase:
+            raise SelectInCluster() from None
+    session.select(argv)
+    return OK
+
+
+@command(arity=-1, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY, group="connection")
+def quit(session: Connection, argv: Argv) -> Reply:  # noqa: A001
+    """Only here to be declared: the connection itself closes once all has been answered."""
+    return OK
+
+
+@command(arity=1, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY, group="connection")
+def reset(session: Connection, argv: Argv) -> Reply:
+    """As if newly connected."""
+    session.reset()
+    return "RESET"
+
+
+@command(arity=1, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions")
+def multi(session: Connection, argv: Argv) -> Reply:
+    """Queue what follows until EXEC."""
+    session.begin_transaction()
+    return OK
+
+
+@command(arity=1, flags=_ALWAYS | SKIP_SLOWLOG, group="transactions")
+def exec(session: Connection, argv: Argv) -> Reply:  # noqa: A001
+    """Only here to be declared: the connection itself runs the transaction."""
+    raise CommandError(b"ERR EXEC without MULTI")
+
+
+@command(arity=1, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions")
+def discard(session: Connection, argv: Argv) -> Reply:
+    """Forget what MULTI has queued."""
+    if session.transaction is None:
+        raise CommandError(b"ERR DISCARD without MULTI")
+    session.end_transaction()
+    return OK
+
+
+@command(
+    arity=-2, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions", keys=(1, -1, 1), access="RO"
+)
+def watch(session: Connection, argv: Argv) -> Reply:
+    """Only here to be declared: the replica reads the keys' modification counters."""
+    raise BadSyntax()
+
+
+@command(arity=1, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions")
+def unwatch(session: Connection, argv: Argv) -> Reply:
+    """Forget what WATCH has read."""
+    session.unwatch()
+    return OK
+
+
+def _wait_in_transaction(session: Connection, argv: Argv) -> Reply:
+    """Return how many copies there are now: a transaction does not wait."""
+    _wait_arguments(argv)
+    return session.node.waiting.copies(session)[0]
+
+
+@command(name="WAIT", arity=3, flags=CONNECTION | NOSCRIPT, group="generic",
+         categories=("-keyspace", "connection"),
+         tips=("request_policy:all_shards", "response_policy:agg_min"),
+         in_transaction=_wait_in_transaction)  # fmt: skip
+def wait(session: Connection, argv: Argv) -> Reply:
+    """How many other nodes have on disk what this connection wrote; waits until so many do."""
+    wanted, timeout_ms = _wait_arguments(argv)
+    session.node.waiting.begin(session, wanted, timeout_ms)
+    return LATER
+
+
+def _wait_arguments(argv: Argv) -> tuple[int, int]:
+    wanted = parse_int64(argv[1])
+    try:
+        timeout_ms = parse_int64(argv[2])
+    except CommandError:
+        raise CommandError(b"ERR timeout is not an integer or out of range") from None
+    if timeout_ms < 0:
+        raise CommandError(b"ERR timeout is negative")
+    return wanted, timeout_ms

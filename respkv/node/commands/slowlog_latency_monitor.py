@@ -1,0 +1,148 @@
+"""SLOWLOG, LATENCY and MONITOR: what clients do here, and how long it takes (as in Redis 7.0)."""
+
+import time
+from typing import Final
+
+from respkv.commands.arguments import int64_or_none
+from respkv.commands.introspection.help import declare_help
+from respkv.commands.table import (
+    ADMIN,
+    CONNECTION,
+    LOADING,
+    NOSCRIPT,
+    STALE,
+    command,
+    container,
+)
+from respkv.config.tokenizer import to_text
+from respkv.errors import BadSubcommand, CommandError, quoted
+from respkv.keyspace.command_stats import MICROSECOND, SECOND, Spent, longest_of
+from respkv.node.frontend.connection import Connection
+from respkv.node.stats.latency import graph, report
+from respkv.wire.reply import OK, MapReply, Reply, Verbatim
+from respkv.wire.run import Argv
+
+_SLOWLOG: Final = CONNECTION | ADMIN | LOADING | STALE
+_LATENCY: Final = _SLOWLOG | NOSCRIPT
+_ALL_NODES: Final = "request_policy:all_nodes"
+_EACH_NODE: Final = ("nondeterministic_output", _ALL_NODES, "response_policy:special")
+_LATEST: Final = 10
+SHORTEST: Final = 10  # the power of two of the first bound
+LONGEST: Final = SECOND.bit_length()
+
+container("SLOWLOG", flags=CONNECTION, group="server")
+
+
+@command(name="SLOWLOG|GET", arity=-2, flags=_SLOWLOG, group="server",
+         tips=(_ALL_NODES, "nondeterministic_output"))  # fmt: skip
+def slowlog_get(session: Connection, argv: Argv) -> Reply:
+    """The latest slow commands: number, time, microseconds, the command, its client."""
+    count = _LATEST if len(argv) == 2 else int64_or_none(argv[2])
+    if len(argv) > 3:
+        raise BadSubcommand(b"SLOWLOG", argv[1])
+    if count is None or count < -1:
+        raise CommandError(b"ERR count should be greater than or equal to -1")
+    user = session.rights
+    return [
+        [found.number, found.time, found.microseconds, found.argv_for(user), found.peer, found.name]
+        for found in session.node.slow_calls.log.latest(count)
+    ]
+
+
+@command(name="SLOWLOG|LEN", arity=2, flags=_SLOWLOG, group="server",
+         tips=(_ALL_NODES, "response_policy:agg_sum", "nondeterministic_output"))  # fmt: skip
+def slowlog_len(session: Connection, argv: Argv) -> Reply:
+    """How many there are."""
+    return len(session.node.slow_calls.log)
+
+
+@command(name="SLOWLOG|RESET", arity=2, flags=_SLOWLOG, group="server",
+         tips=(_ALL_NODES, "response_policy:all_succeeded"))  # fmt: skip
+def slowlog_reset(session: Connection, argv: Argv) -> Reply:
+    """Forget them."""
+    session.node.slow_calls.log.clear()
+    return OK
+
+
+declare_help("SLOWLOG", flags=CONNECTION, group="server")
+container("LATENCY", flags=CONNECTION, group="server")
+
+
+@command(name="LATENCY|LATEST", arity=2, flags=_LATENCY, group="server", tips=_EACH_NODE)
+def latency_latest(session: Connection, argv: Argv) -> Reply:
+    """The last sample of each event, and its longest."""
+    events = session.node.slow_calls.latency.events
+    return [[name.encode(), *event.samples[-1], event.longest] for name, event in events.items()]
+
+
+@command(name="LATENCY|HISTORY", arity=3, flags=_LATENCY, group="server", tips=_EACH_NODE)
+def latency_history(session: Connection, argv: Argv) -> Reply:
+    """All samples of an event."""
+    event = session.node.slow_calls.latency.events.get(to_text(argv[2]))
+    return [list(sample) for sample in event.samples] if event is not None else []
+
+
+@command(name="LATENCY|GRAPH", arity=3, flags=_LATENCY, group="server", tips=_EACH_NODE)
+def latency_graph(session: Connection, argv: Argv) -> Reply:
+    """The same as a picture."""
+    event = session.node.slow_calls.latency.events.get(to_text(argv[2]))
+    if event is None:
+        raise CommandError(b"ERR No samples available for event '%b'" % quoted(argv[2]))
+    return Verbatim(graph(to_text(argv[2]), event, int(time.time())).encode())
+
+
+@command(name="LATENCY|DOCTOR", arity=2, flags=_LATENCY, group="server", tips=_EACH_NODE)
+def latency_doctor(session: Connection, argv: Argv) -> Reply:
+    """What was slow, in words."""
+    threshold = session.node.config["latency-monitor-threshold"]
+    return Verbatim(report(session.node.slow_calls.latency, threshold).encode())
+
+
+@command(name="LATENCY|RESET", arity=-2, flags=_LATENCY, group="server",
+         tips=(_ALL_NODES, "response_policy:all_succeeded"))  # fmt: skip
+def latency_reset(session: Connection, argv: Argv) -> Reply:
+    """Forget some events, or all."""
+    return session.node.slow_calls.latency.reset([to_text(name) for name in argv[2:]])
+
+
+@command(name="LATENCY|HISTOGRAM", arity=-2, flags=_LATENCY, group="server", tips=_EACH_NODE)
+def latency_histogram(session: Connection, argv: Argv) -> Reply:
+    """How many calls of each command took up to 1, 2, 4, ... microseconds."""
+    spent = session.node.usage.spent
+    wanted = [to_text(name).lower() for name in argv[2:]]
+    names = [name for name in spent if spent[name].by_step]
+    if wanted:
+        names = [
+            name for each in wanted for name in names if name == each or name.startswith(f"{each}|")
+        ]
+    return MapReply([name.encode() for name in names], [_histogram(spent[name]) for name in names])
+
+
+def _histogram(spent: Spent) -> Reply:
+    counts: dict[int, int] = {}  # by the power of two, in nanoseconds, that is not exceeded
+    for step, calls in spent.durations().items():
+        power = max(SHORTEST, longest_of(step - 1).bit_length())
+        counts[power] = counts.get(power, 0) + calls
+    total = 0
+    cumulated: list[Reply] = []
+    powers = sorted(counts)
+    for power in powers:
+        total += counts[power]
+        cumulated.append(total)
+    # Redis' bounds, as its histograms round them.
+    bounds: list[Reply] = [
+        min((1 << power) + (1 << power - 7) - 1, 1 << LONGEST) // MICROSECOND for power in powers
+    ]
+    return MapReply([b"calls", b"histogram_usec"], [total, MapReply(bounds, cumulated)])
+
+
+declare_help("LATENCY", flags=CONNECTION, group="server")
+
+
+@command(arity=1, flags=_LATENCY, group="server")
+def monitor(session: Connection, argv: Argv) -> Reply:
+    """Show this client what others send to this node, until RESET."""
+    if session.transaction is not None:
+        raise CommandError(b"ERR MONITOR isn't allowed for DENY BLOCKING client")
+    session.node.monitors.add(session)
+    return OK

@@ -1,0 +1,110 @@
+"""What Redis has and this server does another way, or not at all; each answer says what to use."""
+
+from typing import Final
+
+from respkv.commands.introspection.help import declare_help
+from respkv.commands.table import (
+    ADMIN,
+    ALLOW_BUSY,
+    CONNECTION,
+    FAST,
+    LOADING,
+    NO_ASYNC_LOADING,
+    NO_MULTI,
+    NOSCRIPT,
+    READONLY,
+    STALE,
+    UNORDERED,
+    command,
+    container,
+)
+from respkv.config.unsupported_directives import FOLLOWS_NO_OTHER
+from respkv.errors import CommandError
+from respkv.node.frontend.connection import Connection
+from respkv.node.info import REDIS_VERSION, master_of
+from respkv.wire.reply import OK, Reply, Verbatim
+from respkv.wire.run import Argv
+
+_ADMIN: Final = CONNECTION | ADMIN | NOSCRIPT
+_CHANGES: Final = _ADMIN | NO_ASYNC_LOADING
+_LEADERS: Final = (
+    b"ERR these nodes choose their leader themselves: stop the one that leads, and another one takes "
+    b"over at once"
+)
+_REPLICAS: Final = (
+    b"ERR a Redis replica cannot follow this server: read its data with SCAN and DUMP, or have a node "
+    b"of respkv join (cluster-join)"
+)
+_MODULES: Final = b"ERR modules cannot be loaded here: scripts (EVAL) can add what is missing"
+
+
+@command(arity=1, flags=_CHANGES, group="server")
+def bgrewriteaof(session: Connection, argv: Argv) -> Reply:
+    """Take a snapshot: the log before it is not needed any more."""
+    if session.node.snapshots.running:
+        raise CommandError(b"ERR Background append only file rewriting already in progress")
+    session.node.snapshots.start()
+    return "Background append only file rewriting started"
+
+
+def _follow(session: Connection, argv: Argv) -> Reply:
+    """Accept only NO ONE, where this node follows nobody already."""
+    if session.node.in_cluster_mode:
+        raise CommandError(b"ERR REPLICAOF not allowed in cluster mode.")
+    if [word.upper() for word in argv[1:]] != [b"NO", b"ONE"]:
+        raise CommandError(b"ERR " + FOLLOWS_NO_OTHER.encode())
+    if master_of(session.node) is not None:
+        raise CommandError(_LEADERS)
+    return OK
+
+
+for _name in ("REPLICAOF", "SLAVEOF"):
+    command(name=_name, arity=3, flags=_CHANGES | STALE, group="server")(_follow)
+
+
+@command(arity=-1, flags=_ADMIN | STALE, group="server")
+def failover(session: Connection, argv: Argv) -> Reply:
+    """Refused: leaders hand over when they stop."""
+    node = session.node
+    if node.in_cluster_mode:
+        raise CommandError(b"ERR FAILOVER not allowed in cluster mode.")
+    if len(argv) == 2 and argv[1].upper() == b"ABORT":
+        raise CommandError(b"ERR No failover in progress.")
+    raise CommandError(
+        b"ERR FAILOVER requires connected replicas." if node.cluster is None else _LEADERS
+    )
+
+
+def _copy(session: Connection, argv: Argv) -> Reply:
+    raise CommandError(_REPLICAS)
+
+
+command(name="SYNC", arity=1, flags=_CHANGES | NO_MULTI, group="server")(_copy)
+command(name="PSYNC", arity=-3, flags=_CHANGES | NO_MULTI, group="server")(_copy)
+command(name="REPLCONF", arity=-1, flags=_ADMIN | LOADING | STALE | ALLOW_BUSY, group="server")(
+    _copy
+)
+
+
+@command(arity=-1, flags=CONNECTION | READONLY | FAST, group="server")
+def lolwut(session: Connection, argv: Argv) -> Reply:
+    """The version of Redis whose commands these are."""
+    return Verbatim(f"Redis ver. {REDIS_VERSION}\n".encode())
+
+
+container("MODULE", flags=CONNECTION, group="server")
+
+
+@command(name="MODULE|LIST", arity=2, flags=_ADMIN, group="server", tips=UNORDERED)
+def module_list(session: Connection, argv: Argv) -> Reply:
+    """There are none."""
+    return []
+
+
+def _load(session: Connection, argv: Argv) -> Reply:
+    raise CommandError(_MODULES)
+
+
+for _name, _arity in (("LOAD", -3), ("LOADEX", -3), ("UNLOAD", 3)):
+    command(name=f"MODULE|{_name}", arity=_arity, flags=_CHANGES, group="server")(_load)
+declare_help("MODULE", flags=CONNECTION, group="server")

@@ -1,0 +1,1 @@
+"""Client connections: reading requests, dispatch, backpressure and timeouts."""

@@ -1,0 +1,550 @@
+"""Dispatches one client's commands: most in a quick way, others with every check; and MULTI."""
+
+from time import perf_counter
+from typing import Final
+
+from respkv.acl.user import DEFAULT, User
+from respkv.acl.without_quorum import asks_for_users, is_harmless
+from respkv.commands.common.blocking import may_wait
+from respkv.commands.generic.sort import is_logged
+from respkv.commands.routing import is_routed
+from respkv.commands.table import (
+    ADMIN,
+    BLOCKING,
+    CONNECTION,
+    DENYOOM,
+    INTERNAL,
+    MAY_REPLICATE,
+    MAY_STORE,
+    NO_AUTH,
+    NO_MULTI,
+    PUBSUB,
+    READONLY,
+    RUNS_FIRST,
+    SCRIPT,
+    TABLE,
+    WRITE,
+    Command,
+    Handler,
+    lookup,
+    resolve,
+)
+from respkv.errors import CommandError, Discarded, Huge, NotForSubscribers
+from respkv.keyspace.keyspace import Watched
+from respkv.node.clients.session import UNKNOWN, ClientTracking, Session
+from respkv.node.node import LOADING_TEXT, Node
+from respkv.node.pubsub.broker import Subscriptions
+from respkv.node.routing.router import ClusterRouter
+from respkv.node.runtime.loop import Timer
+from respkv.replica.admission import OUT_OF_MEMORY
+from respkv.replica.apply.transaction import Transaction, execute
+from respkv.replica.batch import database_number, select_in_transaction
+from respkv.replica.client import Wait
+from respkv.replica.principal import Author
+from respkv.scripts.as_user import AsUser
+from respkv.scripts.cache import is_by_name, is_function
+from respkv.scripts.queued import QueuedScripts
+from respkv.wire.reply import OK, Reply
+from respkv.wire.run import Argv, encode_command
+from respkv.wire.streamed_reply import LONG_ITEMS
+
+# These change how replies are written, or the rights of commands that are still on their way. So
+# they run once all before has been answered.
+CHANGES_REPLIES: Final = frozenset(
+    b"AUTH HELLO RESET CLIENT|REPLY ACL|DELUSER ACL|LOAD ACL|SETUSER".split()
+)
+ECHOES: Final = frozenset((b"PING", b"ECHO"))  # they look at nothing but their argument
+# With RESP2 there is no telling a message from a reply, so a subscriber may send only these.
+ALLOWED_TO_SUBSCRIBERS: Final = frozenset(
+    b"SUBSCRIBE UNSUBSCRIBE PSUBSCRIBE PUNSUBSCRIBE SSUBSCRIBE SUNSUBSCRIBE PING QUIT RESET".split()
+)
+# How HTTP requests begin. Any web page can have a browser send them to a port of its own machine.
+FROM_BROWSERS: Final = frozenset((b"POST", b"HOST:"))
+# They look at keyspaces directly, and so have to wait while one is ahead of its log.
+LOOKS_AT_KEYS: Final = frozenset((b"DEBUG", b"CLUSTER|COUNTKEYSINSLOT", b"CLUSTER|GETKEYSINSLOT"))
+AHEAD_SECONDS: Final = 0.001  # until they look again
+# Others answer them.
+NOT_QUEUED: Final = frozenset(
+    b"ACL|DELUSER ACL|LOAD ACL|SAVE ACL|SETUSER MIGRATE CLUSTER|FORGET CLUSTER|MEET RESPKV.MEMBERS "
+    b"RESPKV.REPLACE".split()
+)
+LATER: Final = object()  # returned by a handler that answers later, and then calls `go_on`
+
+
+class Dispatcher(Session):
+    """What `Connection` does with the requests that it has read."""
+
+    def __init__(self, node: Node) -> None:
+        super().__init__(node.next_client_id(), node.turn_time)
+        self.node = node
+        # In a transaction, tracking, subscribed, or with limited rights: every command takes the
+        # longer way.
+        self._special = False
+        self._raws: list[bytes] = []
+        self._transaction_broken = False
+        self._transaction_runs_alone = False  # one of its commands does
+        self._watches: list[Watched] = []
+        self._blocked_timer: Timer | None = None
+        self._comes_again = False  # the command that runs has been put off
+        self._next_author = self.author  # once all is answered that older users have allowed
+
+    def begin_input(self) -> None:
+        """Commands that are dispatched together follow."""
+        router = self.node.router
+        router.begin_input()
+        if self.author is not self._next_author and router.is_idle(self):
+            self.author = self._next_author
+
+    def dispatch(self, argvs: list[Argv], raw: bytes) -> None:
+        """Run commands of one name and argument count; `raw` is their RESP form."""
+        node = self.node
+        is_refused = len(argvs[0]) > LONG_ITEMS and node.limits.refuses_huge
+        command = None if is_refused else TABLE.get(argvs[0][0])
+        if (
+            command is None
+            or command.subcommands
+            or command.flags & (CONNECTION | INTERNAL | BLOCKING | MAY_STORE | SCRIPT)
+            or self._special
+            or not self.authenticated
+            or node.guarded
+            or not command.accepts(len(argvs[0]))
+        ):
+            if command is not None and (
+                (command.name in ECHOES and self._echo(command, argvs))
+                or (command.flags & SCRIPT and self._run_scripts(command, argvs, raw))
+            ):
+                return
+            for position, argv in enumerate(argvs):
+                self._dispatch_checked(argv)
+                if self.closing:
+                    break
+                if self.is_waiting:
+                    self.wait_with(argvs[position + 1 :])
+                    break
+            return
+        self.last_command = name = command.display_name
+        node.usage.call(name, len(argvs))
+        if command.flags & WRITE:
+            node.router.submit_write(self, command, argvs, raw)
+        else:
+            node.router.submit_read(self, command, argvs)
+
+    def _echo(self, command: Command, argvs: list[Argv]) -> bool:
+        """Answer a run of PING or ECHO; return False if that needs more checks."""
+        node = self.node
+        if (
+            self._special
+            or not self.authenticated
+            or node.guarded
+            or not command.accepts(len(argvs[0]))
+            or not node.router.is_idle(self)
+        ):
+            return False
+        self.last_command = name = command.display_name
+        node.usage.call(name, len(argvs))
+        if not self.replies:
+            node.runtime.replies_ready(self)
+        began = perf_counter()
+        replies = [execute(command.handler, self, argv) for argv in argvs]
+        node.usage.took(command.handler, argvs, len(argvs), began, self)
+        self.reply_all(replies)
+        return True
+
+    def _run_scripts(self, command: Command, argvs: list[Argv], raw: bytes) -> bool:
+        """Submit a run of EVAL or EVALSHA; return False if that needs more checks."""
+        node = self.node
+        if (
+            self._special
+            or not self.authenticated
+            or node.guarded
+            or command.flags & (READONLY | INTERNAL)
+            or not command.accepts(len(argvs[0]))
+        ):
+            return False
+        found = command
+        calls = []
+        for argv in argvs:
+            found, call = node.scripts.with_text(command, argv)
+            if is_by_name(found):
+                return False
+            calls.append(call)
+        self.last_command = name = command.display_name
+        node.usage.call(name, len(argvs))
+        node.router.submit_write(self, found, calls, raw)
+        return True
+
+    def _dispatch_checked(self, argv: Argv) -> None:
+        """Run one command with every check: it may be unknown, of the connection, or queued."""
+        node = self.node
+        command = lookup(argv[0])
+        if command is None and argv[0].upper() in FROM_BROWSERS:
+            node.warn_of_browser(self)
+            self.abort()
+            return
+        try:
+            command = resolve(argv)
+            flags = command.flags
+            if not (self.authenticated or flags & NO_AUTH) and node.users.asks_password:
+                raise CommandError(b"NOAUTH Authentication required.")
+            if (
+                self.rights is not None
+                or asks_for_users(command, argv)
+                or (node.users.are_in_doubt and not is_harmless(command, argv))
+            ):
+                if node.loading:
+                    self._check_while_loading(command, argv)
+                elif node.users.must_wait(self):
+                    self.wait_with([argv])
+                    return
+                node.users.check(self, command, argv)
+            if len(argv) > LONG_ITEMS and node.limits.refuses_huge:
+                raise Huge
+            if self.hears_messages_only and command.name not in ALLOWED_TO_SUBSCRIBERS:
+                raise NotForSubscribers(command.display_name.encode())
+            if flags & ADMIN and command.name == b"DEBUG":
+                node.check_debug(self)
+            if node.guarded and node.must_wait(self, command, self._may_write(command, argv)):
+                self.wait_with([argv])
+                return
+        except CommandError as error:
+            self._transaction_broken = True
+            if argv[0].upper() == b"EXEC":  # whatever is wrong with it, it ends the transaction
+                self.end_transaction()
+                error = Discarded(error.text)
+            if command is not None and command.subcommands and len(argv) > 1:
+                command = command.subcommands.get(argv[1].upper())
+            node.count_rejected(command)
+            node.router.answer(self, error)
+            return
+        self.last_command = name = command.display_name
+        node.usage.call(name)
+        if node.monitors:
+            self._run_monitored(command, argv)
+        else:
+            self._run(command, argv)
+
+    def _check_while_loading(self, command: Command, argv: Argv) -> None:
+        """Raise LOADING unless the users that this node began with are good enough for a call."""
+        may_have_changed = self.node.cluster is not None or self.node.users.are_in_doubt
+        if may_have_changed and not (command.flags & NO_AUTH or is_harmless(command, argv)):
+            raise CommandError(LOADING_TEXT)
+
+    def _run_monitored(self, command: Command, argv: Argv) -> None:
+        """Run one command, and show it to those who monitor; queued ones are shown with EXEC."""
+        monitors, queued = self.node.monitors, self.transaction
+        self._comes_again = False
+        self._run(command, argv)
+        if self._comes_again or (queued is not None and self.transaction is not None):
+            return
+        if queued is not None and command.name == b"EXEC":
+            for _, queued_argv, _ in queued.commands:
+                monitors.tell(self, resolve(queued_argv), queued_argv)
+        monitors.tell(self, command, argv)
+
+    def _run(self, command: Command, argv: Argv) -> None:
+        node, flags = self.node, command.flags
+        if flags & (CONNECTION | SCRIPT) and node.takes_over(self, command, argv):
+            return
+        if flags & SCRIPT and self.transaction is None:
+            command, argv = node.scripts.with_text(command, argv)
+        command = self._limited(command)
+        if self._special or flags & (CONNECTION | BLOCKING):
+            self._dispatch_special(command, argv)
+        elif is_logged(command, argv):
+            node.router.submit_write(self, command, [argv], encode_command(argv))
+        else:
+            node.router.submit_read(self, command, [argv])
+
+    def _limited(self, command: Command) -> Command:
+        """Return the command; a script gets no more rights than the client has."""
+        if not (self.limited_user and command.flags & SCRIPT):
+            return command
+        return command.with_handler(AsUser(self.limited_user, command.handler))
+
+    def _dispatch_special(self, command: Command, argv: Argv) -> None:
+        """Transactions and commands of the connection itself; these take effect here and now."""
+        router = self.node.router
+        name = command.name
+        if name == b"EXEC":
+            if self._transaction_runs_alone and not router.is_idle(self):
+                self._wait_until_answered(command, argv)
+            else:
+                self._exec(argv)
+        elif self.transaction is not None and name not in (b"DISCARD", b"RESET", b"QUIT"):
+            self._queue(command, argv)
+        elif name == b"QUIT":
+            router.answer(self, OK)
+            self.quit()
+        elif _runs_alone(command) and not router.is_idle(self):
+            self._wait_until_answered(command, argv)
+        elif name == b"WATCH":
+            router.submit_watch(self, self._watches, argv)
+        elif may_wait(command, argv):
+            router.submit_write(self, command, [argv], encode_command(argv))
+            if not self.is_waiting:  # else it has no leader yet, and comes by here again
+                self.park_when_answered(self.unblocked)
+        elif not command.flags & CONNECTION:
+            command = self.node.tracking.remembering(self, command)
+            if is_logged(command, argv):
+                router.submit_write(self, command, [argv], encode_command(argv))
+            else:
+                router.submit_read(self, command, [argv])
+        elif name in LOOKS_AT_KEYS and self.node.is_ahead():
+            self._come_again(command, argv)
+            self.node.call_later(AHEAD_SECONDS, self.go_on)
+        else:
+            began = perf_counter()
+            reply = execute(command.handler, self, argv)
+            self.node.usage.took(command.handler, [argv], 1, began, self)
+            if type(reply) is not bytes and isinstance(reply, CommandError):
+                self.node.usage.fail(command.handler, argv)
+            if reply is not LATER:
+                router.answer(self, reply)
+        if self.tracking is not None and self.transaction is None and name[:7] != b"CLIENT|":
+            self.tracking.caching = False
+
+    def _wait_until_answered(self, command: Command, argv: Argv) -> None:
+        """Run a command once all before it has been answered.
+
+        A message must not reach anybody before its sender's earlier writes have been committed.
+        """
+        self._come_again(command, argv)
+        self.call_when_answered(lambda: None)
+
+    def _come_again(self, command: Command, argv: Argv) -> None:
+        """Dispatch a command anew once `go_on` is called, as if it had not come yet."""
+        self.node.usage.call(command.display_name, -1)
+        self.wait_with([argv])
+        self._comes_again = True
+
+    # --- calls that wait for a key -----------------------------------------------------------
+
+    def park(self, wait: Wait) -> None:
+        """The last command waits for a key; its time begins now."""
+        if self.has_closed or self.closing:
+            wait.end(b"GONE")
+            self.node.call_soon(self.close_now)
+            return
+        if self.blocked is wait:
+            return  # it is parked once more, and its time runs on
+        self.blocked = wait
+        if wait.timeout_ms:
+            self._blocked_timer = self.node.call_later(
+                wait.timeout_ms / 1000, lambda: wait.end(b"TIMEOUT")
+            )
+
+    def unblocked(self) -> None:
+        self.blocked = None
+        self.users_are = UNKNOWN  # they may have changed while it waited
+        if self._blocked_timer is not None:
+            self._blocked_timer.cancel()
+            self._blocked_timer = None
+        self.node.call_soon(self.go_on)
+
+    # --- transactions ------------------------------------------------------------------------
+
+    def _queue(self, command: Command, argv: Argv) -> None:
+        transaction = self.transaction
+        text = b""
+        if command.name == b"MULTI":
+            text = b"ERR MULTI calls can not be nested"
+        elif command.name == b"WATCH":
+            text = b"ERR WATCH inside MULTI is not allowed"
+        elif (
+            command.flags & NO_MULTI
+            or command.name in NOT_QUEUED
+            or (command.name == b"CONFIG|REWRITE" and self.node.config.rewrites_users)
+        ):
+            text = b"ERR Command not allowed inside a transaction"
+            self._transaction_broken = True
+        if transaction is None or text:
+            self.node.router.answer(self, CommandError(text))
+            return
+        router = self.node.router
+        if isinstance(router, ClusterRouter) and is_routed(command):
+            try:
+                if router.holds_queued(self, command, argv):
+                    return
+            except CommandError as error:
+                self._transaction_broken = True
+                router.answer(self, error)
+                return
+        if self.node.memory.refuses:  # a queue could grow without end
+            self._transaction_broken = True
+            router.answer(self, CommandError(OUT_OF_MEMORY))
+            return
+        if command.name == b"SELECT":
+            transaction.commands.append((select_in_transaction, argv, False))
+            self._raws.append(encode_command(argv))
+        else:
+            local = command.flags & CONNECTION != 0
+            command = self.node.tracking.remembering(self, command)
+            handler = command.in_transaction or command.handler
+            self._transaction_runs_alone |= _runs_alone(command)
+            transaction.has_scripts |= command.flags & SCRIPT != 0 or command.name[:7] == b"SCRIPT|"
+            transaction.runs_first |= command.flags & RUNS_FIRST != 0
+            transaction.commands.append((handler, argv, local))
+            if not local:
+                self._raws.append(encode_command(argv))
+                transaction.writes = transaction.writes or is_logged(command, argv)
+                transaction.may_grow = transaction.may_grow or command.flags & DENYOOM != 0
+        self.node.router.answer(self, "QUEUED")
+
+    def begin_transaction(self) -> None:
+        """MULTI."""
+        self._special = True
+        self.transaction = Transaction(self)
+        self._raws = []
+        self._transaction_broken = self._transaction_runs_alone = False
+
+    def end_transaction(self) -> None:
+        """DISCARD, or after EXEC: nothing is queued or watched any more."""
+        if self.transaction is not None:
+            self.transaction.uncount(self.node.usage)
+        self.transaction = None
+        self._raws = []
+        self._transaction_broken = self._transaction_runs_alone = False
+        self._update_special()
+        self.unwatch()
+
+    def unwatch(self) -> None:
+        """Forget watched keys; a WATCH still under way fills a list that nobody looks at."""
+        self._watches = []
+
+    def _exec(self, argv: Argv) -> None:
+        transaction = self.transaction
+        router = self.node.router
+        if transaction is None:
+            router.answer(self, CommandError(b"ERR EXEC without MULTI"))
+            return
+        if self._transaction_broken:
+            self.end_transaction()
+            text = b"EXECABORT Transaction discarded because of previous errors."
+            router.answer(self, CommandError(text))
+            return
+        transaction.watches = self._watches
+        if self.rights is not None:
+            self._refuse_queued(transaction)
+        if isinstance(router, ClusterRouter) and router.holds_exec(self, transaction, argv):
+            return
+        is_awaited = self._transaction_runs_alone
+        if transaction.has_scripts:
+            is_awaited |= self._find_scripts(transaction)
+        raws = self._raws if transaction.writes else []
+        self.transaction = None
+        self.end_transaction()
+        selects = any([handler is select_in_transaction for handler, _, _ in transaction.commands])
+        if not selects:
+            router.submit_transaction(self, transaction, raws, argv)
+            if is_awaited:
+                self.call_when_answered(lambda: None)
+            return
+        # The database selected next is known once the transaction has run, or WATCH has stopped it.
+        run = transaction
+        router.submit_transaction(self, transaction, raws, argv, changes_db=True)
+        self.call_when_answered(lambda: self._select_after(run))
+
+    def _refuse_queued(self, transaction: Transaction) -> None:
+        """Have those commands answered with an error that the client's user may not call any more."""
+        raws, self._raws = iter(self._raws), []
+        for position, (_, argv, local) in enumerate(transaction.commands):
+            raw = b"" if local else next(raws)
+            error = self.node.users.refusal_in_exec(self, argv)
+            if error is not None:
+                transaction.commands[position] = _answering(error), argv, True
+            elif not local:
+                self._raws.append(raw)
+
+    def _find_scripts(self, transaction: Transaction) -> bool:
+        """Turn queued EVALSHAs into EVALs: the known scripts may have changed since MULTI.
+
+        Return whether the transaction itself changes which are known: the client's next EVALSHA
+        must not look before that.
+        """
+        node = self.node
+        scripts = QueuedScripts(node.scripts)
+        logged = 0
+        for position, (handler, argv, local) in enumerate(transaction.commands):
+            if local:
+                scripts.follow(argv)
+                continue
+            command = lookup(argv[0])
+            if command is not None and command.flags & SCRIPT:
+                has_text = not (is_by_name(command) or is_function(command))
+                command, found = scripts.with_text(command, argv)
+                handler = self._limited(node.tracking.remembering(self, command)).handler
+                if has_text:
+                    handler = scripts.keeping(argv[1], handler)
+                transaction.commands[position] = handler, found, False
+                self._raws[logged] = encode_command(found)
+            logged += 1
+        return scripts.change_what_is_known
+
+    def _select_after(self, transaction: Transaction) -> None:
+        if transaction.last_db >= 0:
+            self.db = transaction.last_db
+
+    # --- its state ---------------------------------------------------------------------------
+
+    def _may_write(self, command: Command, argv: Argv) -> bool:
+        if command.flags & SCRIPT:
+            return self.node.scripts.may_write(command, argv, self.node.libraries())
+        return self.writes_next(command)
+
+    def writes_next(self, command: Command) -> bool:
+        """Return whether running `command` now may change the keyspace (EXEC: what it runs)."""
+        transaction = self.transaction
+        if command.name == b"EXEC":
+            return transaction is not None and transaction.writes
+        return command.flags & (WRITE | MAY_REPLICATE) != 0
+
+    def select(self, argv: Argv) -> None:
+        """Make later commands run in database argv[1].
+
+        Raises:
+            CommandError: there is no such database.
+        """
+        self.db = database_number(argv, self.node.config["databases"])
+
+    def track(self, state: ClientTracking | None) -> None:
+        """CLIENT TRACKING with these choices, or off."""
+        self.tracking = state
+        self._update_special()
+
+    def listen(self, subscriptions: Subscriptions | None) -> None:
+        """Become a subscriber, or stop being one (None)."""
+        self.subscriptions = subscriptions
+        self._update_special()
+
+    def become(self, author: Author, user: User) -> None:
+        """Be this user from now on, with these rights."""
+        self.user_name = name = author.name
+        self._next_author = author
+        if name != self.author.name or author.version < self.author.version:
+            self.author = author
+        may_do_all = user.may_do_all
+        # Others than `default` may be deleted at any time.
+        self.rights = None if may_do_all and name == DEFAULT else user
+        self.limited_user = b"" if may_do_all else name
+        self._update_special()
+
+    @property
+    def hears_messages_only(self) -> bool:
+        """Whether it has subscribed with RESP2, and so may not send ordinary commands."""
+        return self.resp == 2 and self.subscriptions is not None
+
+    def _update_special(self) -> None:
+        states = (self.transaction, self.tracking, self.subscriptions, self.rights)
+        self._special = any([state is not None for state in states])
+
+
+def _runs_alone(command: Command) -> bool:
+    """Return whether a command may run only while no other of its client is under way."""
+    return command.name in CHANGES_REPLIES or command.flags & PUBSUB != 0
+
+
+def _answering(error: CommandError) -> Handler:
+    def refuse(_: Session, argv: Argv) -> Reply:
+        raise error
+
+    return refuse

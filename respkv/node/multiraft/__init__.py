@@ -1,0 +1,1 @@
+"""The Raft groups of one node: message routing, failure detection and leadership transfer."""

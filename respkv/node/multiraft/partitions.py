@@ -1,0 +1,467 @@
+"""The partitions on this node: opened, led, handed over, and who leads those elsewhere."""
+
+import contextlib
+import logging
+import time
+from collections.abc import Callable
+from typing import Final
+
+from respkv.cluster.rpc import NODE_KINDS, LeaderCall
+from respkv.cluster.topology import METADATA, Register
+from respkv.cluster.view import ClusterView
+from respkv.commands.routing import slot_of_command
+from respkv.commands.table import resolve_logged
+from respkv.consensus.election_timer import TICK_MS
+from respkv.consensus.messages import HEARTBEAT, Message
+from respkv.consensus.pair_heartbeat import ASK, PairHeartbeats, PairMessage
+from respkv.consensus.raft import LEADER
+from respkv.errors import CommandError, NoLeader, SlotNotServed, TryAgain
+from respkv.keyspace.keyspace import Keyspace
+from respkv.log.files import FileSystem
+from respkv.network.peer.transport import PeerNetwork
+from respkv.node.cluster_service import Follower
+from respkv.node.multiraft.cluster_file import Left
+from respkv.node.multiraft.election_log import ElectionLog
+from respkv.node.multiraft.failure_detector import FailureDetector
+from respkv.node.node import Node
+from respkv.node.routing.leader_rpc import LeaderCalls
+from respkv.node.routing.propagation import LibrarySpreading, Spreading
+from respkv.node.routing.reply_order import Stream
+from respkv.node.routing.router import ClusterRouter
+from respkv.replica.client import Client
+from respkv.replica.protocol.codec import PeerMessage
+from respkv.replica.protocol.forward import Forward, ForwardAnswer
+from respkv.replica.protocol.snapshot_transfer import Pace, SnapshotAck, SnapshotChunk
+from respkv.replica.recovery import recovering_replica
+from respkv.replica.replica import Replica
+from respkv.replica.runtime import Peers
+from respkv.replica.snapshots.manager import SnapshotKeeper
+from respkv.steps import Steps
+from respkv.wire.run import Argv
+
+logger = logging.getLogger("respkv")
+
+BALANCE_TICKS: Final = 5  # between two partitions that change their leader for balance alone
+ANNOUNCE_TICKS: Final = 10
+
+
+class Partitions:
+    """`view` knows the leaders of all partitions; `replicas` holds this node's copies.
+
+    `groups` has these and the metadata group's replica, if this node has one. Where the nodes look
+    like one server there is one partition, and no `router`.
+    """
+
+    network: PeerNetwork
+
+    def __init__(
+        self,
+        node: Node,
+        view: ClusterView,
+        starts: int,
+        fs: FileSystem,
+        directory: str,
+        adopt: Callable[[Replica], None],
+    ) -> None:
+        """`starts`: how often the node was started; `adopt` is called with each replica."""
+        self.view = view
+        self.replicas: dict[int, Replica] = {}
+        self.groups: dict[int, Replica] = {}
+        self.metadata_leader = 0  # as far as this node knows
+        self.keepers: dict[int, SnapshotKeeper] = {}
+        self.pairs = PairHeartbeats(view.own_number, self._step_replica)
+        self.detector = FailureDetector(self._set_reachable, self._probe)
+        self._heard: set[int] = set()  # the peers that have sent a message since the last tick
+        self._elections = ElectionLog(view)
+        self.calls = LeaderCalls(view, self.replicas, self.send, node.runtime, starts)
+        parts = view, self.replicas, self.calls, node.runtime.monotonic_ms
+        self._libraries = LibrarySpreading(*parts)
+        self._users = Spreading(lambda keyspace: keyspace.users, b"RESPKV.USERS", *parts)
+        self.calls.change_libraries = self._libraries.submit_command
+        self.calls.change_users = self._users.submit
+        self.calls.take_change = self._take_change
+        self.router: ClusterRouter | None = None
+        self.take_node_call: Callable[[LeaderCall], None] = lambda _: None
+        # During CLIENT PAUSE: the nodes whose clients wait, and what others have sent meanwhile, by
+        # sender, term, start and number, as it comes more than once.
+        self._paused_nodes: set[int] = set()
+        self._held: dict[tuple[int, int, int, int], Forward] = {}
+        self._starts = starts
+        self._pace = Pace()
+        self._node = node
+        self._runtime = node.runtime
+        self._fs = fs
+        self._directory = directory
+        self._adopt = adopt
+        self._ticks = 0
+
+    def open(self, partition: int, voters: list[int], left: Left | None) -> Steps[None]:
+        """Open a partition that this node has a copy of, a snapshot's chunk each step.
+
+        `voters` are those that the partition was created with. `left` is what this node has promised
+        if it had a copy before and deleted it: then it begins as a learner.
+        """
+        config, runtime = self._node.config, self._runtime
+        replica = yield from recovering_replica(
+            self._fs, self._directory, runtime.wal, runtime.log_writer, runtime,
+            PartitionPeers(self, partition), partition=partition, node_id=self.view.own_number,
+            voters=voters if left is None else [], databases=config["databases"],
+        )  # fmt: skip
+        if left is not None:
+            replica.raft.remember(left.term, left.vote, left.last_term, left.last_index)
+        self._adopt(replica)
+        replica.raft.offers_lease = config["read-consistency"] == "lease"
+        self._write_semantics(replica)
+        self.groups[partition] = replica
+        if partition != METADATA:
+            self.replicas[partition] = replica
+        self.pairs.add(partition, replica.raft)
+        self.keepers[partition] = SnapshotKeeper(
+            replica, runtime.wal, runtime.log_writer, runtime, self._fs, self._directory
+        )
+        self.keepers[partition].pace = self._pace
+
+    def take_over(self, replica: Replica, keeper: SnapshotKeeper) -> None:
+        """Go on with the only partition of a server that was alone until now."""
+        replica.peers = PartitionPeers(self, 0)
+        keeper.pace = self._pace
+        self.groups[0] = self.replicas[0] = replica
+        self.keepers[0] = keeper
+        self.pairs.add(0, replica.raft)
+        self.view.set_leader(0, self.view.own_number, replica.raft.term)
+
+    def close(self, partition: int, then: Callable[[], None]) -> None:
+        """Delete this node's copy of a partition; `then` is called once that is durable."""
+        replica, keeper = self.groups.pop(partition), self.keepers.pop(partition)
+        self.replicas.pop(partition, None)
+        self.pairs.remove(partition)
+        self._runtime.wal.recovered.pop(partition, None)
+
+        def dropped() -> None:
+            keeper.remove_all()
+            then()
+
+        keeper.close(lambda: self._runtime.log_writer.drop(replica, dropped))
+
+    def start(self) -> None:
+        """Begin with elections: the node that the ring prefers stands first."""
+        restarts = any([replica.raft.term for replica in self.replicas.values()])
+        for partition in range(self.view.partitions):
+            if restarts and partition not in self.replicas:
+                self.view.set_leader(partition, 0, 0)  # its leader will announce itself
+        for partition, replica in self.groups.items():
+            is_preferred = self._is_preferred(partition)
+            if is_preferred and replica.raft.role != LEADER:
+                replica.raft.stand_first()
+            self._runtime.log_writer.touch(replica)
+        if self._node.config["cluster-enabled"]:
+            self.router = ClusterRouter(
+                self.view, self.replicas, self.calls, self._node.keyless_scripts, self._runtime,
+                self._node.loop, self._node.config,
+            )  # fmt: skip
+        else:
+            self.replicas[0].forward_as(self._starts)
+
+    def _is_preferred(self, partition: int) -> bool:
+        view = self.view
+        return partition != METADATA and view.preferred[partition] == view.own_number
+
+    # --- running -----------------------------------------------------------------------------
+
+    def tick(self) -> None:
+        """One heartbeat interval has passed."""
+        self._ticks += 1
+        self.detector.tick(self._heard, self._node.config["cluster-election-timeout-ms"] // TICK_MS)
+        self._heard.clear()
+        if self._ticks % ANNOUNCE_TICKS == 0:
+            for partition in self.groups:
+                self._announce(partition)
+        self._pace.bytes_per_second = self._node.config["cluster-move-bytes-per-second"]
+        self._pace.tick()
+        for beat in self.pairs.beats():
+            self._send_pair(beat)
+        for partition, replica in self.groups.items():
+            self._write_semantics(replica)
+            replica.tick()
+            self.keepers[partition].tick()
+        self.calls.tick()
+        if self._paused_nodes and not self._node.pause.active:
+            self.take_held()
+        if self._ticks % BALANCE_TICKS == 0 and not self._node.loading:
+            self._balance()
+        if self.router is not None:
+            self._libraries.tick()
+            self._users.tick()
+        elif self._node.waiting:
+            self.replicas[0].ask_for_copies()
+        self._retry_held()
+
+    def _take_change(self, argv: Argv, again: bool, client: Client) -> None:
+        """Make a change for all partitions that another node has asked for."""
+        spreading = self._libraries if argv[0].upper() == b"FUNCTION" else self._users
+        spreading.change(argv, again, client)
+
+    def _retry_held(self) -> None:
+        if self.router is not None:
+            self.router.retry_held()
+
+    def _write_semantics(self, replica: Replica) -> None:
+        """Have a replica make its entries by the semantics in use."""
+        if not replica.raft.is_held:  # else a batch runs already, by those before
+            replica.raft.semantics = self.view.semantics
+
+    def _balance(self) -> None:
+        """Ask to lead one partition that the ring prefers this node for, once it has caught up."""
+        own_number = self.view.own_number
+        wanted = [
+            partition
+            for partition, replica in self.replicas.items()
+            if self._is_preferred(partition)
+            and own_number in replica.raft.voters
+            and replica.raft.may_lead
+            and replica.raft.takes_over
+            and not replica.leads
+            and replica.applied_index == replica.raft.commit_index
+        ]
+        if wanted:  # another each time: one that cannot change its leader does not block the rest
+            replica = self.replicas[wanted[self._ticks // BALANCE_TICKS % len(wanted)]]
+            replica.raft.ask_for_transfer()
+            self._runtime.log_writer.touch(replica)
+
+    def end_turn(self) -> None:
+        """Answer clients in WAIT that have enough copies, and reads whose copy has caught up."""
+        if self._node.waiting:
+            self._node.waiting.look()
+        self.calls.look()
+
+    def hold_all_but(self, paused_nodes: set[int]) -> None:
+        """Until the end of CLIENT PAUSE take batches of these nodes only."""
+        self._paused_nodes = paused_nodes
+
+    def take_held(self) -> None:
+        """The pause is over."""
+        self._paused_nodes = set()
+        held, self._held = self._held, {}
+        for message in held.values():
+            self.replicas[0].take_forward(message)
+
+    def leader_changed(self, partition: int, leader: int, term: int) -> None:
+        """A replica here has learnt who leads its partition."""
+        if partition in self.groups:
+            self._elections.leader_changed(partition, self.groups[partition].raft)
+        if partition == METADATA:
+            self.metadata_leader = leader
+            return
+        self.view.set_leader(partition, leader, term)
+        if leader == self.view.own_number:
+            self._announce(partition)
+            self._retry_held()
+        elif leader:
+            self._node.call_soon(self._retry_held)
+        if self.router is None:
+            self._node.call_soon(self._node.on_leader_changed)
+        elif leader != self.view.own_number:
+            self._node.call_soon(self._end_shard_channels)
+
+    def _end_shard_channels(self) -> None:
+        """End subscriptions to shard channels whose slots are not led here any more."""
+        router = self.router
+        if router is not None:
+            self._node.pubsub.end_shard_channels(lambda channel: not router.leads(channel))
+
+    def unsettled(self, register: Register) -> list[Replica]:
+        """Return the leaders here that may change their voters now, and may have reason to."""
+        found = []
+        for partition, replica in self.groups.items():
+            if replica.serving and replica.raft.configuration_is_committed:
+                now, place = replica.raft.configuration, register.places[partition]
+                is_moving = now.learners or now.outgoing or place.wanted or place.others
+                if is_moving or set(now.voters) != set(place.voters):
+                    found.append(replica)
+        return found
+
+    def knows_leaders(self) -> bool:
+        """Return whether this node knows a live leader for every partition."""
+        return all(map(self.view.live_leader, range(self.view.partitions)))
+
+    def transfer(self, partition: int, to: int, forced: bool) -> None:
+        """Begin to make node `to` the leader; see `ClusterService`."""
+        replica = self.replicas.get(partition)
+        if replica is None:
+            return
+        if replica.leads:
+            replica.raft.transfer(to)
+        elif to == self.view.own_number:
+            if forced:
+                replica.raft.force_election()
+            else:
+                replica.raft.ask_for_transfer()
+        self._runtime.log_writer.touch(replica)
+
+    # --- peers -------------------------------------------------------------------------------
+
+    def send(self, partition: int, message: PeerMessage) -> None:
+        """Queue a message for its recipient; it leaves when the turn ends."""
+        self.network.send(partition, message)
+        self._runtime.request_sending()
+
+    def _announce(self, partition: int) -> None:
+        """Tell the nodes without a copy of a partition that it is led here, by a bare heartbeat."""
+        replica = self.groups[partition]
+        if replica.raft.role == LEADER:  # `leads` may be of a term that has just ended
+            for number in self.view.nodes:
+                if not replica.raft.is_member(number):
+                    self._announce_to(number, replica)
+
+    def _announce_to(self, number: int, replica: Replica) -> None:
+        message = Message(HEARTBEAT, self.view.own_number, number, replica.raft.term)
+        self.network.send(replica.partition, message)
+
+    def _step_replica(self, partition: int, message: Message) -> None:
+        self.groups[partition].step(message)
+
+    def _send_pair(self, message: PairMessage) -> None:
+        self.network.send(0, message)
+        self._runtime.request_end_of_turn()
+
+    def _probe(self, number: int) -> None:
+        """Ask a peer for its list of idle partitions: every release answers, even if it has none."""
+        self._send_pair(PairMessage(ASK, self.view.own_number, number, 0))
+
+    def take_message(self, partition: int, message: PeerMessage) -> None:
+        """Take what a peer has sent."""
+        self._heard.add(message.sender)
+        if isinstance(message, Message):
+            replica = self.groups.get(partition)
+            if replica is not None:
+                replica.step(message)
+            elif message.kind == HEARTBEAT:
+                self._take_announced(partition, message)
+            return
+        if isinstance(message, PairMessage):
+            answer = self.pairs.step(message)
+            if answer is not None:
+                self._send_pair(answer)
+            return
+        if isinstance(message, LeaderCall):
+            if message.kind in NODE_KINDS:
+                self.take_node_call(message)
+            else:
+                self.calls.take(partition, message)
+            return
+        replica = self.groups.get(partition)
+        if replica is None:
+            return
+        if isinstance(message, Forward):
+            if self._paused_nodes and message.sender not in self._paused_nodes:
+                key = message.sender, message.term, message.start, message.number
+                self._held.setdefault(key, message)
+            else:
+                replica.take_forward(message)
+        elif isinstance(message, ForwardAnswer):
+            replica.take_forward_answer(message)
+        elif isinstance(message, SnapshotChunk):
+            self.keepers[partition].take_chunk(message)
+        else:
+            self.keepers[partition].take_ack(message)
+
+    def _take_announced(self, partition: int, heartbeat: Message) -> None:
+        """Learn who leads a partition that this node has no copy of."""
+        if partition == METADATA:
+            self.metadata_leader = heartbeat.sender
+            return
+        self.view.set_leader(partition, heartbeat.sender, heartbeat.term)
+        self._node.call_soon(self._retry_held)
+
+    def peer_state(self, number: int, up: bool) -> None:
+        """The connections with another node have opened, or the last one has closed."""
+        if number in self.view.nodes:
+            self.detector.link_changed(number, up)
+
+    def _set_reachable(self, number: int, up: bool) -> None:
+        node = self.view.nodes.get(number)
+        if node is None:
+            return  # no member any more
+        node.up = up
+        for replica in self.groups.values():
+            replica.node_changed(number, up)
+        if up:
+            for replica in self.groups.values():
+                if replica.raft.role == LEADER and not replica.raft.is_member(number):
+                    self._announce_to(number, replica)
+            self._runtime.request_end_of_turn()
+            self._node.call_soon(self._retry_held)
+        else:
+            for replica in self.groups.values():
+                if replica.raft.leader_id == number:
+                    replica.raft.leader_lost()
+        why = ": its link is open, but it sends nothing" if number in self.detector.silent else ""
+        logger.info("node %s is %s%s", node.node_id, "connected" if up else "not reached", why)
+
+    # --- what commands ask -------------------------------------------------------------------
+
+    def keyspace(self, partition: int) -> Keyspace | None:
+        """Return this node's copy of a partition; None when it has none."""
+        replica = self.replicas.get(partition)
+        return None if replica is None else replica.keyspace
+
+    def followers(self) -> list[Follower]:
+        """Return the nodes that follow a partition led here, by their numbers."""
+        partitions: dict[int, int] = {}
+        entries: dict[int, int] = {}
+        for replica in self.replicas.values():
+            for number, lag in replica.raft.lags().items():
+                if number not in self.view.nodes:
+                    continue  # replaced, and about to leave
+                partitions[number] = partitions.get(number, 0) + 1
+                entries[number] = entries.get(number, 0) + lag
+        now = time.monotonic()
+        return [
+            Follower(
+                number,
+                partitions[number],
+                entries[number],
+                int(now - self.network.heard.get(number, now)),
+            )
+            for number in sorted(partitions)
+        ]
+
+    def replication_offset(self, number: int) -> int:
+        """Return how many entries are known here of the partitions that a node leads."""
+        rafts = [replica.raft for replica in self.replicas.values()]
+        return sum([raft.last_index for raft in rafts if raft.leader_id == number])
+
+
+class PartitionPeers(Peers):
+    """The other nodes, for one partition."""
+
+    def __init__(self, partitions: Partitions, partition: int) -> None:
+        self._partitions = partitions
+        self._partition = partition
+
+    def send(
+        self, message: Message | SnapshotChunk | SnapshotAck | Forward | ForwardAnswer
+    ) -> None:
+        """Queue it for the peer."""
+        self._partitions.send(self._partition, message)
+
+    def leader_changed(self, leader_id: int, term: int) -> None:
+        """Clients are sent to this leader from now on."""
+        self._partitions.leader_changed(self._partition, leader_id, term)
+
+    def redirection(self, client: Client, leader_id: int, argv: list[bytes]) -> bytes:
+        """Return the error line that sends a client with this command to the leader."""
+        router = self._partitions.router
+        if router is None:
+            return NoLeader().text
+        if not isinstance(client, Stream):  # a part of a gathering, which tells its own client
+            return SlotNotServed().text
+        view = self._partitions.view
+        slot = -1
+        with contextlib.suppress(CommandError):  # EXEC: any of the partition's slots will do
+            slot = slot_of_command(resolve_logged(argv), argv)
+        if slot < 0:
+            slot = view.partition_of_slot.index(self._partition)
+        if leader_id == view.own_number:
+            return TryAgain().text
+        return router.redirection(client.connection, slot).text

@@ -1,0 +1,1 @@
+"""Pub/sub: the broker, pattern index, remote subscribers and keyspace notifications."""

@@ -1,0 +1,1 @@
+"""Replicated mode: the parts that make several nodes behave as one Redis server."""

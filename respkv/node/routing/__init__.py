@@ -1,0 +1,1 @@
+"""Routing in cluster mode: redirects, reply order, fan-out and RPCs to leaders."""

@@ -1,0 +1,97 @@
+"""What belongs to no partition in cluster mode: scripts without keys, and the keyspace they see."""
+
+from collections.abc import Callable
+from typing import Any, Final
+
+from respkv.keyspace.cluster_wide.functions import Libraries
+from respkv.keyspace.command_stats import Usage
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.encoding_limits import Limits
+from respkv.node.clients.session import Session
+from respkv.node.runtime.loop import Loop
+from respkv.replica.apply.effects_log import EntryEffects
+from respkv.replica.apply.transaction import LaterReply, execute
+from respkv.replica.cluster_time import ClusterTime
+from respkv.replica.runtime import Runtime
+from respkv.scripts.preemption import Run
+from respkv.steps import Steps
+from respkv.wire.reply import Reply
+from respkv.wire.run import Argv
+
+_WRITTEN_MAX: Final = 1 << 20  # nothing of it is kept: there are no keys to write to
+
+
+class KeylessScripts:
+    """The scripts without keys that run on this node."""
+
+    def __init__(
+        self,
+        loop: Loop,
+        runtime: Runtime,
+        cluster_time: ClusterTime,
+        limits: Limits,
+        usage: Usage,
+        answer: Callable[[Session, Reply], None],
+        libraries: Callable[[], Libraries],
+        users: Callable[[], dict[bytes, bytes]],
+    ) -> None:
+        self._loop = loop
+        self._runtime = runtime
+        self._cluster_time = cluster_time
+        self._limits = limits
+        self._usage = usage
+        self._answer = answer
+        self._libraries = libraries
+        self._users = users
+        self.running: list[Run[Reply]] = []
+
+    def keyspace(self) -> Keyspace:
+        """Return what a command without keys runs on."""
+        keyspace = Keyspace(1)
+        keyspace.leader_ms = keyspace.now_ms = self._cluster_time.now_ms()
+        keyspace.limits = self._limits
+        keyspace.usage = self._usage
+        keyspace.libraries = self._libraries()
+        keyspace.users.rules = self._users()
+        keyspace.publish = self._runtime.audience.publish
+        return keyspace
+
+    def run(
+        self,
+        client: Session,
+        handler: Callable[[Any, Argv], Reply],
+        argv: Argv,
+        following: list[Argv],
+    ) -> bool:
+        """Run a script, or a transaction with scripts; return False if its client now waits for it.
+
+        Then the commands `following` wait as well.
+        """
+        runtime = self._runtime
+        keyspace = self.keyspace()
+        keyspace.effects = EntryEffects(keyspace, _WRITTEN_MAX, refuses_growth=False)
+        began_ms = [runtime.monotonic_ms()]
+        run = Run(lambda: execute(handler, keyspace, argv), lambda: runtime.is_time_up(began_ms[0]))
+        if run.go_on():
+            self._answer(client, _reply_of(run))
+            return True
+        self.running.append(run)
+        client.wait_with(following)
+
+        def going_on() -> Steps[None]:
+            while True:
+                yield 0
+                began_ms[0] = runtime.monotonic_ms()
+                if run.go_on():
+                    self.running.remove(run)
+                    self._answer(client, _reply_of(run))
+                    self._loop.call_soon(client.go_on)
+                    return
+
+        runtime.run_steps(going_on())
+        return False
+
+
+def _reply_of(run: Run[Reply]) -> Reply:
+    reply = run.result
+    return reply.finish() if isinstance(reply, LaterReply) else reply

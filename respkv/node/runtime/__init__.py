@@ -1,0 +1,1 @@
+"""The event loop and the disk: turns, fsync and snapshot scheduling."""

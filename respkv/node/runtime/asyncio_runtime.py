@@ -1,0 +1,238 @@
+"""The asyncio side of a replica: turns, clocks, syncs and the clients whose replies are ready."""
+
+import asyncio
+import os
+import time
+from collections import deque
+from collections.abc import Callable
+from typing import Final
+
+from respkv.clock import SeededChance
+from respkv.errors import LogFailed
+from respkv.log.direct import STAGED_BYTES_MAX
+from respkv.log.spares import NO_ROOM
+from respkv.log.wal import Wal
+from respkv.node.runtime.fsync import Syncer
+from respkv.replica.client import Client
+from respkv.replica.log_writer import LogWriter
+from respkv.replica.runtime import Runtime
+from respkv.steps import Steps
+from respkv.system import system
+
+SLICE_SECONDS: Final = 0.005  # of long work, each turn
+SLICE_MS: Final = 5
+# A small batch is synced here while at least 8 of 9 syncs take less time than this: another
+# process costs some 100 us more. With many clients, their next requests are read meanwhile.
+QUICK_SYNC_SECONDS: Final = 0.001
+QUICK_SYNCS_MIN: Final = 16
+NO_ROOM_SECONDS: Final = 0.1  # until it is tried again
+SEAL_SECONDS: Final = 0.01  # idle for so long, the last batch is sealed
+
+
+class NodeRuntime(Runtime):
+    """The runtime on an event loop."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, wal: Wal, syncer: Syncer) -> None:
+        self.chance = SeededChance(int.from_bytes(os.urandom(8), "little"))
+        self.failed: asyncio.Future[None] = loop.create_future()
+        self.log_writer: LogWriter
+        self.current_client: Client | None = None  # its input is being run
+        self.on_end_of_turn: Callable[[], None] = lambda: None
+        self.send_messages: Callable[[], None] = lambda: None  # those to peers leave now
+        self.check_memory: Callable[[], None] | None = None  # while there is a limit
+        self.before_replies: Callable[[], None] | None = None  # once, in this turn
+        self._loop = loop
+        self._call_soon = loop.call_soon
+        self._clock_ns = system.clock_ns()
+        self.wal = wal
+        self._syncer = syncer
+        self._ready_clients: list[Client] = []
+        self._answered: list[Client] = []  # their replies wait only until the others have been read
+        self._last_answered: Client | None = None
+        self._steps: deque[Steps[None]] = deque()
+        self._turn_requested = False
+        self._in_turn = False
+        self.syncs = 0  # of the log
+        self.sync_seconds = 0.0  # that all of them took
+        self._quick_syncs = 0  # recent ones; a slow one takes off 8
+        self.turn_seconds = 0.0  # a pause before each turn's end, to slow writes down
+        self.seals = False  # the log is open: an empty batch seals it when it is idle
+        self._seal_requested = False
+        self._closed = False
+        syncer.attach(loop, self._synced, self.fail)
+
+    def close(self) -> None:
+        """Write nothing any more: the log is about to be closed."""
+        self._closed = True
+
+    def now_ms(self) -> int:
+        """Wall clock, Unix milliseconds."""
+        return time.time_ns() // 1_000_000
+
+    def monotonic_ms(self) -> int:
+        """A clock that also counts the time a machine was suspended."""
+        return self._clock_ns() // 1_000_000
+
+    def request_end_of_turn(self) -> None:
+        """Have the turn ended once every socket that is readable now has been read."""
+        if not self._turn_requested:
+            self._turn_requested = True
+            if self.turn_seconds:
+                self._loop.call_later(self.turn_seconds, self._end_turn)
+            else:
+                self._call_soon(self._end_turn)
+
+    def request_sending(self) -> None:
+        """Have what was queued for peers or clients sent when the turn ends."""
+        if not self._in_turn:
+            self.request_end_of_turn()
+
+    def start_sync(self, lsn: int) -> None:
+        """Sync what was written: here if that is little and quick, or else in the helper process."""
+        self.send_messages()  # the followers write and sync meanwhile
+        if (
+            not self.log_writer.wait_for_sync  # everysec: it covers the writes of a whole second
+            or self.wal.written_bytes > STAGED_BYTES_MAX
+            or self._quick_syncs < QUICK_SYNCS_MIN
+        ):
+            self._syncer.sync(self.wal.sync_file, lsn)
+            return
+        started = time.perf_counter()
+        written, error = self._syncer.sync_here(self.wal.sync_file)
+        if error:
+            self._sync_failed(lsn, written, error)
+            return
+        self._note_sync(time.perf_counter() - started)
+        self.log_writer.synced(lsn)
+
+    def _note_sync(self, seconds: float) -> None:
+        self.syncs += 1
+        self.sync_seconds += seconds
+        if seconds < QUICK_SYNC_SECONDS:
+            self._quick_syncs = min(self._quick_syncs + 1, 2 * QUICK_SYNCS_MIN)
+        else:
+            self._quick_syncs = max(self._quick_syncs - 8, 0)
+
+    def _sync_failed(self, lsn: int, written: bool, error: int) -> None:
+        if not written and error in NO_ROOM:
+            self.wal.promise_broken()
+            self._loop.call_later(NO_ROOM_SECONDS, self._sync_again, lsn)
+            return
+        self.fail(
+            LogFailed(
+                f"fdatasync of the log failed: {os.strerror(error)}. Nothing tells what of it is on "
+                "the disk, so the server stops: look at the disk, then start it again"
+            )
+        )
+
+    def _sync_again(self, lsn: int) -> None:
+        if not self._closed and (self.wal.durable_lsn < lsn or self.log_writer.syncing_lsn == lsn):
+            self._syncer.sync(self.wal.sync_file, lsn)
+
+    def is_time_up(self, began_ms: int) -> bool:
+        """Return whether work has taken its slice of the loop."""
+        return self.monotonic_ms() - began_ms >= SLICE_MS
+
+    def run_steps(self, steps: Steps[None]) -> None:
+        """Run them in slices, a step of each long work in turn."""
+        self._steps.append(steps)
+        if len(self._steps) == 1:
+            self._call_soon(self._run_slice)
+
+    def _run_slice(self) -> None:
+        if self._closed:
+            return
+        slice_ends = time.monotonic() + SLICE_SECONDS
+        try:
+            while self._steps and time.monotonic() < slice_ends:
+                if next(self._steps[0], None) is None:
+                    self._steps.popleft()
+                else:
+                    self._steps.rotate(-1)
+        except BaseException as error:
+            self.fail(error)
+            return
+        if self._steps:
+            self._call_soon(self._run_slice)
+
+    def replies_ready(self, client: Client) -> None:
+        """Send the client's replies when the turn ends."""
+        if client is not self.current_client:
+            self._ready_clients.append(client)
+            self.request_sending()
+
+    def input_answered(self, client: Client) -> None:
+        """Send the replies that a client's input has brought; at once if it seems to be alone.
+
+        With many clients, all reads and then all writes take a sixth less time than both in turn.
+        """
+        if client is self._last_answered:
+            client.send_replies()
+            return
+        self._last_answered = client
+        if not self._answered:
+            self._call_soon(self._send_answered)
+        self._answered.append(client)
+
+    def _send_answered(self) -> None:
+        answered, self._answered = self._answered, []
+        for client in answered:
+            client.send_replies()
+
+    def fail(self, error: BaseException) -> None:
+        """Stop the node: a broken invariant or a failed disk is never worked around."""
+        if not self.failed.done():
+            self.failed.set_exception(error)
+
+    def _end_turn(self) -> None:
+        self._turn_requested = False
+        if self._closed:
+            return
+        if self._answered:  # they do not wait for the disk
+            self._send_answered()
+        self._in_turn = True
+        try:
+            self.log_writer.end_turn()
+        except BaseException as error:
+            self.fail(error)
+            return
+        if self.before_replies is not None:
+            tell, self.before_replies = self.before_replies, None
+            tell()
+        self._in_turn = False
+        self.send_messages()
+        self._send_replies()
+        self.on_end_of_turn()
+        if self.check_memory is not None:
+            self.check_memory()
+        if self.seals and not self._seal_requested and not self.wal.sealed:
+            self._seal_requested = True
+            self._loop.call_later(SEAL_SECONDS, self._seal)
+
+    def _seal(self) -> None:
+        self._seal_requested = False
+        try:
+            if self.log_writer.idle and not self._closed:
+                self.wal.seal()
+        except BaseException as error:
+            self.fail(error)
+
+    def _synced(self, lsn: int, written: bool, error: int, seconds: float) -> None:
+        if error:
+            self._sync_failed(lsn, written, error)
+            return
+        if self._closed:
+            return
+        self._note_sync(seconds)
+        try:
+            # What became durable is applied in this same turn, not in the next one.
+            self._turn_requested = self._in_turn = True
+            self.log_writer.synced(lsn)
+            self._end_turn()
+        except BaseException as failure:
+            self.fail(failure)
+
+    def _send_replies(self) -> None:
+        ready, self._ready_clients = self._ready_clients, []
+        for client in ready:
+            client.send_replies()

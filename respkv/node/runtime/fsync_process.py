@@ -1,0 +1,113 @@
+"""A forked process that calls fdatasync, so that neither the loop nor the GIL waits for the disk.
+
+A thread would learn of a finished sync up to 15 ms late while the loop is busy (the GIL switch
+interval); this answers over a socket pair in about 130 us and costs 16 us to ask.
+"""
+
+import asyncio
+import errno
+import mmap
+import os
+import signal
+import socket
+import struct
+import time
+from collections.abc import Callable
+
+from respkv.errors import LogFailed
+from respkv.log.direct import BLOCK, STAGED_BYTES_MAX, write_blocks
+from respkv.log.files import File
+from respkv.node.runtime.fsync import Fail, OnSynced, Syncer
+
+_REQUEST = struct.Struct("<QQ")  # LSN, where to write the staged blocks that follow, if any
+_FD = struct.Struct("@i")
+_ANSWER = struct.Struct("<Q?Id")  # LSN, whether it is written, errno (0: durable), seconds it took
+_ENDED = (
+    "the process that syncs the log has ended, perhaps killed for lack of memory, so the server "
+    "stops: start it again"
+)
+
+
+class SyncHelper(Syncer):
+    """Start it before the event loop and before threads: it forks."""
+
+    def __init__(self, datasync: Callable[[int], None]) -> None:
+        super().__init__(datasync)
+        parent, child = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self.process_id = os.fork()
+        if self.process_id == 0:
+            parent.close()
+            try:
+                _serve(child, datasync)
+            finally:
+                os._exit(0)
+        child.close()
+        parent.setblocking(False)
+        self._socket = parent
+        self._shared: File | None = None
+
+    def attach(self, loop: asyncio.AbstractEventLoop, on_synced: OnSynced, fail: Fail) -> None:
+        """Listen for the process's answers, and for its end."""
+        self._on_synced = on_synced
+        loop.add_reader(self._socket.fileno(), self._readable, loop, fail)
+
+    def sync(self, file: File, lsn: int) -> None:
+        """Ask for what is staged to be written, and for an fdatasync of `file`."""
+        offset, blocks = file.staged()
+        request: list[bytes | memoryview] = [_REQUEST.pack(lsn, offset), blocks]
+        if file is self._shared:
+            self._socket.sendmsg(request)
+        else:
+            fds = [file.fd] if self.lock_descriptor < 0 else [file.fd, self.lock_descriptor]
+            socket.send_fds(self._socket, request, fds)
+            self._shared = file  # by identity: a closed file's descriptor number is used again
+
+    def close(self, loop: asyncio.AbstractEventLoop) -> None:
+        """End the process and wait for it."""
+        loop.remove_reader(self._socket.fileno())
+        self._socket.close()
+        os.waitpid(self.process_id, 0)
+
+    def _readable(self, loop: asyncio.AbstractEventLoop, fail: Fail) -> None:
+        try:
+            answer = self._socket.recv(_ANSWER.size)
+        except ConnectionResetError:  # it has left a request unread
+            answer = b""
+        if not answer:
+            loop.remove_reader(self._socket.fileno())
+            fail(LogFailed(_ENDED))
+            return
+        lsn, written, error, seconds = _ANSWER.unpack(answer)
+        if written and self._shared is not None:
+            self._shared.staged_written()
+        self._on_synced(lsn, written, error, seconds)
+
+
+def _serve(requests: socket.socket, datasync: Callable[[int], None]) -> None:
+    """Sync until the parent is gone; signals of the terminal are for the parent."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    fds: tuple[int, ...] = ()  # the file, and what holds its directory
+    request = bytearray(_REQUEST.size)
+    memory = memoryview(mmap.mmap(-1, STAGED_BYTES_MAX + 2 * BLOCK))  # aligned
+    while True:
+        size, ancillary, _, _ = requests.recvmsg_into(
+            [request, memory], socket.CMSG_SPACE(2 * _FD.size)
+        )
+        if not size:
+            return
+        for _, _, data in ancillary:
+            before, fds = fds, tuple(fd for (fd,) in _FD.iter_unpack(data))
+            for fd in before:
+                os.close(fd)
+        lsn, offset = _REQUEST.unpack(request)
+        error, written = 0, False
+        started = time.perf_counter()
+        try:
+            if size > _REQUEST.size:
+                write_blocks(fds[0], offset, memory[: size - _REQUEST.size])
+            written = True
+            datasync(fds[0])
+        except OSError as failure:
+            error = failure.errno or errno.EIO
+        requests.send(_ANSWER.pack(lsn, written, error, time.perf_counter() - started))

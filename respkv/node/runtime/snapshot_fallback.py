@@ -1,0 +1,76 @@
+"""Decides when the server writes snapshots itself, as their process lacks memory."""
+
+from typing import Final
+
+from respkv.node.stats.alarms import Alarms
+
+ALARM: Final = "snapshot_memory"
+OUT_OF_MEMORY_STATUS: Final = 12  # of the process when an allocation fails: ENOMEM
+_KILLED_STATUS: Final = -9  # SIGKILL
+PROCESS_BYTES: Final = 32 << 20  # of the snapshot process without any data
+RETRY_SECONDS_MIN: Final = 300
+RETRY_SECONDS_MAX: Final = 3_600
+
+
+class SnapshotFallback:
+    """Each attempt may wake the OOM killer, so the pause between attempts doubles.
+
+    The process loads the last snapshot before it replays the log. Deleting data therefore helps it
+    only once the server has written a smaller snapshot.
+    """
+
+    def __init__(self, alarms: Alarms) -> None:
+        self._alarms = alarms
+        self._retry_at = 0.0  # monotonic seconds
+        self._pause_seconds = 0
+        self._alarm_at_bytes = 0
+
+    def is_needed(self, now: float, data_bytes: int, copy_bytes: int, headroom: int | None) -> bool:
+        """Return whether the server must write the next snapshots itself.
+
+        The process would hold `copy_bytes` of the data at once. It is not even tried if the memory
+        limit leaves less `headroom`: Kubernetes then kills the whole container, at every start.
+        """
+        if now < self._retry_at:
+            return True
+        if headroom is None or headroom >= copy_bytes + PROCESS_BYTES:
+            return False
+        self._raise(data_bytes, f"does not fit: the memory limit leaves {headroom >> 20} MiB")
+        return True
+
+    def process_ended(self, status: int, now: float, data_bytes: int) -> None:
+        """Take the snapshot process's exit status."""
+        if status == 0:
+            self._clear()
+        elif status == _KILLED_STATUS:
+            self._begin(now, data_bytes, "was killed by SIGKILL, most likely for lack of memory")
+        elif status == OUT_OF_MEMORY_STATUS:
+            self._begin(now, data_bytes, "ran out of memory")
+
+    def _begin(self, now: float, data_bytes: int, cause: str) -> None:
+        self._pause_seconds = min(
+            max(2 * self._pause_seconds, RETRY_SECONDS_MIN), RETRY_SECONDS_MAX
+        )
+        self._retry_at = now + self._pause_seconds
+        self._raise(data_bytes, cause)
+
+    def _raise(self, data_bytes: int, cause: str) -> None:
+        if ALARM not in self._alarms.active:
+            self._alarm_at_bytes = data_bytes
+        self._alarms.set(
+            ALARM,
+            f"the snapshot process {cause}. It needs as much memory again as the data "
+            f"({data_bytes >> 20} MiB). For now the server writes snapshots itself, and writes "
+            "wait meanwhile. Give the node more memory, or delete data and run SAVE",
+        )
+
+    def server_saved(self, data_bytes: int) -> None:
+        """Note that the server has written snapshots of so much data."""
+        if data_bytes <= self._alarm_at_bytes // 2:
+            self._clear()
+
+    def _clear(self) -> None:
+        """Use the snapshot process again."""
+        self._retry_at = 0.0
+        self._pause_seconds = 0
+        self._alarms.clear(ALARM)

@@ -1,0 +1,1 @@
+"""Observability: SLOWLOG, LATENCY, MONITOR, error counts, alarms and readiness."""

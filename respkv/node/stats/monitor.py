@@ -1,0 +1,62 @@
+"""MONITOR: clients that see each command of this node's other clients."""
+
+import time
+from collections.abc import Callable
+from typing import Final
+
+from respkv.acl.visibility import shown_to
+from respkv.commands.table import ADMIN, SCRIPT, SKIP_MONITOR, Command
+from respkv.node.clients.session import Session
+from respkv.node.stats.slowlog import redacted
+from respkv.wire.run import Argv
+
+_ESCAPES: Final = {
+    ord("\\"): b"\\\\", ord('"'): b'\\"',
+    ord("\n"): b"\\n", ord("\r"): b"\\r", ord("\t"): b"\\t", 7: b"\\a", 8: b"\\b",
+}  # fmt: skip
+_SHOWN: Final = [
+    _ESCAPES.get(byte) or (b"%c" % byte if 32 <= byte < 127 else b"\\x%02x" % byte)
+    for byte in range(256)
+]
+
+
+class Monitors:
+    """Who listens; `changed` is called when that changes."""
+
+    def __init__(self, changed: Callable[[], None]) -> None:
+        self._changed = changed
+        self._clients: dict[int, Session] = {}
+
+    def __len__(self) -> int:
+        return len(self._clients)
+
+    def add(self, client: Session) -> None:
+        """Show this client what others send from now on."""
+        self._clients[client.id] = client
+        client.monitors = True
+        self._changed()
+
+    def forget(self, client: Session) -> None:
+        """The client listens no more, or has left."""
+        if self._clients.pop(client.id, None) is not None:
+            client.monitors = False
+            self._changed()
+
+    def tell(self, client: Session, command: Command, argv: Argv) -> None:
+        """Show a client's command, unless it is an administrator's."""
+        if command.flags & SCRIPT or not command.flags & (ADMIN | SKIP_MONITOR):
+            self._show(client.db, client.peer.encode(), argv)
+
+    def tell_script_call(self, db: int, argv: Argv) -> None:
+        """Show what a script calls."""
+        self._show(db, b"lua", argv)
+
+    def _show(self, db: int, who: bytes, argv: Argv) -> None:
+        argv, now = redacted(argv), time.time()
+        for client in self._clients.values():
+            words = b" ".join([_quoted(argument) for argument in shown_to(client.rights, argv)])
+            client.push(b"+%.6f [%d %b] %b\r\n" % (now, db, who, words))
+
+
+def _quoted(argument: bytes) -> bytes:
+    return b'"%b"' % b"".join([_SHOWN[byte] for byte in argument])

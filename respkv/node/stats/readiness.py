@@ -1,0 +1,36 @@
+"""Whether a node should be sent clients, as INFO reports it to probes and tools."""
+
+from collections.abc import Callable
+from typing import Final
+
+from respkv.node.stats.alarms import Alarms
+
+# The values of `not_ready` in INFO; the name of an alarm that blocks serving is one too.
+LOADING: Final = "loading"
+REPLAYING: Final = "replaying"
+NO_LEADER: Final = "no_leader"
+NO_QUORUM: Final = "no_quorum"
+CATCHING_UP: Final = "catching_up"
+
+
+class Readiness:
+    """On a node with peers `HealthMonitor` keeps the fields current."""
+
+    def __init__(self, alarms: Alarms) -> None:
+        self.is_replaying = False  # the last phase of loading: a member applies its own log
+        self.replication = ""  # NO_LEADER, NO_QUORUM or CATCHING_UP; empty if all is well
+        self.on_cut_off: Callable[[], None] = lambda: None  # closes subscribers of other ports
+        self.cluster_fields: Callable[[], dict[str, object]] = dict
+        self._alarms = alarms
+
+    def reason(self, is_loading: bool) -> str:
+        """Return why the node is not ready; empty if it is."""
+        if is_loading:
+            return REPLAYING if self.is_replaying else LOADING
+        return min(self._alarms.blocking, default=self.replication)
+
+    def info_fields(self, is_loading: bool) -> dict[str, object]:
+        """Return the fields for INFO."""
+        reason = self.reason(is_loading)
+        state: dict[str, object] = {"ready": 0, "not_ready": reason} if reason else {"ready": 1}
+        return {**state, **self.cluster_fields()}

@@ -1,0 +1,140 @@
+"""Runs a batch that contains scripts, before the batch is logged.
+
+What a script does may depend on the machine, its memory and earlier scripts, and a script may end
+the process. So only the leader runs it, and the entry holds the commands that the script called.
+Those have already changed the leader's keyspace, which is then ahead of the log. Clients do not see
+that state until the entry is committed. If another entry takes its place, the keyspace is rebuilt.
+"""
+
+from collections.abc import Callable
+
+from respkv.commands.common.blocking import Parked, caller
+from respkv.errors import CommandError
+from respkv.keyspace.keyspace import Change, Keyspace
+from respkv.replica.apply.effects_log import EntryEffects
+from respkv.replica.apply.transaction import answer_to, checked
+from respkv.replica.apply.unblock import serve_ready
+from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Batch, Item
+from respkv.scripts.preemption import Run
+from respkv.wire.reply import Reply, frozen
+
+Message = tuple[bytes, bytes, bool]  # channel, text, whether it is a shard channel
+
+
+class Outcome:
+    """The replies and messages of one item, kept until its entry is committed."""
+
+    def __init__(self, item: Item) -> None:
+        self.item = item
+        self.replies: list[Reply] = []
+        self.parked: tuple[int, Parked] | None = None  # the position of a call that waits
+        self.messages: list[Message] = []
+        self.changed: list[Change] | None = None  # None unless changes are recorded
+
+
+class BatchRun:
+    """One batch on its way: it runs, in pieces if a script takes long, then waits for its commit."""
+
+    def __init__(
+        self,
+        batch: Batch,
+        keyspace: Keyspace,
+        term: int,
+        index: int,
+        bytes_max: tuple[int, int],
+        refuses_growth: bool,
+        is_time_up: Callable[[], bool],
+    ) -> None:
+        """`bytes_max`: the size at which the batch is cut, and how much one script may write."""
+        self.batch = batch
+        self.term = term
+        self.index = index
+        self.outcomes: list[Outcome] = []
+        self.is_logged = False
+        self.has_rest = False
+        self.run = Run(self._run_items, is_time_up)
+        self.effects = EntryEffects(keyspace, bytes_max[1], refuses_growth)
+        self._keyspace = keyspace
+        self._entry_bytes_max = bytes_max[0]
+        self._outcome: Outcome
+
+    @property
+    def script_has_written(self) -> bool:
+        """Whether the script that is paused has changed anything."""
+        return self.effects.has_called
+
+    def take_rest(self) -> list[Item]:
+        """Remove and return the items that have not run: this entry is full, they need another."""
+        items = self.batch.items
+        rest = items[len(self.outcomes) :]
+        del items[len(self.outcomes) :]
+        self.has_rest = bool(rest)
+        return rest
+
+    def abandon(self) -> None:
+        """Close the batch's clients: this node cannot tell them whether the entry is committed."""
+        for outcome in self.outcomes:
+            client = outcome.item[0]
+            if client is not None:
+                client.close_unknown()
+                outcome.item = None, *outcome.item[1:]
+
+    def _run_items(self) -> None:
+        keyspace = self._keyspace
+        keyspace.effects = self.effects
+        keyspace.publish = self._publish
+        try:
+            for item in self.batch.items:
+                # RESPKV.CALLER must stay in the entry of the blocking command before it.
+                if self.effects.bytes >= self._entry_bytes_max and item[1] is not caller:
+                    break
+                self._outcome = Outcome(item)
+                self.outcomes.append(self._outcome)
+                if item[4] != LOCAL:  # LOCAL items run when their reply is due
+                    self._run_item(item)
+        finally:
+            keyspace.effects = keyspace.publish = None
+            keyspace.applying = False
+
+    def _run_item(self, item: Item) -> None:
+        client, handler, argvs, db, kind, author = item
+        keyspace, effects, outcome = self._keyspace, self.effects, self._outcome
+        if keyspace.db_index != db:
+            keyspace.select(db)
+        effects.is_logged = kind in (LOGGED, COMPOSED)
+        ends = keyspace.usage.ends_of(handler, argvs)
+        began = keyspace.usage.clock()
+        run = handler if kind == LOGGED else checked(handler, author, keyspace)
+        for argv in argvs:
+            refusal = author.refusal(keyspace, argv) if kind == LOGGED else None
+            if refusal is not None:  # this entry names no authors, so it holds only what has run
+                outcome.replies.append(refusal)
+                continue
+            keyspace.applying = kind == LOGGED
+            if kind == LOGGED:
+                effects.log(db, argv)
+            elif kind == COMPOSED:
+                effects.begin(db)
+            try:
+                reply = run(keyspace, argv)
+            except Exception as error:
+                reply = answer_to(error, argv)
+            if isinstance(reply, CommandError):  # a script may return one as well
+                keyspace.usage.fail(handler, argv)
+            if type(reply) is Parked:
+                outcome.parked = keyspace.position, reply
+            else:
+                outcome.replies.append(frozen(reply))
+            if kind == LOGGED or (kind == COMPOSED and effects.end(db)):
+                keyspace.applying = True
+                if keyspace.waiters.ready:
+                    serve_ready(keyspace)
+                keyspace.position += 1
+            if ends is not None:
+                ends.append(keyspace.usage.clock())
+        keyspace.usage.took(handler, argvs, len(argvs), began, client, ends)
+        if keyspace.changed:
+            outcome.changed, keyspace.changed = keyspace.changed, []
+
+    def _publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
+        self._outcome.messages.append((channel, message, to_shard))

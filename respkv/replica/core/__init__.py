@@ -1,0 +1,1 @@
+"""The parts of `Replica`: proposals, forwarding, reads, blocking commands and log time."""

@@ -1,0 +1,276 @@
+"""Runs batches: when their entry is applied, or before it is logged (`batch_run.py`)."""
+
+from typing import Final
+
+from respkv.commands.common.blocking import Parked
+from respkv.consensus.raft import LEADER
+from respkv.entry import COMMANDS, FORWARDED
+from respkv.errors import CommandError, InvariantViolation
+from respkv.replica.admission import PENDING_BYTES_MAX, busy_text
+from respkv.replica.apply.forwarded_results import encode_results
+from respkv.replica.apply.speculative_run import BatchRun
+from respkv.replica.apply.transaction import LaterReply, answer_to, checked, execute
+from respkv.replica.apply.unblock import serve_ready
+from respkv.replica.batch import AWAITED_READ, COMPOSED, LOCAL, LOGGED, Argv, Batch, Item
+from respkv.replica.client import Client
+from respkv.replica.core.writes import ENTRY_BYTES_MAX, Writing
+from respkv.replica.protocol.forward import BEGUN, ENDED, Forward, ForwardAnswer, with_origin
+from respkv.scripts.preemption import Run
+from respkv.steps import Steps
+from respkv.wire.reply import Reply
+
+SCRIPT_BYTES_MAX: Final = 512 << 20  # what one script may write on a sole voter
+
+
+class Running(Writing):
+    """Runs the items of batches."""
+
+    def _run_items(self, items: list[Item]) -> None:
+        keyspace = self.keyspace
+        ready = keyspace.waiters.ready
+        keyspace.publish = self._runtime.audience.publish
+        for client, handler, argvs, db, kind, author in items:
+            if kind == LOCAL:
+                if client is not None:
+                    for argv in argvs:
+                        self._reply_all(client, [execute(handler, client, argv)])
+                continue
+            if keyspace.db_index != db:
+                keyspace.select(db)
+            logged = kind in (LOGGED, COMPOSED)
+            keyspace.applying = logged
+            if logged and client is not None:
+                client.written_index = self.applied_index + 1
+            replies: list[Reply] = []
+            ends = keyspace.usage.ends_of(handler, argvs)
+            began = keyspace.usage.clock()
+            run = checked(handler, author, keyspace)
+            for argv in argvs:
+                try:
+                    replies.append(run(keyspace, argv))
+                except Exception as error:
+                    replies.append(answer_to(error, argv))
+                    keyspace.usage.fail(handler, argv)
+                if logged:
+                    if ready:
+                        serve_ready(keyspace)
+                    keyspace.position += 1
+                if ends is not None:
+                    ends.append(keyspace.usage.clock())
+            keyspace.usage.took(handler, argvs, len(replies), began, client, ends)
+            if type(replies[-1]) is Parked:
+                self._park(client, keyspace.position - 1, replies.pop())
+            if client is not None:
+                if client.is_parked and replies:
+                    self._end_unparked(client, replies[0])
+                self._reply_all(client, replies)
+                if kind == AWAITED_READ:
+                    self._read_done(client)
+            if keyspace.changed:
+                if keyspace.waiters.answered:
+                    self._answer_parked()
+                self._tell_changed(client)
+        keyspace.applying = False
+        keyspace.publish = None
+
+    def _is_running(self) -> bool:
+        """Return whether a batch with a script has been paused midway, to serve other clients."""
+        return self._run is not None and not self._run.is_logged
+
+    def _may_run_first(self) -> bool:
+        """Return whether the keyspace has applied the whole log, so that a batch may run on it."""
+        return (
+            self._run is None
+            and not self.wants_pause
+            and self.raft.role == LEADER
+            and self.log_clock.is_set
+            and not self.raft.is_handing_over
+            and self.applied_index == self.raft.last_index
+        )
+
+    def _begin_run(self, batch: Batch) -> bool:
+        raft = self.raft
+        self._running_since_ms = self._runtime.monotonic_ms()
+        time_ms = max(self.log_clock.now_ms(), raft.log_time_ms)
+        index = raft.last_index + 1
+        self.keyspace.begin_entry(raft.term, index, time_ms, raft.semantics)
+        self._reads_at_once = False
+        if self._libraries_before_run.version != self.keyspace.libraries.version:
+            self._libraries_before_run = self.keyspace.libraries.copy()
+        raft.is_held = True
+        self._run = BatchRun(
+            batch,
+            self.keyspace,
+            raft.term,
+            index,
+            (ENTRY_BYTES_MAX, SCRIPT_BYTES_MAX if self._sole_voter else PENDING_BYTES_MAX),
+            self.refusals.growth,
+            self._is_time_up,
+        )
+        return self._go_on_running(self._run)
+
+    def _is_time_up(self) -> bool:
+        return self._runtime.is_time_up(self._run_began_ms)
+
+    def _go_on_running(self, run: BatchRun) -> bool:
+        self._run_began_ms = self._runtime.monotonic_ms()
+        if run.run.go_on():
+            return self._log_run(run)
+        self._runtime.run_steps(self._running(run))
+        return False
+
+    def _running(self, run: BatchRun) -> Steps[None]:
+        """Run the rest of a batch with a long script in it, a few milliseconds a step."""
+        while True:
+            yield 0
+            if self._run is not run:
+                return
+            self._run_began_ms = self._runtime.monotonic_ms()
+            if run.run.go_on():
+                self._log_run(run)
+                self._log_writer.touch(self)
+                return
+
+    def _log_run(self, run: BatchRun) -> bool:
+        """Propose the commands that a batch has run; return whether the whole batch has run."""
+        batch, effects = run.batch, run.effects
+        self.raft.is_held = False
+        run.is_logged = True
+        if self.refusals.busy:
+            self.refusals.refuse_all(b"")
+        payload, kind, node = b"".join(effects.payload), COMMANDS, 0
+        origin = batch.origin
+        if origin is not None:
+            node, kind = origin.sender, FORWARDED
+            results = encode_results(run.outcomes, batch.versions)
+            has_rest = len(run.outcomes) < len(batch.items)
+            payload = with_origin(node, origin.start, origin.number, payload, results, has_rest)
+            self._answer_forward(origin, ENDED)
+        entry = self.raft.propose(self.keyspace.now_ms, payload, kind, node)
+        if (entry.term, entry.index) != (run.term, run.index):
+            raise InvariantViolation(f"a batch that ran as {run.term}.{run.index} became {entry}")
+        batch.term, batch.index = entry.term, entry.index
+        self.pending_bytes += effects.bytes - batch.payload_bytes
+        batch.payload_bytes = effects.bytes
+        items = run.take_rest()
+        if not items:
+            return True
+        rest = Batch(batch.serial)
+        rest.items, rest.runs_first = items, True
+        if origin is not None:
+            rest.origin, rest.versions = origin, batch.versions[len(run.outcomes) :]
+        self._proposed.insert(self._proposed.index(batch) + 1, rest)
+        self._has_unproposed = True
+        return False
+
+    def _answer_forward(self, message: Forward, said: int, text: bytes = b"") -> None:
+        self.peers.send(
+            ForwardAnswer(
+                self.raft.node_id,
+                message.sender,
+                message.term,
+                message.start,
+                message.number,
+                said,
+                text,
+            )
+        )
+
+    def _is_announced(self, batch: Batch) -> bool:
+        """Return whether a batch's node knows that its scripts are about to run; else tell it.
+
+        If they end this process, that node does not have the next leader run them too.
+        """
+        if batch.origin is None or batch.is_announced:
+            return True
+
+        def told() -> Steps[None]:
+            batch.is_announced = True
+            self._log_writer.touch(self)
+            return
+            yield 0
+
+        if not batch.waits_for_turn:
+            batch.waits_for_turn = True
+            self._answer_forward(batch.origin, BEGUN)
+            self._runtime.run_steps(told())  # begins once this turn's messages have left
+        return False
+
+    @property
+    def script_has_written(self) -> bool:
+        """Whether there is a paused script that has changed something."""
+        return self._run is not None and self._is_running() and self._run.script_has_written
+
+    def end_script(self) -> None:
+        """Tell a paused script to end, if there is one."""
+        run = self.paused_run()
+        if run is not None:
+            run.must_end = True
+
+    def paused_run(self) -> Run[None] | None:
+        """Return the run of a script that is paused, if there is one."""
+        return self._run.run if self._run is not None and self._is_running() else None
+
+    def _look_at_script(self) -> None:
+        """Once a script takes too long, answer the clients that wait behind it with BUSY."""
+        waited_ms = self._runtime.monotonic_ms() - self._running_since_ms
+        if self.refusals.busy or not 0 < self.busy_after_ms <= waited_ms:
+            return
+        program = None if self._run is None else self._run.run.program
+        self.refusals.refuse_all(busy_text(program))
+        # A client with a command in the running batch gets its other replies after that one.
+        behind = {id(item[0]) for batch in self._proposed for item in batch.items}
+        for item in self._waiting_reads.take_all():
+            client, _, argvs, *_ = item
+            if client is None or id(client) in behind:
+                self._waiting_reads.add(item, self._batch.serial - 1)
+            else:
+                self._refuse_as_busy(client, argvs)
+                self._read_done(client)
+        batch = self._batch
+        items, batch.items, batch.runs_first = batch.items, [], True  # the payload still has them
+        for item in items:
+            client, handler, argvs, _, kind, _ = item
+            if client is None or id(client) in behind:
+                batch.items.append(item)
+                continue
+            if kind == LOCAL:
+                self._reply_all(client, [execute(handler, client, argv) for argv in argvs])
+            else:
+                self._refuse_as_busy(client, argvs)
+            client.batch_serial = 0
+            if kind == AWAITED_READ:
+                self._read_done(client)
+
+    def _refuse_as_busy(self, client: Client, argvs: list[Argv]) -> None:
+        self._reply_all(client, [CommandError(self.refusals.busy) for _ in argvs])
+
+    def _lose_state(self, run: BatchRun) -> None:
+        """Another entry has taken the place of a batch that ran, so the keyspace is wrong."""
+        self._run = None
+        self.lost_state = self.raft.lost_state = True
+
+    def _deliver(self, run: BatchRun) -> None:
+        """Send the replies and messages of a batch that ran before, and is committed now."""
+        audience = self._runtime.audience
+        for outcome in run.outcomes:
+            client, *_, kind, _ = outcome.item
+            for channel, message, to_shard in outcome.messages:
+                audience.publish(channel, message, to_shard)
+            if client is None:
+                continue
+            if kind == LOCAL:
+                self._run_items([outcome.item])
+                continue
+            if kind in (LOGGED, COMPOSED):
+                client.written_index = run.index
+            replies = outcome.replies
+            if replies and type(replies[0]) is LaterReply:  # a transaction's, and so the only one
+                replies = [replies[0].finish()]
+            if replies:
+                self._end_unparked(client, replies[0])
+                self._reply_all(client, replies)
+            if outcome.parked is not None:
+                self._park(client, *outcome.parked)
+            if kind == AWAITED_READ:
+                self._read_done(client)

@@ -1,0 +1,282 @@
+"""Reads: at once, in a lease, after a round with the other voters, or within a batch."""
+
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from respkv.commands.table import Command
+from respkv.consensus.election_timer import PROMISE_TICKS, TICK_MS
+from respkv.errors import CommandError, LogTimeBehind, NotLeader, NotReady, TakesLong, TryAgain
+from respkv.keyspace.keyspace import Watched
+from respkv.replica.apply.transaction import Watch, checked, execute
+from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, count_commands
+from respkv.replica.client import Client
+from respkv.replica.core.blocking import Waits
+from respkv.wire.reply import Reply
+
+LONG_ON_FOLLOWER: Final = b"ERR a script that takes long is run by the leader only: send READWRITE"
+# A voter counts its promise in ticks, and the first of them may come at once. Its clock
+# may also run an eighth faster than this one's.
+LEASE_MS: Final = (PROMISE_TICKS - 1) * TICK_MS * 4 // 5
+
+
+class Reading(Waits):
+    """Answers reads."""
+
+    def begin_input(self) -> None:
+        """Commands that arrived together follow: the clock is read once for all of them."""
+        self._time_read = False
+
+    def submit_read(self, client: Client, command: Command, argvs: list[Argv]) -> None:
+        """Answer a run of a command that only reads: linearizable, after the client's writes."""
+        handler = command.handler
+        if (
+            not self._reads_at_once
+            or client.reads_pending
+            or client.batch_serial > self._done_serial
+        ):
+            if not (self.raft.offers_lease and self._read_in_lease(client, handler, argvs)):
+                self._submit_read(client, handler, argvs)
+            return
+        # An idle client's reads on a sole voter. Every GET of a standalone server runs this code.
+        keyspace = self.keyspace
+        if not self._time_read:
+            keyspace.leader_ms = self.log_clock.now_ms()
+            self._time_read = True
+        if keyspace.db_index != client.db:
+            keyspace.select(client.db)
+        replies: list[Reply] = []
+        remaining: list[Argv] = []
+        ends = keyspace.usage.ends_of(handler, argvs)
+        began = keyspace.usage.clock()
+        try:
+            for argv in argvs:
+                try:
+                    replies.append(handler(keyspace, argv))
+                except CommandError as error:
+                    replies.append(error.with_traceback(None))
+                    keyspace.usage.fail(handler, argv)
+                if ends is not None:
+                    ends.append(keyspace.usage.clock())
+        except Exception:  # log time is behind, or a bug: `_submit_read` tells them apart
+            remaining = argvs[len(replies) :]
+        if replies:
+            keyspace.usage.took(handler, argvs, len(replies), began, client, ends)
+            self._reply_all(client, replies)
+        if keyspace.changed:
+            self._tell_changed(client)
+        if remaining:
+            self._submit_read(client, handler, remaining)
+
+    def submit_stale_read(self, client: Client, handler: Handler, argvs: list[Argv]) -> None:
+        """Answer from what is applied here, which may be old; expiry is judged at log time."""
+        if client.reads_pending:
+            client.hold(lambda: self.submit_stale_read(client, handler, argvs))
+            return
+        db, author = client.db, client.author
+
+        def read(_: object, argv: Argv) -> Reply:
+            if self.is_ahead:
+                return TryAgain()  # this state may never be committed
+            self.keyspace.applying = False
+            self.keyspace.leader_ms = self.keyspace.now_ms
+            self.keyspace.select(db)
+            try:
+                return execute(checked(handler, author, self.keyspace), self.keyspace, argv)
+            except TakesLong:
+                return CommandError(LONG_ON_FOLLOWER)
+
+        # What the client wrote while this replica was leading comes first.
+        if client.batch_serial > self._done_serial:
+            self._join_batch(client, read, argvs, LOCAL)
+        else:
+            self._reply_all(client, [read(None, argv) for argv in argvs])
+
+    def submit_watch(self, client: Client, watches: list[Watched], argv: Argv) -> None:
+        """Answer WATCH; later commands of the client wait until `watches` has its keys."""
+        self._submit_read(client, Watch(watches, client.db).run, [argv], awaited=True)
+
+    def answer(self, client: Client, reply: Reply) -> None:
+        """Send a reply that is known already, after those to the client's earlier commands."""
+        if client.reads_pending:
+            client.hold(lambda: self.answer(client, reply))
+        elif client.batch_serial <= self._done_serial:
+            if not client.replies:
+                self._runtime.replies_ready(client)
+            client.reply(reply)
+        else:
+            self._join_batch(client, lambda _, __: reply, [[]], LOCAL)
+
+    def ask_for_copies(self) -> None:
+        """Have the leader tell what all nodes hold, for clients that wait for more copies."""
+        if self._leading_term == 0:
+            with suppress(NotLeader):
+                self.raft.ask_read_index()
+                self._log_writer.touch(self)
+
+    def _submit_read(
+        self, client: Client, handler: Handler, argvs: list[Argv], awaited: bool = False
+    ) -> None:
+        if client.held:
+            client.hold(partial(self._submit_read, client, handler, argvs, awaited))
+        elif self.refusals.busy:
+            for _ in argvs:
+                self.answer(client, CommandError(self.refusals.busy))
+        elif self._redirects:
+            self._redirect_all(client, argvs)
+        elif (
+            client.reads_followers and self._forwarding is not None and self.follows and not awaited
+        ):
+            self.submit_stale_read(client, handler, argvs)
+        elif client.reads_pending:
+            self._await_round(client, handler, argvs, awaited)
+        elif client.batch_serial == self._batch.serial:
+            # The client has a write in this batch: the read runs after it, and is not logged.
+            self._read_in_batch(client, handler, argvs, client.db, awaited)
+        elif (
+            self._sole_voter
+            and client.batch_serial <= self._done_serial
+            and self.serving
+            and not self.is_ahead
+        ):
+            self._read_now(client, handler, argvs, client.db, awaited)
+        else:
+            self._await_round(client, handler, argvs, awaited)
+
+    def _read_in_batch(
+        self, client: Client, handler: Handler, argvs: list[Argv], db: int, awaited: bool
+    ) -> None:
+        if awaited:
+            client.reads_pending += 1
+        self._join_batch(client, handler, argvs, AWAITED_READ if awaited else READ, db)
+
+    def _read_now(
+        self, client: Client, handler: Handler, argvs: list[Argv], db: int, awaited: bool
+    ) -> None:
+        keyspace = self.keyspace
+        keyspace.applying = False
+        keyspace.leader_ms = max(self.log_clock.now_ms(), keyspace.now_ms)
+        if keyspace.db_index != db:
+            keyspace.select(db)
+        replies: list[Reply] = []
+        remaining: list[Argv] = []
+        ends = keyspace.usage.ends_of(handler, argvs)
+        began = keyspace.usage.clock()
+        run = checked(handler, client.author, keyspace)
+        try:
+            for argv in argvs:
+                replies.append(execute(run, keyspace, argv))
+                if ends is not None:
+                    ends.append(keyspace.usage.clock())
+        except LogTimeBehind:
+            # A key has expired by this clock but not by log time, which only an entry can move.
+            remaining = argvs[len(replies) :]
+        except TakesLong:
+            remaining = argvs[len(replies) :]  # in a batch it can pause, and others are served
+        if replies:
+            keyspace.usage.took(handler, argvs, len(replies), began, client, ends)
+            self._reply_all(client, replies)
+        if keyspace.changed:
+            self._tell_changed(client)
+        if remaining:
+            self._read_in_batch(client, handler, remaining, db, awaited)
+
+    def _read_in_lease(self, client: Client, handler: Handler, argvs: list[Argv]) -> bool:
+        """Answer at once while no other node can lead; return False when that is not certain.
+
+        The clock is read again afterwards, as the process may have been suspended meanwhile.
+        """
+        from_ms = self.raft.read_rounds.lease_from_ms
+        if (
+            not self.serving
+            or self.is_ahead
+            or not self.is_idle(client)
+            or self._runtime.monotonic_ms() >= from_ms + LEASE_MS
+        ):
+            return False
+        keyspace = self.keyspace
+        keyspace.applying = False
+        keyspace.leader_ms = self.log_clock.now_ms()
+        keyspace.select(client.db)
+        began = keyspace.usage.clock()
+        try:
+            replies = [execute(handler, keyspace, argv) for argv in argvs]
+        except (LogTimeBehind, TakesLong):
+            return False
+        now_ms = self._runtime.monotonic_ms()
+        if now_ms >= from_ms + LEASE_MS:
+            return False
+        if min(now_ms - from_ms, now_ms - self._round_began_ms) > LEASE_MS // 2:
+            self._renews_lease = True
+            self._log_writer.touch(self)
+        self.lease_reads += 1
+        keyspace.usage.took(handler, argvs, len(replies), began, client)
+        self._reply_all(client, replies)
+        if keyspace.changed:
+            self._tell_changed(client)
+        return True
+
+    def _await_round(
+        self, client: Client, handler: Handler, argvs: list[Argv], awaited: bool
+    ) -> None:
+        kind = AWAITED_READ if awaited else READ
+        if not self._waiting_reads.any_unasked():
+            self._waiting_reads.since = self.keyspace.usage.clock()
+        self._waiting_reads.add(
+            (client, handler, argvs, client.db, kind, client.author), client.batch_serial
+        )
+        client.reads_pending += 1
+        self._log_writer.touch(self)
+
+    def _start_round(self) -> None:
+        if not self._waiting_reads.any_unasked() and not self._renews_lease:
+            return
+        self._renews_lease = False
+        self._round_began_ms = self._runtime.monotonic_ms()
+        try:
+            if self._leading_term or self._forwarding is None:
+                number = self.raft.read_index(self._round_began_ms)
+            else:
+                number = self.raft.ask_read_index()
+        except NotReady:
+            return  # its term's first entry is not committed yet; the round starts after it
+        except NotLeader:
+            self._fail_reads()
+            return
+        self._waiting_reads.round_began(number)
+
+    def _serve_reads(self) -> None:
+        while not self.is_ahead:
+            round_ = self._waiting_reads.take_served(self.applied_index, self._done_serial)
+            if round_ is None:
+                return
+            self.keyspace.usage.waited("read", count_commands(round_.items), round_.since)
+            for client, handler, argvs, db, kind, _ in round_.items:
+                if client is None:
+                    continue
+                awaited = kind == AWAITED_READ
+                if client.batch_serial > self._done_serial:
+                    # An earlier read of this client waits for log time to move: stay behind it.
+                    self._read_in_batch(client, handler, argvs, db, awaited)
+                else:
+                    self._read_now(client, handler, argvs, db, awaited)
+                self._read_done(client)
+
+    def _fail_reads(self) -> None:
+        """Put all reads that wait behind their clients' open commands: a quorum may never confirm.
+
+        Those that are confirmed go with them, else later ones of the same client would overtake.
+        """
+        for client, handler, argvs, db, _, _ in self._waiting_reads.take_all():
+            if client is not None:
+                self._join_batch(client, handler, argvs, AWAITED_READ, db)
+
+    def _redirect_all(self, client: Client, argvs: list[Argv]) -> None:
+        """Send the client to the leader, once one is known."""
+        if self.raft.leader_id:
+            for argv in argvs:
+                self.answer(client, self._redirection(client, argv))
+        elif client.reads_pending:
+            client.hold(lambda: self._redirect_all(client, argvs))
+        else:
+            self._join_batch(client, self._redirecting(client), argvs, READ)

@@ -1,0 +1,166 @@
+"""maxmemory: what a node does when the data of its partitions outgrows the limit.
+
+After each turn the guard compares the estimated memory with the limit. The estimate is the data
+(`keyspace/types/memory_estimate.py`) and what waits to be applied. Above the limit, leaders log the eviction of
+keys, in rounds. Commands that may need memory are refused if no key may be evicted, or if the data
+grows faster than keys are evicted. So the commands of one turn may exceed the limit. Only the
+leader's own memory counts: followers apply what it has logged.
+
+A node in a cluster also holds copies of partitions that other nodes lead. Each leader evicts its
+share of the excess and counts on the other leaders for theirs. Evictions under way count as done
+(`Owed`); otherwise each turn would evict again until they arrive.
+"""
+
+from collections.abc import Callable
+from operator import itemgetter
+from typing import Final
+
+from respkv.clock import Chance, Clock
+from respkv.keyspace.eviction import choose_victims, has_victims
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.types.memory_estimate import KEYSPACE_BYTES, memory_of
+from respkv.replica.replica import Replica
+
+EVICTED_MAX: Final = 1_000  # keys a round: some milliseconds to choose and to apply
+EXCESS_MAX: Final = 8  # growth is refused above limit + limit / 8, or + EXCESS_BYTES if more
+EXCESS_BYTES: Final = 4 << 20
+OWED_MS: Final = 1_000  # a leader that has evicted nothing for so long is no longer counted on
+
+NO_EVICTION: Final = "noeviction"
+
+
+class Owed:
+    """What another leader should evict and, by the copies here, has not evicted yet."""
+
+    def __init__(self) -> None:
+        self._bytes = 0
+        self._evicted_bytes = 0  # by its partitions, at the last look
+        self._progress_ms = 0
+
+    def settle(self, evicted_bytes: int, now_ms: int) -> int:
+        """Subtract what has been evicted since the last call; return what is still expected."""
+        if evicted_bytes != self._evicted_bytes:
+            self._bytes = max(0, self._bytes - max(0, evicted_bytes - self._evicted_bytes))
+            self._evicted_bytes = evicted_bytes
+            self._progress_ms = now_ms
+        elif now_ms - self._progress_ms > OWED_MS:
+            self._bytes = 0
+        return self._bytes
+
+    def add(self, size: int, now_ms: int) -> None:
+        """Expect the leader to evict `size` more bytes."""
+        if not self._bytes:
+            self._progress_ms = now_ms
+        self._bytes += size
+
+
+class MemoryGuard:
+    """One guard for all replicas of a node; a `limit_bytes` of 0 means no limit."""
+
+    def __init__(self, replicas: Callable[[], list[Replica]], chance: Chance, clock: Clock) -> None:
+        self.limit_bytes = 0
+        self.policy = NO_EVICTION
+        self.samples = 5
+        self.refuses = False  # commands that may need memory
+        self.peak_bytes = 0
+        self._replicas = replicas
+        self._chance = chance
+        self._clock = clock
+        self._evicting_bytes: dict[int, int] = {}  # logged here and not applied, by partition
+        self._owed: dict[int, Owed] = {}  # by leader
+
+    def used_bytes(self) -> int:
+        """Return about how much memory the data takes, and what waits to become data."""
+        used = 0
+        for replica in self._replicas():
+            used += replica.keyspace.used_bytes() + replica.pending_bytes
+        if used > self.peak_bytes:
+            self.peak_bytes = used
+        return used
+
+    def limit(self, limit_bytes: int, policy: str, samples: int) -> None:
+        """Take over the options."""
+        self.limit_bytes = limit_bytes
+        self.policy = policy
+        self.samples = samples
+        self.end_turn()
+
+    def end_turn(self) -> None:
+        """Decide what to refuse until the next turn ends, and start evictions."""
+        excess = self.used_bytes() - self.limit_bytes if self.limit_bytes else 0
+        if excess <= 0:
+            self._refuse(False)
+            return
+        if self.policy == NO_EVICTION:
+            self._refuse(True)
+            return
+        shrinking = [
+            replica
+            for replica in self._replicas()
+            if has_victims(replica.keyspace, self.policy)  # led elsewhere: that leader evicts
+        ]
+        fastest = max(self.limit_bytes // EXCESS_MAX, EXCESS_BYTES)
+        self._refuse(not shrinking or excess > fastest)
+        self._evict(shrinking, excess)
+
+    def _evict(self, replicas: list[Replica], excess: int) -> None:
+        """Evict the share of the partitions led here; other leaders evict theirs."""
+        now_ms = self._clock.monotonic_ms()
+        excess -= self._under_way(replicas, now_ms)
+        if excess <= 0:
+            return
+        shares = _shares(replicas, excess)
+        wanted = 0
+        for replica, share in shares:
+            if not replica.serving:
+                self._owed[replica.raft.leader_id].add(share, now_ms)
+            elif not replica.is_evicting:
+                wanted += share
+        for replica, share in shares:
+            if wanted > 0 and replica.serving and not replica.is_evicting:
+                victims = choose_victims(
+                    replica.keyspace,
+                    self.policy,
+                    self.samples,
+                    min(share, wanted),
+                    EVICTED_MAX,
+                    self._chance,
+                )
+                replica.evict(victims)
+                evicting_bytes = _bytes_of(replica.keyspace, victims)
+                self._evicting_bytes[replica.partition] = evicting_bytes
+                wanted -= evicting_bytes
+
+    def _under_way(self, replicas: list[Replica], now_ms: int) -> int:
+        """Return how many bytes the evictions under way will free."""
+        total = 0
+        evicted: dict[int, int] = {}
+        for replica in replicas:
+            if not replica.serving:
+                leader = replica.raft.leader_id
+                evicted[leader] = evicted.get(leader, 0) + replica.keyspace.evicted_bytes
+            elif replica.is_evicting:
+                total += self._evicting_bytes.get(replica.partition, 0)
+        for leader, evicted_bytes in evicted.items():
+            total += self._owed.setdefault(leader, Owed()).settle(evicted_bytes, now_ms)
+        return total
+
+    def _refuse(self, refuses: bool) -> None:
+        if refuses or self.refuses:
+            self.refuses = refuses
+            for replica in self._replicas():
+                replica.refusals.refuse_growth(refuses)
+
+
+def _shares(replicas: list[Replica], excess: int) -> list[tuple[Replica, int]]:
+    """Share out the excess by partition size, largest first: one key may exceed a share."""
+    sizes = [
+        (max(1, replica.keyspace.used_bytes() - KEYSPACE_BYTES), replica) for replica in replicas
+    ]
+    sizes.sort(key=itemgetter(0), reverse=True)
+    total = sum([size for size, _ in sizes])
+    return [(replica, excess * size // total + 1) for size, replica in sizes]
+
+
+def _bytes_of(keyspace: Keyspace, keys: list[tuple[int, bytes]]) -> int:
+    return sum([memory_of(key, keyspace.databases[db].values[key]) for db, key in keys])

@@ -1,0 +1,1 @@
+"""Messages between the replicas of a partition, and their encoding."""

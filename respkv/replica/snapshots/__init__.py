@@ -1,0 +1,1 @@
+"""Snapshots of a replica: building, installing, and comparing them between replicas."""

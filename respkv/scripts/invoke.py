@@ -1,0 +1,56 @@
+"""Runs a script or a function for a client, as far as its flags and the node allow it."""
+
+from typing import Final
+
+from respkv.commands.arguments import parse_int64
+from respkv.commands.table import Argv
+from respkv.errors import CommandError
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.slots import slot_of
+from respkv.scripts.engine import engine
+from respkv.scripts.redis_call import OUT_OF_MEMORY, Caller
+from respkv.scripts.shebang import ALLOW_OOM, COMPATIBLE, NO_CLUSTER, NO_WRITES, Program
+from respkv.wire.reply import Reply
+
+_FEW: Final = {b"0": 0, b"1": 1, b"2": 2, b"3": 3}
+
+
+def count_of_keys(argv: Argv) -> int:
+    """Return how many of the arguments from the fourth on are keys; the third says it.
+
+    Raises:
+        CommandError: that is not a number, or negative, or more than there are arguments.
+    """
+    if argv[2] in _FEW:
+        number = _FEW[argv[2]]
+    else:
+        number = parse_int64(argv[2])
+    if number > len(argv) - 3:
+        raise CommandError(b"ERR Number of keys can't be greater than number of args")
+    if number < 0:
+        raise CommandError(b"ERR Number of keys can't be negative")
+    return number
+
+
+def call(keyspace: Keyspace, program: Program, count: int, argv: Argv, read_only: bool) -> Reply:
+    """Run a program for the command `argv`, which gives it `count` keys; return its reply.
+
+    Raises:
+        CommandError: its flags forbid it here and now.
+    """
+    flags = program.flags
+    if read_only and not flags & (COMPATIBLE | NO_WRITES):
+        raise CommandError(b"ERR Can not execute a script with write flag using *_ro command.")
+    effects = keyspace.effects
+    refuses_growth = (
+        effects is not None and effects.refuses_growth and not flags & (ALLOW_OOM | NO_WRITES)
+    )
+    if refuses_growth and not flags & COMPATIBLE:
+        raise CommandError(OUT_OF_MEMORY)
+    slot = None
+    if keyspace.limits.in_cluster:
+        if flags & NO_CLUSTER:
+            raise CommandError(b"ERR Can not run script on cluster, 'no-cluster' flag is set.")
+        slot = slot_of(argv[3]) if count else -1
+    caller = Caller(keyspace, read_only or flags & NO_WRITES != 0, refuses_growth, slot)
+    return engine().run(program, keyspace, count, argv, caller)

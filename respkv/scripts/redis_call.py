@@ -1,0 +1,273 @@
+"""redis.call: runs a command of the keyspace for a script, or says why not."""
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, Final
+
+from respkv.acl.denial import CHANNEL, COMMAND, KEY
+from respkv.acl.sort_patterns import sort_refusal
+from respkv.acl.user import User
+from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
+from respkv.commands.cost import elements_of
+from respkv.commands.generic.sort import is_logged
+from respkv.commands.routing import slot_of_command
+from respkv.commands.table import (
+    BLOCKING,
+    COMPUTED,
+    CONNECTION,
+    DENYOOM,
+    INTERNAL,
+    MAY_REPLICATE,
+    MAY_STORE,
+    MOVABLE_KEYS,
+    NOSCRIPT,
+    READONLY,
+    TABLE,
+    WRITE,
+    Argv,
+    Command,
+)
+from respkv.errors import CommandError, CrossSlot, Huge, InvalidDatabase
+from respkv.keyspace.keyspace import Keyspace
+from respkv.scripts.as_user import rights_in
+from respkv.wire.reply import OK, Reply
+from respkv.wire.streamed_reply import LONG_ITEMS, is_long
+
+NOT_ALLOWED: Final = b"ERR This Redis command is not allowed from script"
+NOT_LOCAL: Final = b"ERR Script attempted to access a non local key in a cluster node"
+READ_ONLY: Final = b"ERR Write commands are not allowed from read-only scripts."
+OUT_OF_MEMORY: Final = b"OOM command not allowed when used memory > 'maxmemory'."
+UNKNOWN: Final = b"ERR Unknown Redis command called from script"
+WRONG_ARITY: Final = b"ERR Wrong number of args calling Redis command from script"
+REFUSED: Final = {
+    COMMAND: b"ERR The user executing the script can't run this command or subcommand",
+    KEY: b"ERR The user executing the script can't access at least one of the keys mentioned in the "
+    b"command arguments",
+    CHANNEL: b"ERR The user executing the script can't publish to the channel mentioned in the "
+    b"command",
+}
+
+_SPECIAL: Final = (
+    COMPUTED
+    | NOSCRIPT
+    | CONNECTION
+    | INTERNAL
+    | BLOCKING
+    | MAY_STORE
+    | MAY_REPLICATE
+    | MOVABLE_KEYS
+)
+_WORDS_OF_READS: Final = {b"COUNT": 2, b"GROUP": 3, b"NOACK": 1}  # words each option takes
+_plain: Final[dict[bytes, Command]] = {}  # callable by any script, by the name as sent
+
+
+def find(argv: Argv) -> Command:
+    """Return the command that a script asks for.
+
+    Raises:
+        CommandError: there is none, or it is called with the wrong number of arguments.
+    """
+    command = TABLE.get(argv[0]) or TABLE.get(argv[0].upper())
+    if command is None or command.flags & (INTERNAL | CONNECTION) == INTERNAL:
+        raise CommandError(UNKNOWN)
+    if command.subcommands and len(argv) > 1:
+        subcommand = command.subcommands.get(argv[1].upper())
+        if subcommand is None:
+            raise CommandError(UNKNOWN)
+        command = subcommand
+    if not command.accepts(len(argv)):
+        raise CommandError(WRONG_ARITY)
+    return command
+
+
+def _has_block_option(argv: Argv) -> bool:
+    """Return whether XREAD or XREADGROUP has BLOCK; others just do not wait in a script."""
+    at = 1
+    while at < len(argv) - 1:
+        word = argv[at].upper()
+        if word == b"BLOCK":
+            return True
+        if word not in _WORDS_OF_READS:
+            return False
+        at += _WORDS_OF_READS[word]
+    return False
+
+
+class Caller:
+    """One script's access to the keyspace.
+
+    In a cluster all keys have to be in `slot`, the slot of the keys that the script was called
+    with. It is -1 for a script called without keys, which belongs to no partition and sees no keys.
+    """
+
+    def __init__(
+        self, keyspace: Keyspace, read_only: bool, refuses_growth: bool, slot: int | None
+    ) -> None:
+        self._keyspace = keyspace
+        self._effects = keyspace.effects
+        self._slot = slot
+        self._read_only = read_only
+        self._refuses_growth = refuses_growth
+        self._checked = (WRITE if read_only else 0) | (DENYOOM if refuses_growth else 0)
+        self._wrote = False
+        self._on_read = keyspace.on_script_read
+        self._calls = keyspace.usage.calls
+        self._tell = keyspace.usage.tell_script_call
+        self._user = keyspace.user
+        self._rights = rights_in(keyspace, self._user)
+        if self._rights is not None or keyspace.limits.refuses_huge:
+            self._checked = -1  # no command is called without a look at it
+
+    def call(self, argv: Argv) -> Reply:
+        """Run one command.
+
+        Raises:
+            CommandError: what the script is told.
+        """
+        if self._tell is not None:
+            self._tell(self._keyspace.db_index, argv)
+        command = _plain.get(argv[0])
+        if command is None or command.flags & self._checked:
+            return self._call_checked(argv)
+        if not command.accepts(len(argv)):
+            raise CommandError(WRONG_ARITY)
+        if self._slot is not None:
+            self._check_slot(command, argv)
+        if self._on_read is not None and command.flags & READONLY:
+            self._on_read()
+        name = command.display_name
+        self._calls[name] = self._calls.get(name, 0) + 1
+        if command.flags & WRITE:
+            return self._write(command, argv)
+        return command.handler(self._keyspace, argv)
+
+    def _call_checked(self, argv: Argv) -> Reply:
+        command = find(argv)
+        flags = command.flags
+        if flags & NOSCRIPT:
+            raise CommandError(NOT_ALLOWED)
+        keyspace = self._keyspace
+        if self._rights is not None:
+            self._check_rights(self._rights, command, argv)
+        if flags & MAY_REPLICATE and self._read_only:
+            raise CommandError(READ_ONLY)
+        local = _LOCAL.get(command.name)
+        if local is not None:
+            if command.keys[0] and self._slot is not None:
+                self._check_slot(command, argv)
+            keyspace.usage.call(command.display_name)
+            return local(keyspace, argv)
+        if flags & CONNECTION:
+            raise CommandError(NOT_ALLOWED)
+        if flags & BLOCKING and _has_block_option(argv):
+            text = b"ERR %b command is not allowed with BLOCK option from scripts" % argv[0]
+            raise CommandError(text)
+        if self._slot is not None:
+            self._check_slot(command, argv)
+        if flags & WRITE and self._read_only:
+            raise CommandError(READ_ONLY)
+        if self._refuses_growth and flags & DENYOOM and not self._wrote:
+            raise CommandError(OUT_OF_MEMORY)
+        refuses_huge = keyspace.limits.refuses_huge
+        if refuses_huge and elements_of(keyspace, keyspace.db_index, command, argv) > LONG_ITEMS:
+            raise Huge
+        if flags and not flags & _SPECIAL and argv[0] in (command.name, command.name.lower()):
+            _plain[argv[0]] = command
+        if self._on_read is not None and flags & READONLY:
+            self._on_read()
+        self._keyspace.usage.call(command.display_name)
+        if is_logged(command, argv):
+            if not flags & COMPUTED:
+                return self._write(command, argv)
+            self._wrote = True  # the command itself logs what it stores
+        reply = command.handler(keyspace, argv)
+        if refuses_huge and is_long(reply):  # all of it would become a table of Lua
+            raise Huge
+        return reply
+
+    def _check_rights(self, user: User, command: Command, argv: Argv) -> None:
+        refusal = user.refusal(command, argv)
+        if refusal is not None:
+            self._keyspace.usage.tell_refused(self._user, refusal.kind, refusal.thing)
+            raise CommandError(REFUSED[refusal.kind])
+        sorting = sort_refusal(user, command, argv)
+        if sorting:
+            raise CommandError(sorting)
+
+    def allows(self, argv: Argv) -> bool:
+        """Return whether the user may call a command."""
+        return self._rights is None or self._rights.refusal(find(argv), argv) is None
+
+    def count_error(self, argv: Argv) -> None:
+        """Count a call that has failed, or was refused."""
+        with suppress(CommandError):
+            command = find(argv)
+            self._keyspace.usage.fail(command.handler, argv)
+
+    def _write(self, command: Command, argv: Argv) -> Reply:
+        """Log a command, and run it as replicas will: at a position of its own."""
+        keyspace = self._keyspace
+        if self._effects is None:
+            raise CommandError(READ_ONLY)
+        self._effects.add(keyspace.db_index, argv)
+        self._wrote = True
+        keyspace.applying = True
+        try:
+            return command.handler(keyspace, argv)
+        finally:
+            keyspace.applying = False
+            keyspace.position += 1
+
+    def _check_slot(self, command: Command, argv: Argv) -> None:
+        try:
+            slot = slot_of_command(command, argv)
+        except CrossSlot:
+            slot = -1
+        if slot < 0 and not command.keys[0] and not command.flags & MOVABLE_KEYS:
+            raise CommandError(NOT_ALLOWED)  # it would see this partition only
+        if slot != self._slot or slot < 0:
+            raise CommandError(NOT_LOCAL)
+
+
+def _ping(_: Keyspace, argv: Argv) -> Reply:
+    return argv[1] if len(argv) > 1 else "PONG"
+
+
+def _echo(_: Keyspace, argv: Argv) -> Reply:
+    return argv[1]
+
+
+def _time(keyspace: Keyspace, _: Argv) -> Reply:
+    now_ms = keyspace.to_unix_ms(keyspace.leader_ms)
+    return [b"%d" % (now_ms // 1000), b"%d" % (now_ms % 1000 * 1000)]
+
+
+def _select(keyspace: Keyspace, argv: Argv) -> Reply:
+    number = parse_int64(argv[1])
+    if not INT32_MIN <= number <= INT32_MAX or not 0 <= number < len(keyspace.databases):
+        raise InvalidDatabase()
+    keyspace.select(number)
+    return OK
+
+
+def _publish(keyspace: Keyspace, argv: Argv) -> Reply:
+    if keyspace.publish is not None:
+        keyspace.publish(argv[1], argv[2], False)
+    return 0
+
+
+def _spublish(keyspace: Keyspace, argv: Argv) -> Reply:
+    if keyspace.publish is not None:
+        keyspace.publish(argv[1], argv[2], True)
+    return 0
+
+
+# Commands of the connection that a script may call.
+_LOCAL: Final[dict[bytes, Callable[[Keyspace, Argv], Any]]] = {
+    b"PING": _ping,
+    b"ECHO": _echo,
+    b"PUBLISH": _publish,
+    b"SPUBLISH": _spublish,
+    b"TIME": _time,
+    b"SELECT": _select,
+}

@@ -1,0 +1,107 @@
+"""What scripts and libraries say about themselves in their first line: `#!lua flags=no-writes`."""
+
+from hashlib import sha1
+from typing import Final, Protocol
+
+from respkv.config.tokenizer import split_words
+from respkv.errors import CommandError, quoted
+
+# Of functions the log has them, so these numbers stay as they are.
+NO_WRITES: Final = 1
+ALLOW_OOM: Final = 2
+ALLOW_STALE: Final = 4
+NO_CLUSTER: Final = 8
+ALLOW_CROSS_SLOT: Final = 16
+COMPATIBLE: Final = 32  # no `#!` line: all is allowed, as before Redis 7
+
+FLAGS: Final = {
+    b"no-writes": NO_WRITES,
+    b"allow-oom": ALLOW_OOM,
+    b"allow-stale": ALLOW_STALE,
+    b"no-cluster": NO_CLUSTER,
+    b"allow-cross-slot-keys": ALLOW_CROSS_SLOT,
+}
+
+
+class Program(Protocol):
+    """A script, or a function of a library."""
+
+    @property
+    def key(self) -> bytes | tuple[bytes, bytes]:
+        """What tells it from others: a script's text, or a hash of a library and a name."""
+        ...
+
+    @property
+    def name(self) -> bytes:
+        """How errors name it."""
+        ...
+
+    @property
+    def flags(self) -> int:
+        """Some of the flags above."""
+        ...
+
+
+def sha_of(text: bytes) -> bytes:
+    """Return the name EVALSHA knows a script by."""
+    return sha1(text, usedforsecurity=False).hexdigest().encode()
+
+
+def flags_of(text: bytes) -> int:
+    """Return the flags of a script's first line.
+
+    Raises:
+        CommandError: the `#!` line has something unknown in it.
+    """
+    if not text.startswith(b"#!"):
+        return COMPATIBLE
+    line, newline, _ = text.partition(b"\n")
+    if not newline:
+        raise CommandError(b"ERR Invalid script shebang")
+    words = line.split()
+    if words[0] != b"#!lua":
+        raise CommandError(b"ERR Unexpected engine in script shebang: %b" % words[0])
+    flags = 0
+    for word in words[1:]:
+        if not word.startswith(b"flags="):
+            raise CommandError(b"ERR Unknown lua shebang option: %b" % word)
+        for name in word[len(b"flags=") :].split(b","):
+            if not name:
+                continue
+            if name not in FLAGS:
+                raise CommandError(b"ERR Unexpected flag in script shebang: %b" % name)
+            flags |= FLAGS[name]
+    return flags
+
+
+def library_name_of(code: bytes) -> bytes:
+    """Return the name that a library's first line has: `#!lua name=mylib`.
+
+    Raises:
+        CommandError: the line is missing, or there is something else in it.
+    """
+    if not code.startswith(b"#!"):
+        raise CommandError(b"ERR Missing library metadata")
+    line, newline, _ = quoted(code).partition(b"\n")
+    words = split_words(line) if newline else None
+    if not words:
+        raise CommandError(b"ERR Invalid library metadata")
+    name = None
+    for word in words[1:]:
+        if word[:5].lower() != b"name=":
+            raise CommandError(b"ERR Invalid metadata value given: " + word)
+        if name is not None:
+            raise CommandError(
+                b"ERR Invalid metadata value, name argument was given multiple times"
+            )
+        name = word[5:]
+    if name is None:
+        raise CommandError(b"ERR Library name was not given")
+    if not name.replace(b"_", b"a").isalnum():
+        raise CommandError(
+            b"ERR Library names can only contain letters, numbers, or underscores(_) and must be at "
+            b"least one character long"
+        )
+    if words[0][2:].lower() != b"lua":
+        raise CommandError(b"ERR Engine '%b' not found" % words[0][2:])
+    return name

@@ -1,0 +1,40 @@
+"""What a node knows of the users, and when it asks."""
+
+from pathlib import Path
+
+import pytest
+
+import respkv.node.commands  # noqa: F401  (importing it declares them)
+from respkv.acl.without_quorum import asks_for_users
+from respkv.commands.table import resolve
+from respkv.log.filesystem import RealFileSystem
+from respkv.node.acl.files import NAME, UsersFile
+
+
+@pytest.mark.parametrize(
+    ("call", "asks"),
+    [
+        ("AUTH pw", False),
+        ("AUTH default pw", False),
+        ("AUTH bob default", True),
+        ("HELLO 3 AUTH default pw SETNAME x", False),
+        ("HELLO 3 SETNAME default AUTH bob pw", True),
+        ("ACL WHOAMI", True),
+    ],
+)
+def test_who_logs_in_as_another_user_waits_for_all_changes(call: str, asks: bool) -> None:
+    argv = call.encode().split()
+    assert asks_for_users(resolve(argv), argv) == asks
+
+
+def test_a_broken_file_lets_nobody_be_default(tmp_path: Path) -> None:
+    file = UsersFile(RealFileSystem(), str(tmp_path))
+    assert file.read() == {}
+    users = {b"bob": b"on nopass", b"default": b"on ~* +@all"}
+    file.write(users)
+    assert file.read() == users
+    path = tmp_path / NAME
+    whole = path.read_bytes()
+    for broken in (whole[:-1], b"\0" * len(whole), b"x\n" + whole):
+        path.write_bytes(broken)
+        assert file.read()[b"default"] == b"off"

@@ -1,0 +1,45 @@
+"""Generated users are refused in the words of redis-server 7.0.15, and ACL LOG holds the same."""
+
+import random
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.acl.test_rules import rule
+from tests.commands.reference import Reference
+from tests.conftest import ServerProcess
+from tests.harness.ports import listening_port
+from tests.harness.text_client import Talk
+
+pytestmark = pytest.mark.system
+
+CALLS = (
+    *("GET a1", "GET a1", "SET b 1", "MGET a1 b", "COPY ac b", "PUBLISH a1 x", "CONFIG GET x"),
+    *("AUTH t wrong", "AUTH nobody x", "EVAL \"return redis.pcall('GET', 'b')\" 0"),
+    *("MULTI", "DEL x1", "EXEC"),
+)
+
+
+def seen(server: ServerProcess | Reference, rules: str) -> list[Any]:
+    with Talk(server) as admin:
+        admin.all(
+            "ACL DELUSER t", f"ACL SETUSER t {rules}", "ACL SETUSER t on >pw", "ACL LOG RESET"
+        )
+        with Talk(server, "t pw") as user:
+            replies = [user(call) for call in CALLS]
+        return replies + [entry[:10] for entry in admin("ACL LOG 100")]  # without age and client
+
+
+@pytest.mark.reference
+def test_refusals_and_their_log_are_alike(tmp_path: Path) -> None:
+    chance = random.Random(1)
+    with (
+        ServerProcess(tmp_path / "data", "--appendfsync", "no") as ours,
+        closing(Reference(tmp_path, port=listening_port())) as reference,
+    ):
+        for _ in range(40):
+            first = chance.choice(["+@all", "+@read +@transaction +eval", ""])
+            rules = " ".join([first, *[rule(chance) for _ in range(3)]])
+            assert seen(ours, rules) == seen(reference, rules), rules

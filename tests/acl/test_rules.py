@@ -1,0 +1,129 @@
+"""Users made of generated rules may do what redis-server 7.0.15 lets them do."""
+
+import random
+from pathlib import Path
+
+import hiredis
+import pytest
+
+import respkv.node.commands  # noqa: F401  (importing it declares them)
+from respkv.acl.denial import CHANNEL, COMMAND, KEY
+from respkv.acl.selector import BadRule, all_names, categories
+from respkv.acl.user import Unmatched, User, joined_selectors, user_of
+from respkv.commands.table import resolve
+from tests.commands.reference import RawConnection, Reference, split
+
+pytestmark = pytest.mark.system
+
+OURS_ALONE = {b"CLIENT|NO-TOUCH", b"CLIENT|SETINFO"}
+PATTERNS = ["a*", "b", "*", "x?", "[ab]c", "key:*", ""]
+ODD = [
+    "+select|0",
+    "+get|x",
+    "+",
+    "-",
+    "%",
+    "%R",
+    "(",
+    "()",
+    "( )",
+    "+@",
+    "foo",
+    "%RR~x",
+    "%r~x",
+    "",
+]
+CALLS = """
+get a1; set b 1; set a1 2 get; mget a1 b; copy ac b; publish a1 x; spublish b x; subscribe a b
+psubscribe a*; config get x; select 0; select 1; eval x 1 a1; sort a1 store b; xread streams a1 0
+bitfield a1 get u8 0; bitfield a1 set u8 0 1; ping; del b; exists b; object freq a1; auth x; command
+migrate h 1 ac 0 1; migrate h 1 "" 0 1 keys a1 b; zunionstore b 2 a1 ac; lmove a1 b left left
+georadius a1 1 1 1 m store b; lmpop 2 a1 b left; fcall f 1 b; xgroup create b g 0; sintercard 1 a1
+acl whoami; acl setuser x; client kill 1; flushall; keys *; memory usage a1; watch a1 b
+"""
+TEXTS = {
+    COMMAND: b"This user has no permissions to run the '%b' command",
+    KEY: b"This user has no permissions to access the '%b' key",
+    CHANNEL: b"This user has no permissions to access the '%b' channel",
+}
+
+
+def rule(chance: random.Random) -> str:
+    command = chance.choice(sorted(all_names() - OURS_ALONE)).lower().decode()
+    category = chance.choice([*categories(), b"all"]).decode()
+    pattern = chance.choice(PATTERNS)
+    simple = [
+        *(f"+{command}", f"-{command}", f"+@{category}", f"-@{category}"),
+        *(f"~{pattern}", f"%R~{pattern}", f"%W~{pattern}", f"%RW~{pattern}", f"&{pattern}"),
+    ]
+    words = [
+        "on",
+        "off",
+        ">pw",
+        "<pw",
+        "nopass",
+        "resetpass",
+        "reset",
+        "resetkeys",
+        "resetchannels",
+    ]
+    words += ["clearselectors", "allkeys", "allchannels", "allcommands", "nocommands"]
+    selector = "(" + " ".join(chance.choices(simple, k=chance.randint(1, 3))) + ")"
+    return chance.choice([*simple, *simple, chance.choice(words), selector, chance.choice(ODD)])
+
+
+def ours(user: User, rules: list[bytes]) -> bytes:
+    """Apply the rules, and return what ACL SETUSER answers."""
+    try:
+        for each in joined_selectors(rules):
+            user.apply(each)
+    except BadRule as bad:
+        return b"-ERR Error in ACL SETUSER modifier '%b': %b\r\n" % (each, bad.reason)
+    except Unmatched as first:
+        return b"-ERR Unmatched parenthesis in acl selector starting at '%b'.\r\n" % first.begins
+    return b"+OK\r\n"
+
+
+def may(user: User, argv: list[bytes]) -> bytes:
+    """Return what ACL DRYRUN answers."""
+    refusal = user.refusal(resolve(argv), argv)
+    return b"OK" if refusal is None else TEXTS[refusal.kind] % refusal.thing
+
+
+@pytest.mark.reference
+def test_generated_users_may_do_the_same(tmp_path: Path) -> None:
+    reference = Reference(tmp_path)
+    redis = RawConnection(tmp_path / "redis.sock")
+    calls = [split(call) for line in CALLS.strip().splitlines() for call in line.split(";")]
+    chance = random.Random(1)
+    for _ in range(150):
+        rules = [rule(chance).encode() for _ in range(chance.randint(1, 6))]
+        redis.call([b"ACL", b"DELUSER", b"t"])
+        user = User()
+        answer = redis.call([b"ACL", b"SETUSER", b"t", *rules])
+        assert ours(user, rules) == answer, rules
+        if answer != b"+OK\r\n":
+            continue
+        again = User(user.text())
+        assert again.text() == user.text()
+        replies = redis.call_all([[b"ACL", b"DRYRUN", b"t", *call] for call in calls])
+        for call, reply in zip(calls, replies, strict=True):
+            reader = hiredis.Reader()
+            reader.feed(reply)
+            expected = reader.gets()
+            assert may(user, call) == may(again, call) == expected, (rules, call)
+    redis.close()
+    reference.close()
+
+
+@pytest.mark.parametrize("rule", [b"+select|0 +@all", b"(~a) +get)", b"(+select|0) ~b)"])
+def test_no_rule_becomes_another_one_in_the_text(rule: bytes) -> None:
+    with pytest.raises(BadRule):
+        User().apply(rule)
+
+
+@pytest.mark.parametrize("rules", [b"on nopass ~* +@all +of-a-later-release", b"on nopass (+get"])
+def test_a_user_with_unknown_rules_may_do_nothing(rules: bytes) -> None:
+    user = user_of(rules)
+    assert not user.accepts(b"")
+    assert may(user, [b"GET", b"a"]) != b"OK"

@@ -1,0 +1,1 @@
+"""Applications of third-party libraries that the tests run as processes."""

@@ -1,0 +1,37 @@
+"""An ARQ application whose jobs leave word: python -m tests.applications.programs.arq_jobs URL TEXT... puts them.
+
+ARQ asks for an older redis-py than the other programs, so it runs with packages of its own.
+"""
+
+import asyncio
+import sys
+
+from arq import create_pool
+from arq.connections import RedisSettings
+
+from tests.applications.programs import notes
+
+
+async def note(_: dict[str, object], text: str) -> None:
+    """Leave word."""
+    notes.note(text)
+
+
+class WorkerSettings:
+    """What `arq tests.applications.programs.arq_jobs.WorkerSettings` runs."""
+
+    functions = (note,)
+    redis_settings = RedisSettings.from_dsn(notes.URL)
+    poll_delay = 0.05
+
+
+async def put(url: str, texts: list[str]) -> None:
+    """Enqueue a job for each text."""
+    pool = await create_pool(RedisSettings.from_dsn(url))
+    for text in texts:
+        await pool.enqueue_job("note", text)
+    await pool.aclose()
+
+
+if __name__ == "__main__":
+    asyncio.run(put(sys.argv[1], sys.argv[2:]))

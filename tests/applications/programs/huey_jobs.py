@@ -1,0 +1,17 @@
+"""A huey application whose tasks leave word."""
+
+from collections.abc import Iterable
+
+from huey import RedisHuey
+
+from tests.applications.programs.notes import URL, note
+
+huey = RedisHuey(url=URL)
+huey.task()(note)
+
+
+def put(url: str, texts: Iterable[str]) -> None:
+    """Enqueue a task for each text."""
+    task = RedisHuey(url=url).task()(note)
+    for text in texts:
+        task(text)

@@ -1,0 +1,1 @@
+"""Tests of clusters whose nodes crash, freeze or lose their disks."""

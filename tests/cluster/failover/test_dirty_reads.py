@@ -1,0 +1,76 @@
+"""A leader runs scripts before they commit. Nobody may read their writes if they never do."""
+
+import pytest
+
+from respkv.wire.streamed_reply import LONG_ITEMS
+from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
+
+SET_DIRTY = ("EVAL", "return redis.call('SET', KEYS[1], 'dirty')", "1", "{k}")
+LIBRARY = "#!lua name=lib\nredis.register_function('f', function() return 'dirty' end)"
+
+
+def depose_frozen(cluster: SimulatedCluster, leader: SimulatedNode) -> None:
+    """Replace the leader while it is frozen, so that it does not step down by itself."""
+    leader.pause()
+    cluster.advance(3)
+    cluster.heal(settle=False)
+    cluster.cut(leader, inbound=False)  # so it cannot submit the script again
+    cluster.advance(0.5)
+    leader.resume()
+
+
+@pytest.mark.parametrize("kind", [SimulatedCluster, SimulatedReplicatedCluster])
+def test_a_read_that_is_confirmed_after_a_lost_script_has_run(kind: type[SimulatedCluster]) -> None:
+    with kind() as cluster:
+        leader = cluster.leader() if kind is not SimulatedCluster else cluster.leader_of(b"k")
+        assert leader.call("SET", "{k}", "clean") == b"OK"
+        reader, writer = leader.raw_client(), leader.raw_client()
+        others = [node for node in cluster.nodes if node is not leader]
+        for node in others:
+            node.pause()
+        reader.send("GET", "{k}")
+        cluster.advance(0.05)
+        cluster.cut(leader, inbound=False)
+        writer.send(*SET_DIRTY)
+        cluster.advance(0.05)
+        for node in others:
+            node.resume()
+        cluster.advance(0.05)
+        depose_frozen(cluster, leader)
+        cluster.advance(1)
+        leader.kill()
+        assert reader.reply() != b"dirty"
+
+
+def test_a_long_sort_does_not_go_on_in_a_keyspace_that_was_lost() -> None:
+    with SimulatedReplicatedCluster() as cluster:
+        leader = cluster.leader()
+        assert leader.call("SET", "{k}", "clean") == b"OK"
+        assert leader.call("RPUSH", "list", *["k"] * 2 * LONG_ITEMS) == 2 * LONG_ITEMS
+        reader, writer = leader.raw_client(), leader.raw_client()
+        reader.send_all("SORT list BY nosort GET {*}")
+        while not leader.machine.node.long_replies.is_busy:
+            cluster.world.run_until(cluster.world.next_time())
+        cluster.cut(leader)
+        writer.send(*SET_DIRTY)
+        cluster.advance(0.01)
+        depose_frozen(cluster, leader)
+        assert str(reader.reply()).startswith("TRYAGAIN")
+
+
+def test_a_function_that_is_not_committed_cannot_be_called(cluster: SimulatedCluster) -> None:
+    key = next(
+        key
+        for key in map(str, range(1000))
+        if cluster.nodes[0].call("CLUSTER", "KEYSLOT", key) < 200
+    )
+    leader = cluster.leader_of(key.encode())  # of partition 0, which decides on functions
+    cluster.cut(leader)
+    leader.pause()
+    loader, scripter = leader.raw_client(), leader.raw_client()
+    loader.send("FUNCTION", "LOAD", LIBRARY)
+    scripter.send(*SET_DIRTY[:3], key)
+    cluster.advance(0.01)
+    leader.resume()
+    cluster.advance(0.05)
+    assert str(leader.call("FCALL", "f", "0")) == "ERR Function not found"

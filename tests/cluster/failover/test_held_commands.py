@@ -1,0 +1,109 @@
+"""Commands that wait for a leader: all are answered, in order, also when there never is one."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.harness.simulated import SimulatedCluster, SimulatedNode
+from tests.harness.wait import wait_until
+
+
+@pytest.fixture
+def cluster() -> Iterator[SimulatedCluster]:
+    with SimulatedCluster("--cluster-hold-ms", "600") as three:
+        yield three
+
+
+def without_majority(cluster: SimulatedCluster) -> SimulatedNode:
+    """Kill two nodes, and return the third once it leads nothing any more."""
+    for node in cluster.nodes[:2]:
+        node.kill()
+    left = cluster.nodes[2]
+    wait_until(lambda: b"cluster_slots_ok:0" in left.call("CLUSTER", "INFO"))
+    return left
+
+
+def test_a_pipeline_is_answered_in_full_when_no_leader_comes(cluster: SimulatedCluster) -> None:
+    """It waits for cluster-hold-ms once, not once for each command."""
+    left = without_majority(cluster)
+    commands: list[list[bytes]] = [[b"ECHO", b"first"]]
+    for number in range(20):
+        commands += [[b"SET", b"key:%d" % number, b"v"], [b"GET", b"key:%d" % number]]
+    commands += [[b"MULTI"], [b"SET", b"a", b"v"], [b"EXEC"], [b"DBSIZE"], [b"WATCH", b"a"]]
+    commands += [[b"ECHO", b"last"]]
+    with left.raw_client() as connection:
+        connection.send_all(*commands)
+        replies = connection.replies(len(commands))
+    assert (replies[0], replies[-1]) == (b"first", b"last")
+    down = "CLUSTERDOWN Hash slot not served"
+    aborted = "EXECABORT Transaction discarded because of previous errors."
+    assert [str(reply) for reply in replies[1:41]] == [down] * 40
+    assert [str(reply) for reply in replies[41:-1]] == [
+        str(b"OK"), down, aborted, down, down,
+    ]  # fmt: skip
+
+
+def test_what_is_held_runs_in_order_once_there_is_a_leader(cluster: SimulatedCluster) -> None:
+    left = without_majority(cluster)
+    assert left.call("CONFIG", "SET", "cluster-hold-ms", "60000") == b"OK"
+    with left.raw_client() as connection:
+        commands: list[list[bytes]] = []
+        for number in range(10):
+            commands += [[b"INCR", b"{tag}:%d" % (number % 2)], [b"ECHO", b"%d" % number]]
+        connection.send_all(*commands)
+        for node in cluster.nodes[:2]:
+            node.launch()
+        replies = connection.replies(20)
+    assert replies[1::2] == [b"%d" % number for number in range(10)]
+    ran = [reply for reply in replies[0::2] if isinstance(reply, int)]
+    moved = [reply for reply in replies[0::2] if str(reply).startswith("MOVED ")]
+    assert ran in ([], [1, 1, 2, 2, 3, 3, 4, 4, 5, 5])  # one leader has both keys
+    assert len(ran) + len(moved) == 10
+    cluster.wait_ready()
+
+
+def test_clients_that_leave_while_their_commands_are_held_leave_nothing(
+    cluster: SimulatedCluster,
+) -> None:
+    left = without_majority(cluster)
+    for number in range(30):
+        with left.raw_client() as connection:
+            connection.send_all([b"INCR", b"never:%d" % number], [b"DBSIZE"], [b"GET", b"key"])
+    cluster.start(*cluster.nodes[:2])
+    wait_until(lambda: left.info("clients")["connected_clients"] == "1")
+    # What they sent may have run, and nobody was told.
+    assert sum(node.call("DBSIZE") for node in cluster.nodes) <= 30
+
+
+def test_a_write_of_a_leader_that_lost_its_followers_is_held_as_long_for_its_outcome(
+    cluster: SimulatedCluster,
+) -> None:
+    node, *others = cluster.nodes
+    assert node.call("CONFIG", "SET", "cluster-hold-ms", "60000") == b"OK"
+    key = cluster.key_led_by(node)
+    with node.raw_client() as connection:
+        for other in others:
+            other.pause()
+        connection.send_all([b"SET", key, b"v"])
+        wait_until(lambda: b"cluster_slots_ok:0" in node.call("CLUSTER", "INFO"))
+        cluster.advance(3)  # more than it would be by default
+        for other in others:
+            other.resume()
+        reply = connection.replies(1)[0]
+    assert reply == b"OK" or str(reply).startswith("MOVED ")
+    cluster.wait_ready()
+
+
+def test_without_holding_its_outcome_is_unknown_at_once(cluster: SimulatedCluster) -> None:
+    node, *others = cluster.nodes
+    assert node.call("CONFIG", "SET", "cluster-hold-ms", "0") == b"OK"
+    key = cluster.key_led_by(node)
+    with node.raw_client() as connection:
+        for other in others:
+            other.pause()
+        connection.send_all([b"SET", key, b"v"])
+        assert connection.replies(1) == ["closed"]
+        assert str(node.call("GET", key)) == "CLUSTERDOWN Hash slot not served"
+        for other in others:
+            other.resume()
+    cluster.wait_ready()

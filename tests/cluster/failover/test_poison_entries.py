@@ -1,0 +1,57 @@
+"""An entry that ends every process which applies it costs its own command, and nobody's data."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.conftest import ServerProcess
+from tests.harness.local_cluster import Trio
+from tests.harness.wait import wait_until
+
+pytestmark = pytest.mark.system
+
+PROGRAM = ("tests.processes.injection.poison_server",)
+
+
+@pytest.mark.parametrize("end", ["fatal", "endless"])
+def test_a_server_leaves_out_what_it_has_died_in_twice(tmp_path: Path, end: str) -> None:
+    server = ServerProcess(tmp_path / "data", program=PROGRAM)
+    starts = 0
+
+    def is_up_again() -> bool:
+        nonlocal starts
+        if server.process.poll() is not None:
+            starts += 1
+            server.launch()
+        return server.ask(b"GET key") == b"$6\r\nbefore\r\n"
+
+    with server:
+        assert server.ask(b"SET key before") == b"+OK\r\n"
+        assert server.ask(f"APPEND key {end}".encode()) == b""
+        wait_until(is_up_again, server.log.read_text)
+        assert starts == 2
+        assert server.ask(b"APPEND key ,after") == b":12\r\n"
+        server.kill()
+        server.start()
+        assert server.ask(b"GET key") == b"$12\r\nbefore,after\r\n"
+        assert "is left out" in server.log.read_text()
+
+
+def test_a_cluster_gets_past_an_entry_that_ends_each_of_its_nodes(tmp_path: Path) -> None:
+    with Trio(tmp_path, program=PROGRAM) as trio:
+        key = trio.key_led_by(trio.nodes[0])
+        assert trio.at_leader(b"SET", key, b"before") == b"OK"
+        assert trio.nodes[0].call("APPEND", key, "fatal") == "closed"
+
+        def is_served_again() -> bool:
+            for node in trio.nodes:
+                if not node.is_running:
+                    node.launch()
+            try:
+                return b"before" in [node.call("GET", key, seconds=3) for node in trio.nodes]
+            except OSError:
+                return False
+
+        wait_until(is_served_again, trio._logs)
+        assert trio.at_leader(b"APPEND", key, b",after") == 12
+        assert trio.faults_logged() == []

@@ -1,0 +1,1 @@
+"""Tests of bootstrap, scaling, replacement and upgrades."""

@@ -1,0 +1,144 @@
+"""Copies move by order: one at a time, slowly, back again, and by the words of redis-cli."""
+
+import contextlib
+import json
+import socket
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.cluster.membership.test_bootstrap import wait_for_log
+from tests.cluster.membership.test_scaling import address, order
+from tests.harness.local_cluster import Trio, TrioProcess, replies_of
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
+
+VALUE = bytes(range(256)) * 4096
+
+
+@pytest.fixture
+def four(tmp_path: Path) -> Iterator[Trio]:
+    """One partition with three copies, so one node has none."""
+    with Trio(tmp_path, "--cluster-partitions", "1", count=4) as nodes:
+        yield nodes
+        assert nodes.faults_logged() == []
+
+
+def members(asked: TrioProcess) -> dict[str, int]:
+    """Return how many copies each member has, once orders are taken and nothing moves."""
+    told = json.loads(asked.call("RESPKV.MEMBERS"))
+    is_settled = told["version"] and not told["moving"]
+    return {each["address"]: each["copies"] for each in told["members"] if is_settled}
+
+
+def done(asked: TrioProcess, *words: str) -> str:
+    given = order(asked, *words)
+    assert given.returncode == 0, given.stderr
+    return given.stdout
+
+
+def holds_a_snapshot_open(node: TrioProcess) -> bool:
+    for descriptor in Path(f"/proc/{node.process.pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):  # closed meanwhile
+            if descriptor.readlink().name.startswith("snapshot-"):
+                return True
+    return False
+
+
+def limit(nodes: Trio, bytes_per_second: int) -> None:
+    for node in nodes.nodes:
+        limited = node.call("CONFIG", "SET", "cluster-move-bytes-per-second", str(bytes_per_second))
+        assert limited == b"OK"
+
+
+@pytest.mark.system
+def test_a_cancelled_move_sends_no_more_to_a_node_that_does_not_answer(four: Trio) -> None:
+    copies = members(four.nodes[0])
+    (empty,) = [node for node in four.nodes if not copies[address(node)]]
+    leader = four.leader_of(b"key")
+    assert four.at_leader(b"SET", b"key", VALUE) == b"OK"
+    assert leader.call("SAVE") == b"OK"
+    limit(four, 1_000)
+    done(leader, "move", "0", "--to", address(empty), "--no-wait")
+    wait_until(lambda: any(map(holds_a_snapshot_open, four.nodes)))
+    empty.kill()
+    done(leader, "cancel")
+    wait_until(lambda: not any(map(holds_a_snapshot_open, four.running())))
+
+
+@pytest.mark.system
+def test_a_copy_moves_no_faster_than_allowed_and_comes_back(four: Trio) -> None:
+    first = four.nodes[0]
+    before = members(first)
+    (empty,) = [node for node, copies in before.items() if not copies]
+    for number in range(8):
+        assert four.at_leader(b"SET", b"key:%d" % number, b"%d" % number + VALUE) == b"OK"
+    assert four.leader_of(b"key").call("SAVE") == b"OK"
+
+    limit(four, 1_000)
+    assert f"0 to {empty}" in done(first, "move", "0", "--to", empty, "--no-wait")
+    unfinished = order(first, "move", "0", "--to", empty, "--timeout", "2")
+    assert "it goes on by itself" in unfinished.stderr
+    done(first, "cancel")
+    wait_until(lambda: members(first) == before)
+
+    limit(four, 2_000_000)
+    assert " MB/s, about " in done(first, "move", "0", "--to", empty)
+    moved = members(first)
+    assert moved[empty] == 1
+    assert sum(moved.values()) == 3
+
+    limit(four, 0)
+    assert "1 partitions move" in done(first, "rebalance", "--dry-run")
+    assert members(first) == moved
+    done(first, "rebalance")
+    assert members(first) == before
+    assert four.at_leader(b"GET", b"key:7") == b"7" + VALUE
+
+
+@pytest.mark.system
+def test_orders_are_refused_in_transactions_and_scripts(four: Trio) -> None:
+    first, other, *_ = four.nodes
+    for words in (
+        ("RESPKV.MEMBERS", "DRAIN", address(other)),
+        ("RESPKV.REPLACE", address(other), "new"),
+        ("CLUSTER", "FORGET", address(other)),
+        ("CLUSTER", "MEET", "127.0.0.1", str(other.port)),
+    ):
+        with socket.create_connection(("127.0.0.1", first.port), PATIENCE_SECONDS) as client:
+            client.sendall(f"MULTI\r\n{' '.join(words)}\r\nEXEC\r\n".encode())
+            assert str(replies_of(client, 3)[1]) == "ERR Command not allowed inside a transaction"
+        called = first.call("EVAL", "return redis.call(unpack(ARGV))", "0", *words)
+        assert "from script" in str(called)
+    assert "nothing is wrong: 4 nodes" in done(first, "check")
+
+
+@pytest.mark.reference
+def test_redis_cli_adds_and_removes_a_node_and_moves_no_slot(tmp_path: Path) -> None:
+    with Trio(tmp_path) as trio:
+        first, second, _ = trio.nodes
+        assert trio.at_leader(b"SET", b"key", b"kept") == b"OK"
+        ids = [node.call("CLUSTER", "MYID").decode() for node in trio.nodes]
+        slots = first.led_slots()
+        for words in (
+            f"reshard {address(first)} --cluster-from {ids[0]} --cluster-to {ids[1]} "
+            "--cluster-slots 1 --cluster-yes",
+            f"rebalance {address(first)} --cluster-weight {ids[0]}=9",
+        ):
+            command = ["redis-cli", "--cluster", *words.split()]
+            tried = subprocess.run(command, capture_output=True, timeout=PATIENCE_SECONDS)
+            assert tried.returncode != 0
+            assert b"respkv cluster rebalance" in tried.stdout + tried.stderr
+        assert first.led_slots() == slots
+
+        newcomer = TrioProcess(tmp_path / "new", "--cluster-join", address(first))
+        trio.nodes.append(newcomer)
+        newcomer.launch()
+        wait_for_log(newcomer, "respkv cluster add")
+        wait_until(lambda: first.call("CLUSTER", "MEET", "127.0.0.1", str(newcomer.port)) == b"OK")
+        wait_until(lambda: len(members(first)) == 4)
+        wait_until(lambda: first.call("CLUSTER", "FORGET", ids[1]) == b"OK")
+        assert second.process.wait(PATIENCE_SECONDS) == 0
+        assert trio.at_leader(b"GET", b"key") == b"kept"
+        assert trio.faults_logged() == []

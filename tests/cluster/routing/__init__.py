@@ -1,0 +1,1 @@
+"""Tests of redirects, slot maps and fan-out in cluster mode."""

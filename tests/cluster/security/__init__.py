@@ -1,0 +1,1 @@
+"""Tests of passwords, ACL users, TLS and the peer port in clusters."""

@@ -1,0 +1,140 @@
+"""No node serves a cluster's data without a password while the other nodes require one."""
+
+import itertools
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS, join_refusal
+from respkv.simulation.faulty_disk import FaultyDisk
+from tests.cluster.membership.test_scaling import address, order
+from tests.conftest import ServerProcess
+from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
+from tests.harness.text_client import Talk
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
+
+KINDS = [SimulatedCluster, SimulatedReplicatedCluster]
+
+
+def restart(node: SimulatedNode, password: str, *, empty: bool = False) -> None:
+    node.kill()
+    if empty:
+        node.machine.disk = FaultyDisk(node.machine.chance)
+    node.machine.options["requirepass"] = password
+    node.launch()
+
+
+def shake_hands(cluster: SimulatedCluster) -> None:
+    """Deliver the introductions, which simulated links do not carry."""
+    cluster.advance(1)
+    for dialer, acceptor in itertools.permutations(
+        [n.machine.member for n in cluster.running()], 2
+    ):
+        acceptor._take_introduction(dialer.membership.node_id, dialer._introduction(), b"", "")
+    cluster.advance(1)
+
+
+def waiting(member: SimulatedNode, password: str) -> bool:
+    return b'"waiting": []' not in member.pipeline(f"AUTH {password}", "RESPKV.MEMBERS")[1]
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("option", ["cluster-peers", "cluster-join"])
+def test_a_node_cannot_ask_to_join_until_it_has_a_password(
+    kind: type[SimulatedCluster], option: str
+) -> None:
+    with kind() as cluster:
+        new, *members = cluster.nodes
+        for member in members:
+            assert member.call("CONFIG", "SET", "requirepass", "secret") == b"OK"
+        new.machine.options[option] = new.machine.options.pop("cluster-peers")
+        restart(new, "", empty=True)
+        cluster.advance(2)
+        assert "Start it with --requirepass" in new.machine.complaint
+        assert not waiting(members[0], "secret")
+        restart(new, "one of its own")
+        wait_until(lambda: waiting(members[0], "secret"))
+
+
+@pytest.mark.parametrize("open_node", range(3))
+def test_a_cluster_does_not_form_with_one_open_node(open_node: int) -> None:
+    with SimulatedCluster() as cluster:
+        for number, node in enumerate(cluster.nodes):
+            restart(node, "" if number == open_node else "secret", empty=True)
+        cluster.advance(2)
+        for node in cluster.nodes:
+            assert "Set requirepass on all nodes" in node.machine.complaint
+        restart(cluster.nodes[open_node], "secret")
+        wait_until(lambda: all(node.machine.booted for node in cluster.nodes))
+
+
+@pytest.mark.parametrize(
+    ("own", "theirs", "joins"),
+    [
+        (OPEN, ACL, True),  # it learns the users before it serves
+        (ACL, REQUIREPASS, True),
+        (OPEN_BY_FILE, OPEN, True),
+        (OPEN_BY_FILE, ACL, False),
+        (OPEN_BY_FILE, REQUIREPASS, False),
+    ],
+)
+def test_users_count_as_a_password(own: bytes, theirs: bytes, joins: bool) -> None:
+    assert (join_refusal(own, {"h:1": theirs}) == "") == joins
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_password_is_introduced_and_changed_node_by_node_but_not_lost(
+    kind: type[SimulatedCluster],
+) -> None:
+    with kind() as cluster:
+        first, second, last = cluster.nodes
+        restart(first, "old")
+        shake_hands(cluster)
+        restart(last, "")  # its turn has not come
+        shake_hands(cluster)
+        assert "set requirepass" in last.info()["alarm_no_password"]
+        for node, password in ((second, "old"), (last, "old"), (first, "new"), (second, "new")):
+            restart(node, password)
+            shake_hands(cluster)
+            assert node.pipeline(f"AUTH {password}", "PING") == [b"OK", b"PONG"]
+        last.kill()
+        last.machine.options["requirepass"] = ""
+        for _ in range(2):
+            assert "Start it with --requirepass" in last.launch_until_exit()
+
+
+@pytest.mark.system
+def test_a_grown_server_keeps_its_password_until_it_is_removed_on_purpose(tmp_path: Path) -> None:
+    login = ("--password", "secret")
+    with ServerProcess(tmp_path / "first", "--requirepass", "secret") as first:
+        assert "warning: cluster-secret is empty" in order(first, "grow", *login).stdout
+        assert "cluster-secret is empty" in first.log.read_text()
+        joining = ("--cluster-join", address(first))
+        second = ServerProcess(tmp_path / "second", *joining)
+        with ExitStack() as stack:
+            second.launch()
+            stack.push(second)
+            wait_until(lambda: "Start it with --requirepass" in second.log.read_text())
+            assert order(first, "add", address(second), *login).returncode != 0
+
+            def relaunch(*options: str) -> None:
+                second.stop()
+                second.options = (*joining, *options)
+                second.launch()
+
+            relaunch("--requirepass", "secret")
+            wait_until(lambda: order(first, "add", address(second), *login).returncode == 0)
+            relaunch()
+            assert second.process.wait(PATIENCE_SECONDS) == 1
+            assert "CONFIG SET requirepass ''" in second.log.read_text()
+
+            relaunch("--requirepass", "secret")
+            second.wait_ready()
+            for node in (first, second):
+                with Talk(node, "default secret") as talk:
+                    assert talk('CONFIG SET requirepass ""') == b"OK"
+            stored = second.directory / "cluster"
+            wait_until(lambda: '"requirepass": true' not in stored.read_text())
+            relaunch()
+            second.wait_ready()

@@ -1,0 +1,110 @@
+"""ACL users in cluster mode and in replicated mode: every node enforces a change."""
+
+import pytest
+import redis
+from redis.exceptions import NoPermissionError
+
+from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
+from tests.harness.text_client import Talk, insist
+from tests.harness.wait import wait_until
+
+
+def as_bob(node: SimulatedNode) -> redis.Redis:
+    return node.redis(username="bob", password="pw")
+
+
+def may_log_in(node: SimulatedNode) -> bool:
+    try:
+        return as_bob(node).ping()
+    except redis.AuthenticationError:
+        return False
+
+
+@pytest.mark.parametrize("kind", [SimulatedCluster, SimulatedReplicatedCluster])
+def test_all_nodes_go_by_a_change_once_it_is_acknowledged(kind: type[SimulatedCluster]) -> None:
+    with kind() as nodes:
+        for node in nodes.nodes:
+            assert node.call("ACL", "SETUSER", "bob", "on", ">pw", "~*", "+@all") == b"OK"
+            clients = [as_bob(each) for each in nodes.nodes]
+            assert all(client.ping() for client in clients)
+            assert node.call("ACL", "SETUSER", "bob", "-config") == b"OK"
+            for client in clients:
+                with pytest.raises(NoPermissionError):
+                    client.config_get("port")
+            assert node.call("ACL", "DELUSER", "bob") == 1
+            assert not any(map(may_log_in, nodes.nodes))
+            for client in clients:
+                with pytest.raises(redis.AuthenticationError):  # it has to log in again
+                    client.ping()
+        assert nodes.nodes[0].call("ACL", "SETUSER", "default", "resetkeys") == b"OK"
+        for node in nodes.nodes:
+            with pytest.raises(NoPermissionError):
+                node.redis().get("a")
+
+
+@pytest.mark.parametrize("place", [0, 1, 2])
+def test_a_script_has_the_rights_of_its_sender_whoever_runs_it(place: int) -> None:
+    with SimulatedReplicatedCluster() as nodes:
+        nodes.nodes[0].call("ACL", "SETUSER", "bob", "on", ">pw", "~a*", "+@all")
+        nodes.nodes[0].call("SET", "b", "secret")
+        client = as_bob(nodes.nodes[place])
+        for text in ("return redis.call('GET', 'b')", "redis.call('SET', 'b', 'x')"):
+            with pytest.raises(redis.ResponseError, match="can't access at least one of the keys"):
+                client.eval(text, 0)
+            with client.pipeline() as transaction:
+                transaction.eval(text, 0)
+                with pytest.raises(redis.ResponseError, match="can't access at least one"):
+                    transaction.execute()
+        assert client.eval("return redis.call('SET', 'a', 'x')", 0) == b"OK"
+        assert nodes.nodes[place].call("GET", "b") == b"secret"
+        with nodes.nodes[place].raw_client() as connection:
+            connection.socket.sendall(b"AUTH bob pw\r\n")
+            assert connection.replies(1) == [b"OK"]
+            connection.socket.sendall(
+                b"EVAL \"return redis.call('GET','b')\" 0\r\nAUTH default x\r\n"
+            )
+            refused, login = connection.replies(2)
+            assert "can't access at least one" in str(refused)
+            assert login == b"OK"
+        assert client.execute_command("ACL", "DELUSER", "bob") == 1  # it is told, then closed
+
+
+@pytest.mark.parametrize(("reads", "at_leader"), [("READONLY", False), ("READWRITE", True)])
+def test_a_read_that_has_waited_sees_nothing_written_after_its_right_was_taken(
+    reads: str, at_leader: bool
+) -> None:
+    """Neither from a follower's copy nor in a lease."""
+    with (
+        SimulatedReplicatedCluster("--read-consistency", "lease") as nodes,
+        Talk(nodes.leader()) as admin,
+    ):
+        assert admin("ACL SETUSER bob on >pw ~* +@all") == b"OK"
+        with Talk(nodes.leader() if at_leader else nodes.followers()[0], "bob pw") as bob:
+            assert bob(reads) == b"OK"
+            lines = [*["WATCH b", "SET b 1"] * 200, "WATCH b", "GET x"]  # each WATCH waits
+            bob.send(*lines)
+            bob.reply()
+            assert admin("ACL SETUSER bob resetkeys ~b") == b"OK"
+            assert admin("SET x hidden") == b"OK"
+            assert [bob.reply() for _ in lines[1:]][-1] != b"hidden"
+
+
+def test_what_a_cut_off_node_lets_in_gets_nothing_and_does_not_stay() -> None:
+    with SimulatedReplicatedCluster() as nodes:
+        leader, away = nodes.leader(), nodes.followers()[0]
+        with Talk(away) as bob:
+            insist(leader, "ACL SETUSER bob on >pw ~* &* +@all")
+            wait_until(lambda: bob("AUTH bob pw") == b"OK")
+            assert [bob("MULTI"), bob.until_run("SET a 1")] == [b"OK", b"QUEUED"]
+            assert away.call("CONFIG", "SET", "cluster-hold-ms", "300") == b"OK"
+            nodes.cut(away)
+            insist(leader, "ACL DELUSER bob")
+            insist(leader, "ACL SETUSER default >sesame")
+            for reply in bob.all("EXEC", "MONITOR", "PUBLISH a b", "ACL SETUSER bob on"):
+                assert "TRYAGAIN no leader has confirmed" in reply
+            with Talk(away) as stranger:
+                assert stranger("PING") == b"PONG"
+                nodes.heal(settle=False)  # the harness does not know the new password
+                wait_until(lambda: stranger("PING") == "closed")
+            assert bob("PING") == "closed"
+            assert insist(leader, "GET a") is None

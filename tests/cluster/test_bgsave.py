@@ -1,0 +1,39 @@
+"""BGSAVE in a cluster: one pass over all partitions, in one process."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from respkv.cluster.topology import METADATA
+from tests.cluster.failover.test_catch_up import wait_for_save
+from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.wait import wait_until
+
+pytestmark = pytest.mark.system
+
+PARTITIONS = 8
+
+
+def saved(node: TrioProcess) -> list[int]:
+    """Save, and return the partition of each snapshot that the node has taken since its start."""
+    assert node.call("BGSAVE") == b"Background saving started"
+    wait_for_save(node)
+    assert b"rdb_last_bgsave_status:ok" in node.call("INFO", "persistence")
+    durable = re.findall(r"snapshot of partition (\d+) at index \d+ is durable", node.log_text())
+    return sorted(map(int, durable))
+
+
+def test_one_save_covers_every_partition_and_the_node_starts_from_it(tmp_path: Path) -> None:
+    with Trio(tmp_path, "--cluster-partitions", str(PARTITIONS)) as trio:
+        for number in range(200):
+            key = f"key:{number}"
+            assert trio.leader_of(key.encode()).call("SET", key, "v") == b"OK"
+        node = trio.nodes[0]
+        assert [each for each in saved(node) if each != METADATA] == [*range(PARTITIONS)]
+        # A node may hear of the register before its own copy of the metadata group has an entry.
+        wait_until(lambda: METADATA in saved(node))
+        node.kill()
+        trio.start(node)
+        assert sum(other.call("DBSIZE") for other in trio.nodes) == 200
+        assert trio.faults_logged() == []

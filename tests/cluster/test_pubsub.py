@@ -1,0 +1,386 @@
+"""Pub/sub among three nodes: messages reach all of them, shard channels follow their slot."""
+
+import asyncio
+import contextlib
+import select
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import hiredis
+import pytest
+import redis
+import redis.asyncio
+
+from tests.harness.client import RawClient
+from tests.harness.cluster import Node
+from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.simulated import SimulatedCluster
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
+
+
+@contextlib.contextmanager
+def listening(node: Node, *words: bytes | str, resp: int = 2) -> Iterator[RawClient]:
+    """A listener whose first command is answered."""
+    with node.raw_client(resp) as listener:
+        if words:
+            listener.call(*words)
+        yield listener
+
+
+# --- PUBLISH -------------------------------------------------------------------------------------
+
+
+def test_a_message_reaches_the_subscribers_of_every_node_and_counts_those_here(
+    cluster: SimulatedCluster,
+) -> None:
+    with contextlib.ExitStack() as stack:
+        listeners = [
+            stack.enter_context(listening(node, "SUBSCRIBE", "news")) for node in cluster.nodes
+        ]
+        patterns = stack.enter_context(listening(cluster.nodes[2], "PSUBSCRIBE", "n*"))
+        for sender in cluster.nodes:
+            assert sender.call("PUBLISH", "news", f"of {sender.port}") == 1 + (
+                sender is cluster.nodes[2]
+            )
+            text = b"of %d" % sender.port
+            for listener in listeners:
+                assert listener.reply() == [b"message", b"news", text]
+            assert patterns.reply() == [b"pmessage", b"n*", b"news", text]
+
+
+def test_what_a_script_publishes_is_heard_once_on_every_node(cluster: SimulatedCluster) -> None:
+    script = "redis.call('PUBLISH', 'news', ARGV[1]); return redis.call('PUBLISH', 'news', 'more')"
+    with contextlib.ExitStack() as stack:
+        listeners = [
+            stack.enter_context(listening(node, "SUBSCRIBE", "news")) for node in cluster.nodes
+        ]
+        for number, keys in enumerate((["0"], ["1", "key"])):
+            sender = cluster.leader_of(b"key")
+            assert sender.call("EVAL", script, *keys, f"number {number}") == 0
+            for listener in listeners:
+                assert listener.reply() == [b"message", b"news", b"number %d" % number]
+                assert listener.reply() == [b"message", b"news", b"more"]
+        for listener in listeners:
+            assert listener.call("UNSUBSCRIBE") == [b"unsubscribe", b"news", 0]  # and nothing else
+
+
+def test_who_hears_of_a_write_reads_it_from_its_leader(cluster: SimulatedCluster) -> None:
+    """The writer's commands go to one node, pipelined over keys of one partition and no key."""
+    writer_node, listener_node = cluster.nodes[0], cluster.nodes[1]
+    keys = cluster.keys_led_by(writer_node, 3)
+    with (
+        writer_node.redis() as writer,
+        listening(listener_node, "SUBSCRIBE", "changes") as listener,
+        writer_node.redis() as reader,
+    ):
+        for number in range(100):
+            with writer.pipeline(transaction=False) as pipeline:
+                for key in keys:
+                    pipeline.set(key, number)
+                pipeline.publish("changes", number)
+                if number % 3 == 0:
+                    pipeline.execute_command("MULTI")
+                    pipeline.set(keys[0], number)
+                    pipeline.publish("changes", number)
+                    pipeline.execute_command("EXEC")
+                pipeline.execute()
+            for _ in range(1 + (number % 3 == 0)):
+                _, _, told = listener.reply()
+                assert [int(reader.get(key)) for key in keys] == [number] * 3
+                assert int(told) == number
+
+
+def test_a_transaction_without_keys_publishes_behind_what_came_before(
+    cluster: SimulatedCluster,
+) -> None:
+    key = cluster.key_led_by(cluster.nodes[0])
+    with (
+        listening(cluster.nodes[1], "SUBSCRIBE", "t") as listener,
+        listening(cluster.nodes[0]) as sender,
+    ):
+        for number in range(30):
+            sender.send("SET", key, str(number))
+            sender.send("MULTI")
+            sender.send("PUBLISH", "t", str(number))
+            sender.send("EXEC")
+            assert listener.reply() == [b"message", b"t", b"%d" % number]
+            assert int(cluster.nodes[0].call("GET", key)) == number
+            assert [sender.reply() for _ in range(4)] == [b"OK", b"OK", b"QUEUED", [0]]
+
+
+def test_who_leaves_before_its_transaction_subscribes_is_no_subscriber() -> None:
+    """EXEC waits for a majority meanwhile."""
+    with SimulatedCluster() as cluster:
+        leader, *others = cluster.nodes
+        key = cluster.key_led_by(leader)
+        with listening(leader) as leaving:
+            number = leaving.call("CLIENT", "ID")
+            for node in others:
+                node.pause()
+            for words in (("MULTI",), ("SET", key, "done"), ("SUBSCRIBE", "left"), ("EXEC",)):
+                leaving.send(*words)
+            for _ in range(3):
+                leaving.reply()
+            leaving.socket.reset()  # half closed, it would still be answered
+            wait_until(lambda: b"id=%d " % number not in leader.call("CLIENT", "LIST"))
+        cluster.resume(*others)
+        assert cluster.leader_of(key).call("GET", key) == b"done"
+        assert leader.call("PUBSUB", "NUMSUB", "left") == [b"left", 0]
+
+
+# --- shard channels ------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("resp", [2, 3])
+def test_shard_channels_are_served_where_their_slot_is_led(
+    cluster: SimulatedCluster, resp: int
+) -> None:
+    leader, other = cluster.nodes[0], cluster.nodes[1]
+    channel = cluster.key_led_by(leader, "channel")
+    with listening(leader, resp=resp) as listener, listening(other) as lost:
+        assert listener.call("SSUBSCRIBE", channel) == [b"ssubscribe", channel, 1]
+        assert leader.call("SPUBLISH", channel, "hello") == 1
+        assert listener.reply() == [b"smessage", channel, b"hello"]
+        for command in (("SSUBSCRIBE", channel), ("SUNSUBSCRIBE", channel)):
+            refusal = lost.call(*command)
+            assert isinstance(refusal, hiredis.ReplyError)
+            assert str(refusal).startswith("MOVED ")
+            assert str(refusal).endswith(f":{leader.port}")
+        assert str(other.call("SPUBLISH", channel, "x")).startswith("MOVED ")
+        several = cluster.keys_led_by(leader, 2, "channel")
+        assert str(listener.call("SSUBSCRIBE", *several)).startswith("CROSSSLOT ")
+        assert listener.call("SUNSUBSCRIBE") == [b"sunsubscribe", channel, 0]
+        assert lost.call("SUNSUBSCRIBE") == [b"sunsubscribe", None, 0]
+        assert leader.call("SPUBLISH", channel, "x") == 0
+
+
+def test_a_transaction_on_a_slot_publishes_to_its_shard_channel(cluster: SimulatedCluster) -> None:
+    leader, other = cluster.nodes[0], cluster.nodes[1]
+    key = cluster.key_led_by(leader)
+    channel = b"channel:{%b}" % key
+    with (
+        listening(leader, "SSUBSCRIBE", channel) as listener,
+        leader.redis() as client,
+    ):
+        with client.pipeline() as pipeline:
+            pipeline.set(key, "told")
+            pipeline.execute_command("SPUBLISH", channel, "look")
+            assert pipeline.execute() == [True, 1]
+        assert listener.reply() == [b"smessage", channel, b"look"]
+        with client.pipeline() as pipeline:
+            pipeline.set(key, "x")
+            pipeline.execute_command("SPUBLISH", cluster.key_led_by(leader, "elsewhere"), "x")
+            with pytest.raises(redis.exceptions.ResponseError, match="same slot"):
+                pipeline.execute()
+    with other.redis() as client, client.pipeline() as pipeline:
+        pipeline.execute_command("SPUBLISH", channel, "x")
+        with pytest.raises(redis.exceptions.MovedError):
+            pipeline.execute()
+
+
+def test_a_script_publishes_to_shard_channels_of_its_slot(cluster: SimulatedCluster) -> None:
+    leader = cluster.nodes[0]
+    key = cluster.key_led_by(leader)
+    channel = b"channel:{%b}" % key
+    script = "return redis.call('SPUBLISH', ARGV[1], 'look')"
+    with listening(leader, "SSUBSCRIBE", channel) as listener:
+        assert leader.call("EVAL", script, "1", key, channel) == 0
+        assert listener.reply() == [b"smessage", channel, b"look"]
+        for keys in (["1", key], ["0"]):
+            refusal = leader.call("EVAL", script, *keys, cluster.key_led_by(leader, "elsewhere"))
+            assert "non local key" in str(refusal)
+        assert listener.call("SUNSUBSCRIBE") == [b"sunsubscribe", channel, 0]  # and nothing else
+
+
+def test_who_listens_to_a_slot_is_told_when_its_leader_changes() -> None:
+    with SimulatedCluster() as cluster, contextlib.ExitStack() as stack:
+        leader, follower, sender = cluster.nodes
+        channel = cluster.key_led_by(leader, "moving")
+        listeners = [
+            stack.enter_context(listening(leader, "SSUBSCRIBE", channel, resp=resp))
+            for resp in (2, 3)
+        ]
+        for listener in listeners:
+            listener.call("SUBSCRIBE", "all")
+        assert follower.call("CLUSTER", "FAILOVER") == b"OK"
+        for listener in listeners:
+            assert listener.reply() == [b"sunsubscribe", channel, 0]
+        assert leader.call("PUBSUB", "SHARDCHANNELS") == []
+
+        def is_served_there() -> bool:
+            follower.call("CLUSTER", "FAILOVER")  # who should lead may have got it back already
+            with listening(follower) as moved:
+                if moved.call("SSUBSCRIBE", channel) != [b"ssubscribe", channel, 1]:
+                    return False
+                if follower.call("SPUBLISH", channel, "here now") != 1:
+                    return False
+                assert moved.reply() == [b"smessage", channel, b"here now"]
+                return True
+
+        wait_until(is_served_there)
+        assert sender.call("PUBLISH", "all", "still") == 0
+        for listener in listeners:  # other channels stay
+            assert listener.reply() == [b"message", b"all", b"still"]
+
+
+# --- redis-py ------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("protocol", [2, 3])
+def test_redis_py_cluster_listens_to_channels_and_shard_channels(
+    cluster: SimulatedCluster, protocol: int
+) -> None:
+    client: Any = cluster.nodes[0].redis_cluster(protocol=protocol)
+    channels = [cluster.key_led_by(node, "shard").decode() for node in cluster.nodes]
+    with contextlib.closing(client), contextlib.closing(client.pubsub()) as listener:
+        listener.subscribe("news")
+        wait_until(lambda: listener.get_message(timeout=1))
+        for node in cluster.nodes:
+            node.call("PUBLISH", "news", "hello")
+            heard = listener.get_message(timeout=PATIENCE_SECONDS)
+            assert (heard["type"], heard["data"]) == ("message", b"hello")
+        for channel in channels:
+            listener.ssubscribe(channel)
+        confirmed: list[bytes] = []
+
+        def next_confirmed() -> bool:
+            heard = listener.get_sharded_message(timeout=0.1)
+            if heard is not None:
+                assert heard["type"] == "ssubscribe"
+                confirmed.append(heard["channel"].decode())
+            return len(confirmed) == 3
+
+        wait_until(next_confirmed)
+        assert sorted(confirmed) == sorted(channels)
+        for channel in channels:
+            assert client.spublish(channel, f"to {channel}") == 1
+            message: list[Any] = []
+
+            def next_message(found: list[Any] = message) -> bool:
+                heard = listener.get_sharded_message(timeout=0.1)
+                found.extend([heard] if heard is not None else [])
+                return bool(found)
+
+            wait_until(next_message)
+            assert message[0]["data"] == f"to {channel}".encode()
+
+
+# --- real processes -------------------------------------------------------------------------------
+
+
+def queued_bytes(sender: TrioProcess, receiver: TrioProcess) -> int:
+    node_id = receiver.call("CLUSTER", "MYID")
+    found = sender.call("CLUSTER", "LINKS")
+    links = [dict(zip(words[::2], words[1::2], strict=True)) for words in found]
+    return sum(int(link[b"send-buffer-used"]) for link in links if link[b"node"] == node_id)
+
+
+def has_news(client: RawClient) -> bool:
+    return bool(select.select([client.socket], [], [], 0)[0])
+
+
+@pytest.mark.system
+def test_messages_of_one_sender_keep_their_order_whatever_their_size(trio: Trio) -> None:
+    """A large message travels in chunks, and many small ones in one frame."""
+    sizes = [10, 3_000_000, 0, 262_144, 262_143, *[1] * 2_000, 1_000_000, 5]
+    with listening(trio.nodes[1], "SUBSCRIBE", "sizes") as listener:
+        with (
+            redis.Redis(port=trio.nodes[0].port) as sender,
+            sender.pipeline(transaction=False) as pipeline,
+        ):
+            for number, size in enumerate(sizes):
+                pipeline.publish("sizes", b"%d:" % number + b"x" * size)
+            assert pipeline.execute() == [0] * len(sizes)
+        for number, size in enumerate(sizes):
+            _, _, message = listener.reply()
+            head, _, rest = message.partition(b":")
+            assert (int(head), len(rest)) == (number, size)
+
+
+@pytest.mark.system
+def test_messages_that_a_node_cannot_take_are_dropped_and_counted(tmp_path: Path) -> None:
+    with Trio(tmp_path, "--cluster-peer-queue-bytes", "1mb") as trio:
+        sender, paused = trio.nodes[0], trio.nodes[2]
+        dropped = int(sender.info("respkv")["publications_dropped"])
+        paused.pause()
+        with redis.Redis(port=sender.port) as client:
+            wait_until(
+                lambda: (
+                    client.publish("flood", b"x" * 1_000_000) == 0
+                    and int(sender.info("respkv")["publications_dropped"]) > dropped
+                )
+            )
+        # What matters goes on, and the other node hears all.
+        assert sender.call("SET", trio.key_led_by(sender), "v") == b"OK"
+        wait_until(lambda: queued_bytes(sender, trio.nodes[1]) == 0)  # the flood went there too
+        with listening(trio.nodes[1], "SUBSCRIBE", "news") as listener:
+            sender.call("PUBLISH", "news", "still here")
+            assert listener.reply() == [b"message", b"news", b"still here"]
+        trio.resume(paused)
+        # Until its queue is empty, new messages may be dropped and old ones may still come.
+        with listening(paused, "SUBSCRIBE", "later") as listener:
+            wait_until(lambda: sender.call("PUBLISH", "later", "again") == 0 and has_news(listener))
+            assert listener.reply() == [b"message", b"later", b"again"]
+        assert int(paused.info("respkv")["publications_received"]) > 0
+        assert trio.faults_logged() == []
+
+
+@pytest.mark.system
+def test_clients_that_subscribe_anew_hear_on_after_a_kill(tmp_path: Path) -> None:
+    with Trio(tmp_path) as trio:
+        killed, other, sender = trio.nodes
+        channel = trio.key_led_by(killed, "shard")
+        with (
+            listening(killed, "SUBSCRIBE", "news") as lost,
+            listening(killed, "SSUBSCRIBE", channel) as lost_shard,
+            listening(other, "SUBSCRIBE", "news") as listener,
+        ):
+            sender.call("PUBLISH", "news", "before")
+            assert lost.reply() == listener.reply() == [b"message", b"news", b"before"]
+            killed.kill()
+            assert lost.reply() == lost_shard.reply() == "closed"
+            sender.call("PUBLISH", "news", "while it is gone")
+            assert listener.reply() == [b"message", b"news", b"while it is gone"]
+            leader = killed
+            with contextlib.ExitStack() as stack:
+                moved: list[RawClient] = []
+
+                def resubscribed() -> bool:
+                    nonlocal leader
+                    leader = trio.leader_of(channel)
+                    if leader is killed:
+                        return False
+                    moved.append(stack.enter_context(listening(leader)))
+                    return moved[-1].call("SSUBSCRIBE", channel) == [b"ssubscribe", channel, 1]
+
+                wait_until(resubscribed)
+                assert leader.call("SPUBLISH", channel, "anew") == 1
+                assert moved[-1].reply() == [b"smessage", channel, b"anew"]
+            trio.start(killed)
+            with listening(killed, "SUBSCRIBE", "news") as back:
+                heard = int(killed.info("respkv")["publications_received"])
+                wait_until(
+                    lambda: (
+                        sender.call("PUBLISH", "news", "it is back") == 0
+                        and int(killed.info("respkv")["publications_received"]) > heard
+                    )
+                )
+                assert back.reply() == [b"message", b"news", b"it is back"]
+        assert trio.faults_logged() == []
+
+
+@pytest.mark.system
+async def test_redis_py_asyncio_hears_messages_of_other_nodes(trio: Trio) -> None:
+    async with (
+        redis.asyncio.Redis(port=trio.nodes[0].port) as here,
+        redis.asyncio.Redis(port=trio.nodes[1].port) as there,
+        here.pubsub(ignore_subscribe_messages=True) as listener,
+    ):
+        await listener.subscribe("news")
+        await listener.get_message(timeout=PATIENCE_SECONDS)
+        assert await there.publish("news", "hello") == 0
+        async with asyncio.timeout(PATIENCE_SECONDS):
+            while (heard := await listener.get_message(timeout=1)) is None:
+                pass
+        assert heard["data"] == b"hello"

@@ -1,0 +1,71 @@
+"""Replicated mode on real processes: large messages between nodes, and the page of clients."""
+
+from collections.abc import Iterator
+
+import pytest
+import redis
+
+from tests.harness.http_server import HttpServer
+from tests.harness.local_cluster import TrioProcess
+from tests.harness.local_replicated import OneServer
+from tests.harness.wait import PATIENCE_SECONDS
+
+pytestmark = pytest.mark.system
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
+    options = ("--cluster-hold-ms", "60000")  # a busy machine may elect at any time
+    with OneServer(tmp_path_factory.mktemp("one-server"), *options) as server:
+        yield server
+
+
+def one_connection(node: TrioProcess, **options: object) -> redis.Redis:
+    return redis.Redis(
+        port=node.port, socket_timeout=PATIENCE_SECONDS, single_connection_client=True, **options
+    )
+
+
+def listed(client: redis.Redis, **options: object) -> dict[int, dict[str, str]]:
+    """Return the lines of CLIENT LIST by id, none of which may come twice."""
+    lines = client.client_list(**options)
+    found = {int(line["id"]): line for line in lines}
+    assert len(found) == len(lines)
+    return found
+
+
+def test_the_list_of_all_clients_may_be_long(server: OneServer) -> None:
+    names = ["n" * 200_000 + str(node.port) for node in server.nodes]
+    clients = [
+        one_connection(node, client_name=name)
+        for node, name in zip(server.nodes, names, strict=True)
+    ]
+    for client in clients:
+        client.ping()
+    for client in clients:
+        assert {line["name"] for line in listed(client).values()}.issuperset(names)
+    for client in clients:
+        client.close()
+
+
+def test_the_page_about_clients_shows_those_of_all_nodes(server: OneServer) -> None:
+    clients = [one_connection(node, client_name="on-the-page") for node in server.nodes]
+    ids = [client.client_id() for client in clients]
+    with HttpServer(server.nodes[0].port) as http:
+        http.wait_healthy()
+        rows = [row for row in http.get("/diagnose/clients") if row["name"] == "on-the-page"]
+        assert sorted(row["id"] for row in rows) == sorted(ids)
+        for row in rows:
+            assert http.ask(f"/diagnose/clients/{row['node']}/{row['id']}", "DELETE")[0] == 200
+    assert not set(ids) & set(listed(server.clients[0]))
+
+
+def test_large_values_pass_through_every_node(server: OneServer) -> None:
+    for client in server.clients:
+        value = b"x" * (3 << 20)
+        with client.pipeline(transaction=False) as pipeline:
+            assert pipeline.set("large", value).append("large", "y").strlen("large").execute() == [
+                True,
+                len(value) + 1,
+                len(value) + 1,
+            ]

@@ -1,0 +1,1 @@
+"""Tests of commands for keys of any type, and of COMMAND."""

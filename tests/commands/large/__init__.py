@@ -1,0 +1,1 @@
+"""Tests of commands on very large values."""

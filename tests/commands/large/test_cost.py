@@ -1,0 +1,125 @@
+"""What commands make is weighed before they are taken; see respkv/replica/admission.py."""
+
+import random
+from pathlib import Path
+
+import pytest
+
+from respkv.commands.cost import weight_of
+from respkv.commands.table import WEIGHED, resolve
+from respkv.keyspace.rdb.weight import payload_weight
+from respkv.keyspace.types.memory_estimate import unpacked_memory_of
+from tests.commands.generic.test_dump_restore import VALUES, dumped, fill
+from tests.commands.reference import Argv, Ours, Reference, Served, Server
+
+MEMBERS = [b"%d" % number for number in range(15_000)]
+LARGE_BYTES = 20_000
+
+
+def used_bytes(ours: Ours, key: bytes) -> int:
+    value = ours.keyspace.databases[0].values.get(key)
+    return 0 if value is None else unpacked_memory_of(key, value)
+
+
+@pytest.mark.parametrize("name", VALUES)
+def test_a_payload_weighs_at_least_about_what_it_becomes(
+    name: str, reference: Reference, handlers: Ours
+) -> None:
+    reference.call([b"DEL", b"k"])
+    fill(reference, VALUES[name])
+    payload = dumped(reference)
+    handlers.call([b"RESTORE", b"k", b"0", payload])
+    used = used_bytes(handlers, b"k")
+    weight = payload_weight(payload)
+    assert weight < 10 * used  # items in a node may be long or short, which is not looked at
+    assert used < 4 * weight + LARGE_BYTES
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "SUNIONSTORE to a b",
+        "SINTERSTORE to a b",
+        "SDIFFSTORE to a none",
+        "ZUNIONSTORE to 2 a b",
+        "ZINTERSTORE to 2 a b WEIGHTS 1 2",
+        "ZDIFFSTORE to 2 z none",
+        "ZRANGESTORE to z 0 -1",
+        "ZRANGESTORE to z 0 inf BYSCORE",
+        "ZRANGESTORE to z 100 4000",
+        "ZRANGESTORE to z 0 inf BYSCORE LIMIT 5 3000",
+        "COPY a to",
+        "SORT a STORE to",
+        "BITOP NOT to text",
+    ],
+)
+def test_a_command_weighs_about_what_it_makes(line: str, handlers: Ours) -> None:
+    handlers.call([b"SADD", b"a", *MEMBERS])
+    handlers.call([b"SADD", b"b", *MEMBERS])
+    scored = [word for member in MEMBERS for word in (member, member)]
+    handlers.call([b"ZADD", b"z", *scored])
+    handlers.call([b"SET", b"text", b"x" * 1_000_000])
+    argv = line.encode().split()
+    command = resolve(argv)
+    assert command.flags & WEIGHED
+    weight, key = weight_of(command, argv, lambda key: used_bytes(handlers, key))
+    assert handlers.call(argv)[:1] == b":"
+    assert key == b"to"
+    assert weight / 5 < used_bytes(handlers, b"to") < 2 * weight
+
+
+def test_a_pipeline_of_unions_ends_at_maxmemory(tmp_path: Path) -> None:
+    """The first may exceed it, as in Redis; the others find that there is no memory left."""
+    served = Served(tmp_path, "--maxmemory", "10mb")
+    for key in (b"a", b"b"):
+        served.call([b"SADD", key, *[key + member for member in MEMBERS]])
+    unions = [[b"SUNIONSTORE", b"to%d" % number, b"a", b"b"] for number in range(40)]
+    replies = [reply[:4] for reply in served.call_all(unions)]
+    made = replies.count(b":300")
+    assert 0 < made < 10
+    assert replies == [b":300"] * made + [b"-OOM"] * (len(unions) - made)
+    served.close()
+
+
+def pipeline(chance: random.Random) -> list[Argv]:
+    """Return calls that make much, with others around them that have to stay in their order."""
+    calls: list[Argv] = []
+    for _ in range(chance.randrange(5, 15)):
+        one, other = chance.sample([b"a", b"b", b"c", b"d"], 2)
+        block = chance.choice(
+            [
+                [[b"SUNIONSTORE", one, other, b"a"]],
+                [[b"SUNIONSTORE", one, other, b"a"], [b"SINTERSTORE", other, one, b"b"]],
+                [[b"COPY", one, other, b"REPLACE"]],
+                [[b"SCARD", one]],
+                [[b"SADD", one, b"%d" % chance.randrange(100_000)], [b"SCARD", one]],
+                [[b"SADD", b"a", *MEMBERS[:3_000]], [b"COPY", b"a", one]],
+                [[b"MULTI"], [b"SREM", one, b"5"], [b"SCARD", one], [b"EXEC"]],
+                [[b"WATCH", one], [b"MULTI"], [b"COPY", one, other], [b"EXEC"], [b"SCARD", other]],
+                [[b"SELECT", b"1"], [b"COPY", one, other], [b"SCARD", other], [b"SELECT", b"0"]],
+                [[b"EVAL", b"return redis.call('SCARD', KEYS[1])", b"1", one]],
+                [[b"ECHO", one], [b"EXISTS", one, other]],
+            ]
+        )
+        calls += block
+    return calls
+
+
+def test_replies_keep_their_order_whatever_waits(reference: Reference, served: Served) -> None:
+    chance = random.Random(1)
+    servers: tuple[Server, ...] = (reference, served)
+    for server in servers:
+        server.clear()
+        server.call([b"SADD", b"a", *MEMBERS])
+        server.call([b"SADD", b"b", *[b"b" + member for member in MEMBERS]])
+    connections = [[server.connect() for _ in range(2)] for server in servers]
+    for _ in range(20):
+        calls = pipeline(chance)
+        found = []
+        for first, second in connections:
+            found.append(first.call_all(calls))
+            found[-1] += second.call_all(calls)  # another's commands waited in between
+        assert found[1] == found[0], calls
+    for pair in connections:
+        for connection in pair:
+            connection.close()

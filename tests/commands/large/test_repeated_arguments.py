@@ -1,0 +1,136 @@
+"""What a command names again, and ids that a client chooses, cost no more than others do."""
+
+import random
+from itertools import chain
+from time import thread_time
+from timeit import timeit
+
+import pytest
+
+from respkv.commands.table import resolve
+from respkv.keyspace.keyspace import Keyspace
+from respkv.wire.streamed_reply import LongReply, encode_or_begin
+from tests.harness.long_threshold import made_long
+from tests.keyspace.test_shared_strings import run
+
+SCORES = [0.1, 0.7, -0.3, 1e300, 1.7e308, float("inf"), float("-inf"), 3.0, -7.0, 2.0**53, 0.0]
+NAMES = 6
+MEMBERS = 5_000
+
+
+def answer(keyspace: Keyspace, *argv: bytes) -> bytes:
+    """Return the whole reply to one command, as a client reads it."""
+    keyspace.begin_entry(1, keyspace.index + 1, 1)
+    keyspace.applying = True
+    encoded = encode_or_begin(resolve(list(argv)).handler(keyspace, list(argv)), 2)
+    keyspace.applying = False
+    if not isinstance(encoded, LongReply):
+        return encoded
+    parts: list[bytes] = []
+    while (part := encoded.next_part()) is not None:
+        parts.append(part)
+    return b"".join(parts)
+
+
+@pytest.mark.parametrize("in_steps", [False, True])
+@pytest.mark.parametrize("seed", range(30))
+def test_a_key_named_again_counts_as_a_copy_of_it_would(seed: int, in_steps: bool) -> None:
+    chance = random.Random(seed)
+    keyspace = Keyspace()
+    weights = {
+        b"a": repr(chance.choice([1.0, -0.5])).encode(),
+        b"b": repr(chance.choice([1.0, 3.0])).encode(),
+    }
+    for key, count in ((b"a", 5), (b"b", 7)):  # of one size, their order would be open
+        members = chance.sample(range(9), count)
+        scored = [(repr(chance.choice(SCORES)).encode(), b"%d" % member) for member in members]
+        run(keyspace, [b"ZADD", key, *chain.from_iterable(scored)])
+        run(keyspace, [b"SADD", b"s" + key, *[member for _, member in scored]])
+        for kind in (key, b"s" + key):
+            run(keyspace, *[[b"COPY", kind, b"%b%d" % (kind, n)] for n in range(NAMES)])
+    again = [chance.choice([b"a", b"b"]) for _ in range(NAMES)]
+    copies = [b"%b%d" % (key, number) for number, key in enumerate(again)]
+    options = [b"WEIGHTS", *[weights[key] for key in again]]
+    options += [b"AGGREGATE", chance.choice([b"SUM", b"MIN", b"MAX"])]
+    count = b"%d" % NAMES
+
+    def all_answers(keys: list[bytes]) -> list[bytes]:
+        sets = [b"s" + key for key in keys]
+        found = [
+            answer(keyspace, b"ZUNION", count, *keys, *options, b"WITHSCORES"),
+            answer(keyspace, b"ZINTER", count, *keys, *options, b"WITHSCORES"),
+            answer(keyspace, b"ZDIFF", count, *keys, b"WITHSCORES"),
+            answer(keyspace, b"ZINTERCARD", count, *keys),
+            answer(keyspace, b"SINTERCARD", count, *sets),
+        ]
+        found += [answer(keyspace, name, *sets) for name in (b"SUNION", b"SINTER", b"SDIFF")]
+        for name in (b"ZUNIONSTORE", b"ZINTERSTORE"):
+            found.append(answer(keyspace, name, b"d", count, *keys, *options))
+            found.append(answer(keyspace, b"ZRANGE", b"d", b"0", b"-1", b"WITHSCORES"))
+        for name in (b"SUNIONSTORE", b"SINTERSTORE", b"SDIFFSTORE"):
+            found.append(answer(keyspace, name, b"d", *sets))
+            found.append(answer(keyspace, b"SMEMBERS", b"d"))
+        return found
+
+    with made_long(in_steps):
+        assert all_answers(again) == all_answers(copies)
+
+
+@pytest.mark.parametrize("in_steps", [False, True])
+def test_a_stream_that_is_named_again_is_shown_again(in_steps: bool) -> None:
+    keyspace = Keyspace()
+    run(keyspace, *[[b"XADD", b"x", b"1-%d" % number, b"f", b"v"] for number in range(1, 6)])
+    run(keyspace, [b"XADD", b"y", b"1-1", b"f", b"v"])
+
+    def shown(*ids: bytes) -> bytes:
+        keys = [b"y" if each == b"0-1" else b"x" for each in ids]
+        return answer(keyspace, b"XREAD", b"STREAMS", *keys, *ids)
+
+    with made_long(in_steps):
+        one, other, third = shown(b"0-0"), shown(b"1-2"), shown(b"0-1")
+        several = shown(b"0-0", b"1-2", b"0-0", b"0-1", b"1-2", b"0-0")
+    expected = [one, other, one, third, other, one]
+    assert several == b"*6\r\n" + b"".join([each.removeprefix(b"*1\r\n") for each in expected])
+
+
+def seconds_of(keyspace: Keyspace, argv: list[bytes]) -> float:
+    """Return a command's CPU time; `timeit` keeps out the collection of other tests' garbage."""
+    return timeit(lambda: run(keyspace, argv), timer=thread_time, number=1)
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        b"SINTERSTORE d",
+        b"SUNIONSTORE d",
+        b"SDIFFSTORE d other",
+        b"ZINTERSTORE d 40",
+        b"ZUNIONSTORE d 40",
+        b"ZDIFFSTORE d 41 other",
+    ],
+)
+def test_a_key_named_again_takes_less_than_a_copy_of_it(words: bytes) -> None:
+    keyspace = Keyspace()
+    members = [b"%d" % number for number in range(MEMBERS)]
+    run(keyspace, [b"SADD", b"k", *members], [b"SADD", b"other", *[b"-" + m for m in members]])
+    copies = [b"k%d" % number for number in range(40)]
+    run(keyspace, *[[b"COPY", b"k", copy] for copy in copies])
+
+    def seconds(keys: list[bytes]) -> float:
+        return seconds_of(keyspace, [*words.split(), *keys])
+
+    assert seconds([b"k"] * 40) < seconds(copies) / 2
+
+
+def test_ids_with_the_same_hash_are_delivered_as_fast_as_others() -> None:
+    """Python's hash of a number is its remainder by 2^61 - 1."""
+
+    def seconds(ids: list[int]) -> float:
+        keyspace = run(Keyspace(), [b"XGROUP", b"CREATE", b"x", b"g", b"0", b"MKSTREAM"])
+        shown = [b"%d-%d" % (each >> 64, each & (1 << 64) - 1) for each in ids]
+        run(keyspace, *[[b"XADD", b"x", each, b"f", b"v"] for each in shown])
+        return seconds_of(keyspace, [b"XREADGROUP", b"GROUP", b"g", b"c", b"STREAMS", b"x", b">"])
+
+    numbers = range(1, 10_001)
+    alike = seconds([(1 << 64) + number * ((1 << 61) - 1) for number in numbers])
+    assert alike < 8 * seconds([(1 << 64) + number for number in numbers])

@@ -1,0 +1,1 @@
+"""Tests of Lua scripts and functions."""

@@ -1,0 +1,1 @@
+"""Tests of each data type's commands."""

@@ -1,0 +1,67 @@
+"""From any configuration, whoever catches up when: small steps that end with the wanted voters."""
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from respkv.consensus.configuration import Configuration
+from respkv.consensus.reconfiguration import next_configuration
+
+Step = tuple[list[int], list[int], list[int]]  # voters, learners, outgoing
+
+
+def steps(
+    now: Configuration, wanted: list[int], lost: tuple[int, ...] = (), ready: bool = True
+) -> list[Step]:
+    """Take steps until there is nothing to do."""
+    members = {*now.voters, *now.learners, *wanted} - set(lost)
+    taken: list[Step] = []
+    while True:
+        following = next_configuration(now, wanted, members, lambda _: True, lambda _: ready)
+        if following is None:
+            return taken
+        assert now.may_become(following)
+        now = following
+        taken.append((now.voters, now.learners, now.outgoing))
+        assert len(taken) < 20
+
+
+def test_a_copy_moves_in_one_step_once_the_newcomer_has_learnt() -> None:
+    assert steps(Configuration([1, 2, 3], []), [1, 2, 9]) == [
+        ([1, 2, 3], [9], []),
+        ([1, 2, 9], [], [1, 2, 3]),
+        ([1, 2, 9], [], []),
+    ]
+
+
+def test_a_lost_voter_leaves_before_the_newcomer_votes() -> None:
+    assert steps(Configuration([1, 2, 3], []), [1, 2, 9], lost=(3,)) == [
+        ([1, 2, 3], [9], []),
+        ([1, 2], [9], []),
+        ([1, 2, 9], [], []),
+    ]
+
+
+def test_nothing_goes_on_before_the_newcomer_has_caught_up() -> None:
+    for lost in ((), (3,)):
+        learning = [([1, 2, 3], [9], [])]
+        assert steps(Configuration([1, 2, 3], []), [1, 2, 9], lost, ready=False) == learning
+
+
+def test_a_newcomer_that_may_not_learn_yet_is_waited_for() -> None:
+    now = Configuration([1, 2, 3], [])
+    assert next_configuration(now, [1, 2, 9], [1, 2, 3, 9], lambda _: False, lambda _: True) is None
+
+
+def test_who_is_not_wanted_any_more_stops_learning() -> None:
+    assert steps(Configuration([1, 2, 3], [9]), [1, 2, 3]) == [([1, 2, 3], [], [])]
+
+
+@given(st.data())
+def test_any_move_ends_with_the_wanted_voters(data: st.DataObject) -> None:
+    numbers = st.sets(st.integers(1, 9), min_size=1, max_size=5)
+    before, wanted = data.draw(numbers), data.draw(numbers)
+    lost = data.draw(st.sets(st.sampled_from(sorted(before)), max_size=(len(before) - 1) // 2))
+    wanted = (wanted - lost) or {10}
+    taken = steps(Configuration(sorted(before), []), sorted(wanted), tuple(lost))
+    voters, learners, outgoing = taken[-1] if taken else (sorted(before), [], [])
+    assert (set(voters), learners, outgoing) == (wanted, [], [])

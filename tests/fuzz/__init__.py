@@ -1,0 +1,1 @@
+"""Long random searches for inputs that crash or stall a server."""

@@ -1,0 +1,90 @@
+"""`respkv http` for tests: a process beside the nodes, asked as any HTTP client asks."""
+
+import json
+import subprocess
+import sys
+import urllib.error
+import urllib.request
+from typing import Any
+
+import httpx
+
+from tests.harness.dev_cluster import environment
+from tests.harness.ports import listening_port
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
+
+
+class HttpServer:
+    """A context manager; it is stopped whatever happens."""
+
+    def __init__(self, node_port: int, *options: str) -> None:
+        self.port = listening_port()
+        self.address = f"http://127.0.0.1:{self.port}"
+        self._node_port = node_port
+        self._options = options
+        self.process: subprocess.Popen[bytes]
+
+    def __enter__(self) -> "HttpServer":
+        self.process = subprocess.Popen(
+            [
+                sys.executable, "-m", "respkv", "http", "--port", str(self.port),
+                "--node", f"127.0.0.1:{self._node_port}", *self._options,
+            ],
+            env=environment(),
+        )  # fmt: skip
+        wait_until(lambda: self.process.poll() is not None or self._is_there())
+        assert self.process.poll() is None
+        return self
+
+    def _is_there(self) -> bool:
+        try:
+            return self.ask("/health/live")[0] == 200
+        except OSError:
+            return False
+
+    def ask(self, path: str, method: str = "GET", body: Any = None) -> tuple[int, Any]:
+        """Return the status, and the JSON that is answered."""
+        request = urllib.request.Request(self.address + path, method=method)
+        if body is not None:
+            request.data = json.dumps(body).encode()
+            request.add_header("Content-Type", "application/json")
+        try:
+            with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as answer:
+                return answer.status, json.load(answer)
+        except urllib.error.HTTPError as error:
+            with error:
+                return error.code, json.load(error)
+
+    def get(self, path: str) -> Any:
+        """Return the JSON of what has to be there."""
+        status, answer = self.ask(path)
+        assert status == 200, answer
+        return answer
+
+    def wait_healthy(self) -> None:
+        """Wait for an overview with all nodes: one that takes 0.7 s to answer is shown as gone."""
+        wait_until(lambda: self.get("/status")["state"] == "ok", lambda: str(self.get("/status")))
+
+    def text(self, path: str) -> str:
+        """Return what is answered, as text."""
+        with urllib.request.urlopen(self.address + path, timeout=PATIENCE_SECONDS) as answer:
+            text: str = answer.read().decode()
+            return text
+
+    def client(self) -> httpx.Client:
+        """Return a client whose paths are those of this process."""
+        return httpx.Client(base_url=self.address, timeout=PATIENCE_SECONDS)
+
+    def __exit__(self, *_: object) -> None:
+        self.process.terminate()
+        try:
+            self.process.wait(PATIENCE_SECONDS)
+        except subprocess.TimeoutExpired:
+            self.process.kill()
+            self.process.wait()
+
+
+def value_of(response: httpx.Response) -> Any:
+    """Return what a key was answered with."""
+    assert response.status_code == 200, response.text
+    return json.loads(response.content)["value"]

@@ -1,0 +1,25 @@
+"""The source of a released version, taken from this clone's history."""
+
+import subprocess
+import tarfile
+from io import BytesIO
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+
+
+def unpack(commit: str, directory: Path) -> Path:
+    """Put the package `respkv` as of a commit into a directory, and return that.
+
+    It runs on what is installed here: later versions need all that earlier ones did.
+
+    Raises:
+        SystemExit: this clone lacks the commit.
+    """
+    words = ["git", "archive", commit, "respkv"]
+    packed = subprocess.run(words, cwd=ROOT, capture_output=True, check=False)
+    if packed.returncode:
+        raise SystemExit(f"this clone lacks commit {commit}: run `git fetch --unshallow`")
+    with tarfile.open(fileobj=BytesIO(packed.stdout)) as archive:
+        archive.extractall(directory, filter="data")
+    return directory

@@ -1,0 +1,84 @@
+"""One connection that stays, so that a test sees whom a server keeps and whom it closes."""
+
+import socket
+from typing import Any, Protocol
+
+import hiredis
+
+from tests.harness.cluster import NOT_RUN, Node
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
+
+
+class Listening(Protocol):
+    """A server."""
+
+    port: int
+
+
+class Talk:
+    """Sends inline commands; errors come back as texts, and the end as "closed"."""
+
+    def __init__(self, server: Listening, login: str = "") -> None:
+        if isinstance(server, Node):  # it may be simulated
+            self._socket = server.connect()
+        else:
+            self._socket = socket.create_connection(("127.0.0.1", server.port), PATIENCE_SECONDS)
+        self._reader = hiredis.Reader()
+        if login:
+            assert self(f"AUTH {login}") == b"OK"
+
+    def __enter__(self) -> "Talk":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._socket.close()
+
+    def __call__(self, line: str) -> Any:
+        return self.all(line)[0]
+
+    def send(self, *lines: str) -> None:
+        """Send commands whose replies are read later."""
+        self._socket.sendall("".join(f"{line}\r\n" for line in lines).encode())
+
+    def all(self, *lines: str) -> list[Any]:
+        """Return the replies to commands that are sent at once."""
+        try:
+            self.send(*lines)
+            return [self.reply() for _ in lines]
+        except ConnectionError:
+            return ["closed"]
+
+    def reply(self) -> Any:
+        """Return the next one."""
+        while (reply := self._reader.gets()) is False:
+            data = self._socket.recv(65536)
+            if not data:
+                return "closed"
+            self._reader.feed(data)
+        return str(reply) if isinstance(reply, hiredis.ReplyError) else reply
+
+    def until_run(self, line: str) -> Any:
+        """Send a command again while the server loads, or has no leader."""
+        replies: list[Any] = []
+
+        def has_run() -> bool:
+            replies.append(self(line))
+            return not str(replies[-1]).startswith(NOT_RUN)
+
+        wait_until(has_run, lambda: str(replies[-1:]))
+        return replies[-1]
+
+
+def insist(server: Listening, line: str, login: str = "default sesame") -> Any:
+    """Return the reply to a command that may run twice; new leaders and users close clients."""
+    replies: list[Any] = []
+
+    def is_answered() -> bool:
+        with Talk(server) as talk:
+            logged_in = talk(f"AUTH {login}") if login else b"OK"
+            assert logged_in in (b"OK", "closed"), logged_in
+            replies.append(talk.until_run(line))
+        return bool(replies[-1] != "closed")
+
+    wait_until(is_answered)
+    return replies[-1]

@@ -1,0 +1,1 @@
+"""Generators and tests of the manual's pages."""

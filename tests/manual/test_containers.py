@@ -1,0 +1,304 @@
+"""The container files' own commands, run without a container."""
+
+import asyncio
+import contextlib
+import json
+import re
+import socket
+import subprocess
+import sys
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+import redis
+import yaml
+from redis.asyncio import Redis
+from redis.asyncio.cluster import RedisCluster
+
+from respkv.cli.server import parse_arguments
+from tests.conftest import ServerProcess
+from tests.harness.dev_cluster import environment, free_ports, respkv
+from tests.harness.ports import listening_port
+from tests.harness.wait import PATIENCE_SECONDS, until, wait_until
+from tests.processes.injection.full_disk import full_flag, make_full
+
+pytestmark = pytest.mark.system
+
+ROOT = Path(__file__).resolve().parents[2]
+WRITES_MAX = 200  # of a megabyte: several segments of the log
+
+
+class Image:
+    """The Dockerfile's own words, with a directory of this machine for /data."""
+
+    def __init__(self, directory: Path) -> None:
+        self.text = (ROOT / "Dockerfile").read_text()
+        self._directory = directory
+
+    def defaults(self) -> str:
+        found = re.search(r'RESPKV_DEFAULTS="(.*)"', self.text)
+        assert found is not None
+        assert found[1].endswith(" /data")
+        return found[1].replace("/data", str(self._directory))
+
+    def command(self, name: str) -> list[str]:
+        """Return the words of CMD or ENTRYPOINT."""
+        found = re.search(rf"^{name} (\[.*\])", self.text, re.MULTILINE)
+        assert found is not None
+        words: list[str] = json.loads(found[1])
+        return words
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        [],
+        ["server", "--requirepass", ""],
+        ["redis-server", "--save", "60", "1", "--loglevel", "warning"],
+        ["--appendonly", "yes"],
+    ],
+    ids=str,
+)
+def test_the_image_answers_other_machines_whatever_it_is_started_with(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, arguments: list[str]
+) -> None:
+    """`docker run -p 6379:6379 respkv ARGUMENTS`; the client's address is not 127.0.0.1."""
+    image = Image(tmp_path / "data")
+    assert image.command("ENTRYPOINT") == ["tini", "--", "respkv"]
+    port = listening_port()
+    monkeypatch.setenv("RESPKV_DEFAULTS", image.defaults())
+    monkeypatch.setenv("RESPKV_PORT", str(port))
+    line = [sys.executable, "-m", "respkv", *(arguments or image.command("CMD"))]
+    with (tmp_path / "log").open("wb") as log:
+        server = subprocess.Popen(line, cwd=tmp_path, env=environment(), stdout=log, stderr=log)
+    try:
+        assert respkv("wait-ready").returncode == 0, (tmp_path / "log").read_text()
+        assert respkv("healthcheck").returncode == 0
+        other_machine = ("127.0.0.5", 0)
+        with socket.create_connection(("127.0.0.1", port), 10, other_machine) as client:
+            client.sendall(b"SET a 1\r\n")
+            assert client.recv(100) == b"+OK\r\n"
+        assert list((tmp_path / "data").glob("wal-*"))
+    finally:
+        server.terminate()
+        assert server.wait(PATIENCE_SECONDS) == 0
+
+
+def test_a_file_says_more_than_the_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    file = tmp_path / "respkv.conf"
+    file.write_text("bind 127.0.0.1\nprotected-mode yes\n")
+    monkeypatch.setenv("RESPKV_DEFAULTS", Image(tmp_path).defaults())
+    config = parse_arguments([str(file)])
+    assert (config["bind"], config["protected-mode"]) == ("127.0.0.1", True)
+    assert config["dir"] == str(tmp_path)
+
+
+def test_a_password_that_the_health_check_does_not_know_is_no_illness(tmp_path: Path) -> None:
+    with ServerProcess(tmp_path / "data", "--requirepass", "secret") as server:
+        assert respkv("healthcheck", "--port", str(server.port)).returncode == 0
+        assert respkv("ping", "--port", str(server.port)).returncode == 1
+
+
+def test_the_health_check_says_when_there_is_no_room_for_writes(tmp_path: Path) -> None:
+    program = ("tests.processes.injection.faulty_server",)
+    with ServerProcess(tmp_path / "data", program=program) as server:
+        check = ("healthcheck", "--port", str(server.port))
+        assert respkv(*check).stdout == "ready\n"
+        make_full(server.directory)
+        with redis.Redis(port=server.port, retry=None) as client:
+            with contextlib.suppress(redis.ResponseError):
+                for _ in range(WRITES_MAX):
+                    client.set("a", bytes(1 << 20))
+            assert client.info("persistence")["aof_last_write_status"] == "err"
+            done = respkv(*check)
+            assert "refuses writes, as its log has no room" in done.stdout
+            assert done.returncode == 0  # a new start would not help
+            full_flag(server.directory).unlink()
+            wait_until(lambda: client.info("persistence")["aof_last_write_status"] == "ok")
+        assert respkv(*check).stdout == "ready\n"
+
+
+class Composed:
+    """docker-compose.yml's services as processes.
+
+    A service's name becomes an address of its own, where nobody else listens, and a volume a
+    directory. Ports become free ones: those in the containers, and those of this machine.
+    """
+
+    def __init__(self, directory: Path, profiles: list[str] | None = None) -> None:
+        """The services that have exactly these profiles; without any, those that always start."""
+        described = yaml.safe_load((ROOT / "docker-compose.yml").read_text())["services"]
+        self.services: dict[str, Any] = {
+            name: service
+            for name, service in described.items()
+            if service.get("profiles") == profiles
+        }
+        self._directory = directory
+        self._running: dict[str, subprocess.Popen[bytes]] = {}
+        self._addresses = {name: f"127.0.1.{n}" for n, name in enumerate(self.services, 1)}
+        first = free_ports(3)
+        self._inner_ports = {6379: first, 7000: first + 1, 8080: first + 2}
+        self._published = {  # port of this machine → service and its port, as the file says
+            int(port): (name, int(inner))
+            for name, service in self.services.items()
+            for _, port, inner in [mapping.split(":") for mapping in service["ports"]]
+        }
+        self._outer_ports = {port: listening_port() for port in self._published}
+
+    def inside(self, name: str, port: int) -> tuple[str, int]:
+        """Return where a program in another container reaches a service."""
+        return self._addresses[name], self._inner_ports[port]
+
+    def outside(self, host: str, port: int) -> tuple[str, int]:
+        """Return where a published port of this machine is."""
+        return host, self._outer_ports[port]
+
+    def _here(self, name: str, text: str) -> str:
+        """Return a text of a service with what stands here for its addresses, ports and volume."""
+        known = {
+            **self._addresses,
+            **{str(port): str(here) for port, here in self._inner_ports.items()},
+            "0.0.0.0": self._addresses[name],
+            "/data": str(self._directory / name),
+        }
+        words = []
+        for word in text.split(" "):
+            host, colon, port = word.partition(":")
+            if colon and port.isdigit():
+                there = self.inside if host in self._addresses else self.outside
+                words.append("{}:{}".format(*there(host, int(port))))
+            else:
+                words.append(known.get(word, word))
+        return " ".join(words)
+
+    def environment(self, name: str) -> dict[str, str]:
+        given = self.services[name].get("environment", {})
+        return {
+            **environment(),
+            "RESPKV_PORT": str(self._inner_ports[6379]),
+            **{variable: self._here(name, text) for variable, text in given.items()},
+            "RESPKV_CLUSTER_SECRET": "respkv",
+        }
+
+    def start(self) -> None:
+        for name, service in self.services.items():
+            verb, *words = service["command"]
+            words = [self._here(name, word) for word in words]
+            with (self._directory / f"{name}.log").open("wb") as log:
+                self._running[name] = subprocess.Popen(
+                    [sys.executable, "-m", "respkv", verb, *words],
+                    stdout=log, stderr=log, env=self.environment(name),
+                )  # fmt: skip
+
+    @contextlib.asynccontextmanager
+    async def published(self) -> AsyncIterator[None]:
+        """Forward each published port of this machine to its container's."""
+        async with contextlib.AsyncExitStack() as stack:
+            for port, service in self._published.items():
+                forward = forward_to(*self.inside(*service))
+                server = await asyncio.start_server(forward, *self.outside("127.0.0.1", port))
+                stack.callback(server.close)
+            yield
+
+    def is_healthy(self) -> bool:
+        """Return whether every service passes its health check."""
+        return all([self._passes_check(name) for name in self.services])
+
+    def _passes_check(self, name: str) -> bool:
+        """Run the service's health check, or else the image's, as compose does in the container."""
+        if "healthcheck" in self.services[name]:
+            _, program, *arguments = self.services[name]["healthcheck"]["test"]
+            assert program == "python"
+            own = "{}:{}".format(*self.inside(name, 8080))
+            check = [argument.replace("127.0.0.1:8080", own) for argument in arguments]
+        else:
+            line = re.search(r"HEALTHCHECK .* CMD (\[.*\])", (ROOT / "Dockerfile").read_text())
+            assert line is not None
+            verb = json.loads(line[1])[1:]
+            check = ["-m", "respkv", *verb, "--host", self._addresses[name]]
+        command = [sys.executable, *check]
+        done = subprocess.run(command, env=self.environment(name), check=False, capture_output=True)
+        return done.returncode == 0
+
+    def logs(self) -> str:
+        return "\n".join([path.read_text() for path in sorted(self._directory.glob("*.log"))])
+
+    def stop(self) -> list[int]:
+        for process in self._running.values():
+            process.terminate()
+        try:
+            return [process.wait(PATIENCE_SECONDS) for process in self._running.values()]
+        finally:
+            for process in self._running.values():
+                process.kill()
+                process.wait()
+
+
+def forward_to(host: str, port: int):  # type: ignore[no-untyped-def]
+    async def copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with contextlib.closing(writer), contextlib.suppress(ConnectionError):
+            while data := await reader.read(1 << 16):
+                writer.write(data)
+
+    async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with contextlib.closing(writer):
+            try:
+                inner_reader, inner_writer = await asyncio.open_connection(host, port)
+            except OSError:
+                return
+            await asyncio.gather(copy(reader, inner_writer), copy(inner_reader, writer))
+
+    return forward
+
+
+async def test_composes_nodes_serve_clients_in_other_containers_and_on_this_machine(
+    tmp_path: Path,
+) -> None:
+    """From outside only published ports lead to a node, as each client is told its own addresses."""
+    composed = Composed(tmp_path)
+    composed.start()
+    inside = {composed.inside(f"node-{number}", 6379) for number in (1, 2, 3)}
+    outside = {composed.outside("127.0.0.1", port) for port in (6379, 6380, 6381)}
+    try:
+        await until(composed.is_healthy, composed.logs)
+        async with composed.published():
+            for addresses in (inside, outside):
+                for host, port in addresses:
+                    async with RedisCluster(host=host, port=port) as client:
+                        for number in range(30):
+                            assert await client.set(f"k{number}", str(number))
+                        values = [int(await client.get(f"k{number}")) for number in range(30)]
+                        assert values == [*range(30)]
+                        assert {(node.host, node.port) for node in client.get_nodes()} == addresses
+            page = "http://{}:{}/status".format(*composed.outside("127.0.0.1", 8080))
+
+            def counted() -> tuple[int, int]:
+                status = httpx.get(page, timeout=PATIENCE_SECONDS).json()
+                return status.get("nodes_up"), status.get("keys")
+
+            # Leaders may still move. In a thread, as this loop forwards the port.
+            await asyncio.to_thread(
+                wait_until, lambda: counted() == (3, 30), lambda: f"{counted()}"
+            )
+    finally:
+        assert composed.stop()[:3] == [0, 0, 0]  # and HTTP ends by the signal
+
+
+async def test_composes_other_nodes_look_like_one_server(tmp_path: Path) -> None:
+    composed = Composed(tmp_path, ["one-server"])
+    composed.start()
+    try:
+        await until(composed.is_healthy, composed.logs)
+        async with composed.published():
+            clients = [Redis(port=composed.outside("", port)[1]) for port in (6389, 6390, 6391)]
+            for number, client in enumerate(clients):
+                assert await client.mset({"one": number, "other": number})
+                values = [await each.mget("one", "other") for each in clients]
+                assert values == [[b"%d" % number] * 2] * 3
+            for client in clients:
+                await client.aclose()
+    finally:
+        assert composed.stop() == [0, 0, 0]

@@ -1,0 +1,67 @@
+"""Replies of other servers: whole ones are returned, and what has no end or is none is refused."""
+
+import time
+from typing import Any
+
+import hiredis
+import pytest
+
+from respkv.network.reply_reader import UNFINISHED, ReplyReader
+
+STREAM = b"+OK\r\n-ERR no\r\n:7\r\n$-1\r\n$4\r\n\r\n*9\r\n*2\r\n$1\r\na\r\n*1\r\n:1\r\n$0\r\n\r\n"
+REPLIES = [b"OK", "ERR no", 7, None, b"\r\n*9", [b"a", [1]], b""]
+
+
+def read(reader: ReplyReader, *chunks: bytes) -> list[Any]:
+    """Return the replies that the chunks complete, errors as their texts."""
+    found = []
+    for chunk in chunks:
+        reader.feed(chunk)
+        while (reply := reader.take()) is not UNFINISHED:
+            found.append(str(reply) if isinstance(reply, hiredis.ReplyError) else reply)
+    return found
+
+
+@pytest.mark.parametrize("size", [1, 2, 3, 7, len(STREAM)])
+def test_replies_are_the_same_however_they_are_cut(size: int) -> None:
+    chunks = [STREAM[start : start + size] for start in range(0, len(STREAM), size)]
+    assert read(ReplyReader(64), *chunks) == REPLIES
+
+
+def test_texts_are_decoded_where_one_asks_for_it() -> None:
+    assert read(ReplyReader(64, "utf-8"), b"+\xc3\xa9\r\n$1\r\n\xff\r\n") == ["é", "\ufffd"]
+
+
+def test_the_limit_is_for_one_reply_and_not_for_many_at_once() -> None:
+    reader = ReplyReader(100)
+    assert read(reader, b"+OK\r\n" * 10_000) == [b"OK"] * 10_000
+    assert read(reader, b"$90\r\n" + b"x" * 90 + b"\r\n") == [b"x" * 90]
+
+
+@pytest.mark.parametrize("endless", [b"x", b"\r\n+x", b"\r\n*2\r\n+x"])
+def test_a_reply_without_an_end_is_refused(endless: bytes) -> None:
+    with pytest.raises(ValueError):
+        read(ReplyReader(10_000), b"*999999\r\n+", *[endless] * 10_000)
+
+
+@pytest.mark.parametrize("kind", [b"*", b"~", b">", b"|"])
+@pytest.mark.parametrize("cut", [1, 5, 11, 13])
+def test_no_room_is_made_for_a_huge_array(kind: bytes, cut: int) -> None:
+    head = b"*1\r\n" + kind + b"1000000000\r\n"
+    started = time.process_time()
+    with pytest.raises(ValueError):
+        read(ReplyReader(1 << 20), head[:cut], head[cut:])
+    assert time.process_time() - started < 1  # hiredis alone: 10 s
+
+
+@pytest.mark.parametrize(
+    "noise", [b"HTTP/1.1 400 Bad Request\r\n", b"SSH-2.0-x\r\n", b"\0", b"*1\r\n$x\r\n", b"%1\r\n*0\r\n+x\r\n"]
+)  # fmt: skip
+def test_what_is_no_reply_is_refused(noise: bytes) -> None:
+    with pytest.raises(ValueError):
+        read(ReplyReader(64), noise)
+
+
+def test_a_connection_that_ends_is_told_apart() -> None:
+    with pytest.raises(EOFError):
+        ReplyReader(64).feed(b"")

@@ -1,0 +1,1 @@
+"""Tests of CLIENT commands, tracking and streamed replies."""

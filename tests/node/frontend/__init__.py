@@ -1,0 +1,1 @@
+"""Tests of client connections: limits, TLS and protocol guards."""

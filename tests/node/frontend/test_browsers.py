@@ -1,0 +1,69 @@
+"""Any web page can have a browser POST a text to a port of its own machine: none of it is run."""
+
+import socket
+from pathlib import Path
+
+import pytest
+import redis
+
+from tests.conftest import ServerProcess
+from tests.harness.wait import PATIENCE_SECONDS
+from tests.node.test_against_redis import Sockets, sockets
+
+pytestmark = pytest.mark.system
+
+__all__ = ["sockets"]
+
+REQUEST = b"POST / HTTP/1.1|Host: 127.0.0.1|Content-Type: text/plain||SET k page|"
+
+
+def answer_until_closed(path: Path, request: bytes) -> bytes:
+    """Return all that is answered until the server hangs up."""
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.settimeout(PATIENCE_SECONDS)
+        connection.connect(str(path))
+        connection.sendall(request.replace(b"|", b"\r\n"))
+        answer = b""
+        try:
+            while received := connection.recv(65536):
+                answer += received
+        except ConnectionResetError:
+            pass
+        return answer
+
+
+@pytest.mark.parametrize(
+    "request_sent",
+    [
+        REQUEST,
+        REQUEST.removeprefix(b"POST / HTTP/1.1|"),
+        b"GET / HTTP/1.1|hOST: 127.0.0.1||SET k page|",
+        b"*2|$4|post|$1|/|*3|$3|SET|$1|k|$4|page|",
+        b"MULTI|SET k page|POST /|EXEC|",
+        b"SUBSCRIBE news|POST /|RESET|SET k page|",
+        b"CLIENT PAUSE 20|PING|POST /|SET k page|",
+    ],
+)
+def test_what_stands_behind_the_head_of_an_http_request_is_not_run(
+    sockets: Sockets, request_sent: bytes
+) -> None:
+    for path in sockets:
+        with redis.Redis(unix_socket_path=str(path)) as client:
+            client.set("k", "mine")
+            assert b"page" not in answer_until_closed(path, request_sent)
+            assert client.get("k") == b"mine"
+
+
+def test_a_command_that_is_only_similar_is_unknown(sockets: Sockets) -> None:
+    for path in sockets:
+        answer = answer_until_closed(path, b"HOST a|POSTS|QUIT|")
+        assert answer.count(b"-ERR unknown command") == 2
+
+
+def test_the_log_tells_of_browsers_once_in_a_while(tmp_path: Path) -> None:
+    path = tmp_path / "s"
+    options = ("--unixsocket", str(path), "--requirepass", "secret")
+    with ServerProcess(tmp_path / "data", *options) as server:
+        for _ in range(3):
+            assert answer_until_closed(path, REQUEST) == b""
+        assert server.log.read_text().count("which sent POST") == 1

@@ -1,0 +1,111 @@
+"""However many connect, files are left for the log and its snapshots (`node/host/open_files.py`)."""
+
+import contextlib
+import os
+import resource
+import socket
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import redis
+
+from respkv.log.spares import SPARES_KEPT
+from tests.conftest import ServerProcess
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
+
+pytestmark = pytest.mark.system
+
+REFUSAL = b"-ERR max number of clients reached\r\n"
+
+
+def server_with(directory: Path, soft: int, hard: int, *options: str) -> ServerProcess:
+    """A server that may open `soft` files, and raise that to `hard`."""
+    program = ("tests.processes.injection.few_files", str(soft), str(hard), sys.executable, "-m")
+    return ServerProcess(directory / "data", *options, program=(*program, "respkv", "server"))
+
+
+@contextlib.contextmanager
+def connections(address: tuple[str, int] | str, count: int) -> Iterator[list[socket.socket]]:
+    with contextlib.ExitStack() as stack:
+        opened = []
+        for _ in range(count):
+            family = socket.AF_UNIX if isinstance(address, str) else socket.AF_INET
+            opened.append(stack.enter_context(socket.socket(family)))
+            opened[-1].settimeout(PATIENCE_SECONDS)
+            opened[-1].connect(address)
+        yield opened
+
+
+@pytest.mark.parametrize("by_path", [False, True], ids=["port", "unix socket"])
+def test_connections_use_no_file_that_the_log_needs(tmp_path: Path, by_path: bool) -> None:
+    path = str(tmp_path / "s")
+    with (
+        server_with(tmp_path, 64, 64, "--unixsocket", path) as server,
+        redis.Redis(
+            port=server.port,
+            single_connection_client=True,
+            retry=None,
+            socket_timeout=PATIENCE_SECONDS,
+        ) as client,
+    ):
+        clients_max = int(client.config_get("maxclients")["maxclients"])
+        assert 8 <= clients_max < 64
+        assert f"maxclients is lowered from 10000 to {clients_max}" in server.log.read_text()
+        with connections(path if by_path else ("127.0.0.1", server.port), 200) as idle:
+            for refused in idle[clients_max:]:
+                assert refused.recv(100) == REFUSAL
+            for number in range(40):  # more than a segment of the log
+                assert client.set(f"k{number}", b"x" * 1_000_000)
+            client.save()
+            idle[0].sendall(b"PING\r\n")
+            assert idle[0].recv(100) == b"+PONG\r\n"
+        wait_until(lambda: client.info("clients")["connected_clients"] == 1)
+        assert server.ask(b"PING") == b"+PONG\r\n"
+
+
+def test_a_snapshot_whose_process_cannot_be_started_fails_alone(tmp_path: Path) -> None:
+    with ServerProcess(tmp_path / "data") as server, redis.Redis(port=server.port) as client:
+        assert client.set("key", "kept")
+        pid = server.process.pid
+        wait_until(lambda: len(list(server.directory.glob("spare-*"))) == SPARES_KEPT)
+        limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+        few = len(os.listdir(f"/proc/{pid}/fd")) + 3  # enough for the log, and not for two pipes
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (few, limits[1]))
+        with pytest.raises(redis.ResponseError, match="could not be written"):
+            client.save()
+        assert "Too many open files" in server.log.read_text()
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+        assert client.save()
+        assert client.get("key") == b"kept"
+
+
+def test_a_low_soft_limit_is_raised(tmp_path: Path) -> None:
+    with (
+        server_with(tmp_path, 64, 1_000, "--maxclients", "200") as server,
+        connections(("127.0.0.1", server.port), 200) as clients,
+    ):
+        clients[-1].sendall(b"CONFIG GET maxclients\r\n")
+        assert clients[-1].recv(100).endswith(b"\r\n200\r\n")
+
+
+def test_config_set_refuses_more_clients_than_files(tmp_path: Path) -> None:
+    with server_with(tmp_path, 100, 200, "--maxclients", "20") as server:
+        assert server.ask(b"CONFIG SET maxclients 100") == b"+OK\r\n"
+        refusal = server.ask(b"CONFIG SET timeout 7 maxclients 1000")
+        begins, _, possible = refusal.rpartition(b" ")
+        assert begins == (
+            b"-ERR CONFIG SET failed (possibly related to argument 'maxclients') - The operating "
+            b"system is not able to handle the specified number of clients, try with"
+        )
+        assert server.ask(b"CONFIG GET maxclients").endswith(b"\r\n100\r\n")
+        assert server.ask(b"CONFIG GET timeout").endswith(b"\r\n0\r\n")
+        assert server.ask(b"CONFIG SET maxclients " + possible.strip()) == b"+OK\r\n"
+
+
+def test_a_limit_that_leaves_no_client_is_told(tmp_path: Path) -> None:
+    server = server_with(tmp_path, 40, 40)
+    server.launch()
+    assert server.process.wait(PATIENCE_SECONDS) == 1
+    assert "this process may open 40 files" in server.log.read_text()

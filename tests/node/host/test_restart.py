@@ -1,0 +1,56 @@
+"""What was accepted can be read again, whatever the options are at the next start."""
+
+from pathlib import Path
+
+import pytest
+import redis
+
+from respkv.entry import Entry
+from respkv.keyspace.keyspace import Keyspace
+from respkv.replica.apply.replay import apply_entry
+from respkv.wire.run import encode_command
+from tests.conftest import ServerProcess
+
+pytestmark = pytest.mark.system
+
+LONGER_THAN_BY_DEFAULT = (512 << 20) + 1  # proto-max-bulk-len
+
+
+def test_a_value_longer_than_clients_may_send_now_is_read_back() -> None:
+    payload = encode_command([b"SET", b"k", bytes(LONGER_THAN_BY_DEFAULT)])
+    keyspace = Keyspace()
+    apply_entry(keyspace, Entry(1, 1, 0, payload))
+    value = keyspace.lookup(b"k")
+    assert isinstance(value, bytes)
+    assert len(value) == LONGER_THAN_BY_DEFAULT
+
+
+def test_databases_that_the_options_no_longer_have_keep_their_keys(tmp_path: Path) -> None:
+    server = ServerProcess(tmp_path / "data", "--databases", "32")
+    with server:
+        client = redis.Redis(port=server.port)
+        client.set("here", "1")
+        assert client.copy("here", "copied", destination_db=20)
+        assert redis.Redis(port=server.port, db=30).set("far", "1")
+    server.options = ("--databases", "4")
+    with server:
+        client = redis.Redis(port=server.port)
+        assert client.get("here") == b"1"
+        assert server.ask(b"SAVE") == b"+OK\r\n"
+    server.options = ("--databases", "64")
+    with server:
+        assert redis.Redis(port=server.port, db=20).get("copied") == b"1"
+        assert redis.Redis(port=server.port, db=30).get("far") == b"1"
+        assert redis.Redis(port=server.port, db=60).set("new", "1")
+
+
+def test_a_database_beyond_the_options_was_refused_and_stays_so(tmp_path: Path) -> None:
+    server = ServerProcess(tmp_path / "data", "--databases", "4")
+    with server:
+        client = redis.Redis(port=server.port)
+        client.set("here", "1")
+        answer = server.ask(b"COPY here there DB 5")
+        assert answer == b"-ERR DB index is out of range\r\n"
+    server.options = ("--databases", "16")
+    with server:
+        assert redis.Redis(port=server.port, db=5).dbsize() == 0

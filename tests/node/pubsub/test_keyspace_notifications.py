@@ -1,0 +1,107 @@
+"""Keyspace notifications are those of redis-server 7.0.15, for every command that changes a key."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import redis
+
+from tests.commands.reference import RawConnection, Reference, split
+from tests.conftest import ServerProcess
+from tests.harness.local_cluster import Trio
+from tests.harness.wait import wait_until
+
+pytestmark = pytest.mark.system
+
+COMMANDS = (Path(__file__).parent / "notified.txt").read_text().strip().splitlines()
+
+
+@pytest.fixture(scope="module")
+def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[list[Path]]:
+    """The sockets of redis-server and of ours."""
+    directory = tmp_path_factory.mktemp("pair")
+    reference = Reference(directory)
+    with ServerProcess(directory / "data", "--unixsocket", str(directory / "ours.sock")):
+        yield [directory / "redis.sock", directory / "ours.sock"]
+    reference.close()
+
+
+def events(path: Path, classes: str) -> list[tuple[str, list[bytes]]]:
+    """Return what a subscriber to everything hears of each command."""
+    listener, sender = RawConnection(path), RawConnection(path)
+    assert (
+        sender.call([b"CONFIG", b"SET", b"notify-keyspace-events", classes.encode()]) == b"+OK\r\n"
+    )
+    sender.call([b"FLUSHALL"])
+    listener.call([b"PSUBSCRIBE", b"__key*__:*"])
+    found = []
+    for line in COMMANDS:
+        sender.call(split(line))
+        heard = []
+        listener.send([b"PING"])
+        while b"pong" not in (message := listener.reply()):
+            heard.append(b" ".join(message.split(b"\r\n")[6:9:2]))
+        found.append((line, heard))
+    sender.call([b"CONFIG", b"SET", b"notify-keyspace-events", b""])
+    sender.close()
+    listener.close()
+    return found
+
+
+@pytest.mark.parametrize("classes", ["KA", "EAn", "Kg$z", "Elsht", "A"])
+def test_each_command_tells_what_redis_tells(pair: list[Path], classes: str) -> None:
+    reference, ours = [events(path, classes) for path in pair]
+    assert ours == reference
+
+
+def test_a_key_that_expires_or_is_evicted_is_told(server: ServerProcess) -> None:
+    with redis.Redis(port=server.port, decode_responses=True) as client, client.pubsub() as heard:
+        client.config_set("notify-keyspace-events", "Exem")
+        heard.psubscribe("__keyevent@0__:*")
+        client.set("short", 1, px=1)
+        told = []
+
+        def hears_of(event: str, key: str) -> bool:
+            message = heard.get_message(timeout=0.1)
+            if message is not None:
+                told.append((message["channel"], message["data"]))
+            return (f"__keyevent@0__:{event}", key) in told
+
+        wait_until(lambda: hears_of("expired", "short"))
+        client.get("missing")
+        wait_until(lambda: hears_of("keymiss", "missing"))
+        client.set("large", "x" * 100_000)
+        client.config_set("maxmemory-policy", "allkeys-lru")
+        client.config_set("maxmemory", 50_000)
+        wait_until(lambda: hears_of("evicted", "large"))
+        client.config_set("maxmemory", 0)
+        client.config_set("maxmemory-policy", "noeviction")
+        client.config_set("notify-keyspace-events", "")
+
+
+def test_new_keys_can_be_asked_for_beside_all_else(server: ServerProcess) -> None:
+    """Redis 7.0 forgets this when it shows or writes the option."""
+    with redis.Redis(port=server.port, decode_responses=True) as client:
+        client.config_set("notify-keyspace-events", "AKn")
+        assert client.config_get("notify-*") == {"notify-keyspace-events": "AnK"}
+        client.config_set("notify-keyspace-events", "")
+
+
+def test_in_a_cluster_the_leader_of_a_key_tells_once(tmp_path: Path) -> None:
+    with Trio(tmp_path, "--notify-keyspace-events", "KA") as trio:
+        key = trio.key_led_by(trio.nodes[1])
+        heard = []
+        for node in trio.nodes:
+            pubsub = redis.Redis(port=node.port).pubsub()
+            pubsub.psubscribe("__keyspace@0__:*")
+            heard.append(pubsub)
+            pubsub.get_message(timeout=5)
+        assert trio.at_leader(b"SET", key, b"v") == b"OK"
+        assert trio.at_leader(b"DEL", key) == 1
+        for event in (b"set", b"del"):
+            message = heard[1].get_message(timeout=5)
+            assert (message["channel"], message["data"]) == (b"__keyspace@0__:" + key, event)
+        # A follower has applied both by the time it answers a read of its own.
+        for node, pubsub in zip(trio.nodes, heard, strict=True):
+            wait_until(lambda node=node: node.call("DBSIZE") == 0)
+            assert pubsub.get_message(timeout=0.1) is None

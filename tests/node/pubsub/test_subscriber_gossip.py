@@ -1,0 +1,102 @@
+"""Nodes tell each other how many subscribers they have, over a network that loses messages."""
+
+import random
+from collections.abc import Callable
+
+import pytest
+
+from respkv.node.pubsub.broker import CHANNEL, KINDS, PATTERN, PubSub, Subscriptions
+from respkv.node.replicated.subscriber_gossip import SubscriberNews
+from respkv.wire.run import Argv
+
+NODES = (1, 2, 3)
+NAMES = (b"a", b"b", b"a*", b"*", b"x" * 40_000)
+
+
+class Client:
+    resp = 2
+    subscriptions: Subscriptions | None = None
+
+    def listen(self, subscriptions: Subscriptions | None) -> None:
+        self.subscriptions = subscriptions
+
+    def push(self, message: bytes) -> None:
+        pass
+
+
+class Nodes:
+    """Three nodes; `lost` is the share of messages that do not arrive."""
+
+    def __init__(self, chance: random.Random) -> None:
+        self.chance = chance
+        self.lost = 0.3
+        self.starts = 0
+        self.soon: list[Callable[[], None]] = []
+        self.pubsub: dict[int, PubSub] = {}
+        self.news: dict[int, SubscriberNews] = {}
+        self.clients: dict[int, list[Client]] = {}
+        for node in NODES:
+            self.start(node)
+
+    def start(self, node: int) -> None:
+        self.starts += 1
+        self.pubsub[node] = PubSub()
+        self.clients[node] = [Client(), Client()]
+
+        def tell(other: int, number: int, is_anew: bool, words: Argv) -> None:
+            if self.chance.random() >= self.lost:
+                self.news[other].take(node, number, is_anew, words)
+
+        self.news[node] = SubscriberNews(
+            self.pubsub[node],
+            lambda: [other for other in NODES if other != node],
+            lambda call: self.soon.append(call),
+            tell,
+            self.starts,
+        )
+
+    def turn(self) -> None:
+        soon, self.soon = self.soon, []
+        for call in soon:
+            call()
+
+    def compare_numbers(self) -> None:
+        """Do what nodes do once a second."""
+        for node in NODES:
+            for other in NODES:
+                if node != other:
+                    number = self.news[node].number_for(other)
+                    if not self.news[other].has_all(node, number):
+                        self.news[node].tell_all(other)
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_all_nodes_count_the_same_once_messages_arrive_again(seed: int) -> None:
+    chance = random.Random(seed)
+    nodes = Nodes(chance)
+    for _ in range(300):
+        node = chance.choice(NODES)
+        client = chance.choice(nodes.clients[node])
+        kind, name = chance.choice(KINDS), chance.choice(NAMES)
+        if chance.random() < 0.02:
+            nodes.start(node)
+        elif chance.random() < 0.5 and (kind is not PATTERN or len(name) < 10):
+            nodes.pubsub[node].subscribe(client, kind, name)
+        else:
+            nodes.pubsub[node].unsubscribe(client, kind, [name])
+        if chance.random() < 0.3:
+            nodes.turn()
+        if chance.random() < 0.1:
+            nodes.compare_numbers()
+    nodes.turn()
+    nodes.lost = 0
+    nodes.compare_numbers()
+    for kind in KINDS:
+        for name in NAMES:
+            here = [len(each.subscribers[kind].get(name, ())) for each in nodes.pubsub.values()]
+            assert {each.count(kind, name) for each in nodes.pubsub.values()} == {sum(here)}
+            assert {name in each.names(kind) for each in nodes.pubsub.values()} == {sum(here) > 0}
+    sent = {node: nodes.pubsub[node].publish(b"a", b"hello") for node in NODES}
+    counted = [nodes.pubsub[1].count(CHANNEL, b"a")]
+    counted += [nodes.pubsub[1].count(PATTERN, pattern) for pattern in (b"a", b"a*", b"*")]
+    assert set(sent.values()) == {sum(counted)}

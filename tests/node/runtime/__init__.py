@@ -1,0 +1,1 @@
+"""Tests of fsync and snapshot processes."""

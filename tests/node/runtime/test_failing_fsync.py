@@ -1,0 +1,111 @@
+"""What syncs the log: when it fails, and when it outlives the server."""
+
+import os
+import signal
+from pathlib import Path
+
+import pytest
+import redis
+
+from respkv.log import filesystem
+from respkv.log.files import DirectoryLocked
+from respkv.log.filesystem import RealFileSystem
+from tests.conftest import ServerProcess
+from tests.harness.wait import PATIENCE_SECONDS
+from tests.processes.injection.failing_fsync import failing_sync_flag
+
+pytestmark = pytest.mark.system
+
+SYNCED_IN_THE_HELPER_FIRST = 200  # more than it takes until small batches are synced in the loop
+LARGE = 100_000
+WRITES_MAX = 5_000
+
+
+def helper_of(server: ServerProcess) -> int:
+    """Return the process that syncs for a server: its only child while nothing is saved."""
+    pid = server.process.pid
+    children = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+    assert len(children) == 1
+    return int(children[0])
+
+
+def write_until_closed(client: "redis.Redis", first: int, padding: str) -> int:
+    """Write one number after the other; return the last that was acknowledged."""
+    for number in range(first, WRITES_MAX):
+        try:
+            client.set("key", f"{number}{padding}")
+        except redis.ConnectionError:
+            return number - 1
+    raise AssertionError("the syncs do not fail")
+
+
+@pytest.mark.parametrize(
+    ("in_the_loop", "synced_before", "value_bytes"),
+    [
+        (False, 0, 0),
+        (True, SYNCED_IN_THE_HELPER_FIRST, 0),
+        (False, SYNCED_IN_THE_HELPER_FIRST, LARGE),
+    ],
+    ids=["first", "small", "large"],
+)
+def test_the_server_stops_and_never_acknowledges(
+    tmp_path: Path, in_the_loop: bool, synced_before: int, value_bytes: int
+) -> None:
+    """Durability: acknowledged implies on disk, and after a failed fdatasync nobody knows.
+
+    The helper process syncs what comes first, until syncs have proved quick, and what is large.
+    """
+    program = ("tests.processes.injection.faulty_server", "--quick-syncs")
+    with ServerProcess(tmp_path / "data", program=program) as server:
+        client = redis.Redis(port=server.port, retry=None)
+        for number in range(synced_before):
+            client.set("key", number)
+        flag = failing_sync_flag(server.directory)
+        flag.write_text(str(server.process.pid if in_the_loop else helper_of(server)))
+        acknowledged = write_until_closed(client, synced_before, " " * value_bytes)
+        assert server.process.wait(10) != 0
+        assert "fdatasync of the log failed: Input/output error" in server.log.read_text()
+        client.close()
+        flag.unlink()
+        server.start()
+        with redis.Redis(port=server.port) as again:
+            found = int(again.get("key") or 0)
+        assert found in (acknowledged, acknowledged + 1)  # the last one's outcome is unknown
+
+
+@pytest.mark.parametrize("is_asked", [False, True])
+def test_the_server_stops_when_the_process_that_syncs_is_killed(
+    tmp_path: Path, is_asked: bool
+) -> None:
+    with ServerProcess(tmp_path / "data") as server:
+        assert server.ask(b"SET before 1") == b"+OK\r\n"
+        helper = helper_of(server)
+        if is_asked:
+            os.kill(helper, signal.SIGSTOP)
+            assert server.ask(b"SET unknown 1", seconds=0.2) == b""
+        os.kill(helper, signal.SIGKILL)
+        assert server.process.wait(PATIENCE_SECONDS) == 1
+        assert "the process that syncs the log has ended" in server.log.read_text()
+        assert "Traceback" not in server.log.read_text()
+        server.start()
+        assert server.ask(b"GET before") == b"$1\r\n1\r\n"
+
+
+def test_nobody_opens_a_directory_that_a_killed_server_still_writes_to(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The process that syncs the log outlives a kill -9, and writes what it was asked to."""
+    monkeypatch.setattr(filesystem, "LEFT_BEHIND_SECONDS", 0.2)
+    with ServerProcess(tmp_path / "data") as server:
+        assert server.ask(b"SET before 1") == b"+OK\r\n"
+        helper = helper_of(server)
+        os.kill(helper, signal.SIGSTOP)
+        try:
+            assert server.ask(b"SET unknown 1", seconds=0.2) == b""
+            server.kill()
+            with pytest.raises(DirectoryLocked, match="left behind"):
+                RealFileSystem().lock(str(server.directory))
+        finally:
+            os.kill(helper, signal.SIGCONT)
+        server.start()
+        assert server.ask(b"GET before") == b"$1\r\n1\r\n"

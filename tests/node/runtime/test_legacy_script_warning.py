@@ -1,0 +1,114 @@
+"""A server whose log holds a script that never ends, as released versions logged them."""
+
+import contextlib
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from respkv.entry import Entry
+from respkv.log.filesystem import RealFileSystem
+from respkv.log.script_mark import IN_SERVER, IN_SNAPSHOT, read_mark
+from respkv.log.wal import Wal
+from respkv.wire.run import encode_command
+from tests.conftest import ServerProcess
+from tests.harness.wait import wait_until
+
+pytestmark = pytest.mark.system
+
+# The limit of those versions counts instructions, and each of these takes long.
+FOR_EVER = b"local t = {} for i = 1, 1e5 do t[i] = {} end while true do collectgarbage() end"
+
+
+def write_log(directory: Path) -> None:
+    wal = Wal.open(RealFileSystem(), str(directory))
+    wal.add_hard_state(0, 1, 1)
+    commands = [
+        [b"SET", b"before", b"1"],
+        [b"EVAL", b"return redis.call('INCR', KEYS[1])", b"1", b"count"],
+        [b"EVAL", FOR_EVER, b"1", b"key"],
+        [b"EVAL", b"return redis.call('INCR', KEYS[1])", b"1", b"count"],
+    ]
+    wal.add_entries(0, [Entry(1, 1, 1_000, b"".join(map(encode_command, commands)))])
+    wal.add_entries(0, [Entry(1, 2, 1_001, encode_command([b"SET", b"after", b"2"]))])
+    wal.write()
+    wal.seal()
+    wal.close()
+
+
+@contextlib.contextmanager
+def never_ready(directory: Path) -> Iterator[ServerProcess]:
+    """A server that is killed in the end, as nothing else would stop it."""
+    server = ServerProcess(directory, "--json")
+    server.launch()
+    try:
+        yield server
+    finally:
+        server.lose_power()
+
+
+def running_number(directory: Path, mark: str = IN_SERVER) -> int:
+    """Return which command of its entry runs, -1 when none is said to."""
+    found = read_mark(RealFileSystem(), str(directory), mark)
+    return -1 if found is None else found.number
+
+
+def warnings_of(server: ServerProcess) -> list[dict[str, Any]]:
+    lines = map(json.loads, server.log.read_text().splitlines())
+    return [line for line in lines if line.get("event") == "ended_by_script"]
+
+
+def salvage(directory: Path, *options: str) -> "subprocess.CompletedProcess[str]":
+    words = [sys.executable, "-m", "respkv", "wal", "salvage", str(directory), *options]
+    return subprocess.run(words, capture_output=True, text=True, check=False)
+
+
+def test_a_start_names_the_script_that_ended_the_one_before_and_it_can_be_dropped(
+    tmp_path: Path,
+) -> None:
+    directory = tmp_path / "data"
+    write_log(directory)
+    with never_ready(directory) as server:
+        wait_until(lambda: running_number(directory) == 2, server.log.read_text)
+        assert warnings_of(server) == []
+        assert "in use" in salvage(directory).stderr
+    with never_ready(directory) as server:
+        wait_until(lambda: warnings_of(server), server.log.read_text)
+    [warning] = warnings_of(server)
+    assert warning["level"] == "warning"
+    assert (warning["partition"], warning["term"], warning["index"]) == (0, 1, 1)
+    assert warning["script"] in FOR_EVER.decode()
+    assert f"respkv wal salvage {directory}" in warning["message"]
+    shown = salvage(directory)
+    assert shown.returncode == 1
+    assert FOR_EVER.decode() in shown.stdout
+    assert "Nothing was changed" in shown.stdout
+    assert salvage(directory, "--accept-loss").returncode == 0
+    with ServerProcess(directory, "--json") as server:
+        assert server.ask(b"MGET before count after") == b"*3\r\n$1\r\n1\r\n$1\r\n2\r\n$1\r\n2\r\n"
+        assert server.ask(b"DBSIZE") == b":3\r\n"
+        assert server.ask(b"SAVE", 30) == b"+OK\r\n"
+        assert len(warnings_of(server)) == 1  # the one from before
+        assert not list(directory.glob(f"{IN_SERVER}*"))
+
+
+def test_a_script_that_keeps_snapshots_from_being_built_can_be_dropped_as_well(
+    tmp_path: Path,
+) -> None:
+    write_log(tmp_path)
+    segments = sorted(path.name for path in tmp_path.glob("wal-*"))
+    words = [str(os.getpid()), str(tmp_path), "16", "19", "0:2:1", *segments]
+    building = subprocess.Popen([sys.executable, "-m", "respkv.node.snapshot_child", *words])
+    try:
+        wait_until(lambda: running_number(tmp_path, IN_SNAPSHOT) == 2)
+    finally:
+        building.kill()
+        building.wait()
+    assert FOR_EVER.decode() in salvage(tmp_path).stdout
+    assert salvage(tmp_path, "--accept-loss").returncode == 0
+    assert "nothing to repair" in salvage(tmp_path).stdout

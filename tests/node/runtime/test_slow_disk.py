@@ -1,0 +1,57 @@
+"""A disk that takes its time for the log's next spare segment keeps nothing else waiting."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from respkv.log.files import DirectoryLocked
+from respkv.log.filesystem import RealFileSystem
+from tests.conftest import ServerProcess
+from tests.harness.local_cluster import Trio
+from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.processes.injection.slow_disk import slow_flag
+
+pytestmark = pytest.mark.system
+
+SLOW = ("tests.processes.injection.faulty_server",)
+
+
+@pytest.fixture
+def server(tmp_path: Path) -> Iterator[ServerProcess]:
+    """A server that is at its first spare segment until the flag is gone."""
+    directory = tmp_path / "data"
+    slow_flag(directory).touch()
+    with ServerProcess(directory, program=SLOW) as server:
+        try:
+            yield server
+        finally:
+            slow_flag(directory).unlink(missing_ok=True)
+
+
+def test_nodes_find_out_that_a_leader_is_gone_meanwhile(tmp_path: Path) -> None:
+    trio = Trio(tmp_path, program=SLOW)
+    for node in trio.nodes:
+        slow_flag(node.directory).touch()
+    with trio:
+        try:
+            assert trio.at_leader(b"SET", b"key", b"before") == b"OK"
+            trio.leader_of(b"key").kill()
+            trio.wait_ready()
+            assert trio.at_leader(b"GET", b"key") == b"before"
+        finally:
+            for node in trio.nodes:
+                slow_flag(node.directory).unlink()
+
+
+def test_a_stopping_server_keeps_its_directory_until_all_is_written(server: ServerProcess) -> None:
+    """The next one makes spares under the same name, and has its log in them."""
+    assert server.ask(b"SET key v") == b"+OK\r\n"
+    wait_until(lambda: any(server.directory.glob("spare*")))
+    server.process.terminate()
+    with pytest.raises(DirectoryLocked):
+        RealFileSystem().lock(str(server.directory))
+    slow_flag(server.directory).unlink()
+    assert server.process.wait(PATIENCE_SECONDS) == 0
+    server.start()
+    assert server.ask(b"GET key") == b"$1\r\nv\r\n"

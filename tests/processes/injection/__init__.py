@@ -1,0 +1,1 @@
+"""Server processes with injected faults: disks, clocks and limits."""

@@ -1,0 +1,17 @@
+"""The disk of `faulty_server` is full while a file beside its directory says so."""
+
+from pathlib import Path
+
+from respkv.log.spares import SPARES_KEPT
+from tests.harness.wait import wait_until
+
+
+def full_flag(directory: str | Path) -> Path:
+    """Return the path whose existence makes a data directory's disk full."""
+    return Path(f"{directory}.full")
+
+
+def make_full(directory: Path) -> None:
+    """Fill the disk once the log has its spares; before that, a large write would wait for room."""
+    wait_until(lambda: len(list(directory.glob("spare-*"))) >= SPARES_KEPT)
+    full_flag(directory).touch()

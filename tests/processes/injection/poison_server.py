@@ -1,0 +1,37 @@
+"""`respkv server` with a command that ends whoever applies it: APPEND of "fatal", or of "endless".
+
+python -m tests.processes.injection.poison_server OPTIONS OF respkv server
+"""
+
+import os
+import signal
+import sys
+
+from respkv.cli.server import server
+from respkv.commands.table import Argv, lookup
+from respkv.keyspace.keyspace import Keyspace
+from respkv.node.host import watchdog
+from respkv.wire.reply import Reply
+
+
+def main(arguments: list[str]) -> int:
+    """Serve until SIGTERM, or until the command comes."""
+    watchdog.TURN_SECONDS_MAX = 2.0
+    command = lookup(b"APPEND")
+    assert command is not None
+    append = command.handler
+
+    def append_or_die(keyspace: Keyspace, argv: Argv) -> Reply:
+        if argv[2] == b"fatal":
+            os.kill(os.getpid(), signal.SIGKILL)
+        if argv[2] == b"endless":
+            while True:
+                pass
+        return append(keyspace, argv)
+
+    command.handler = append_or_die
+    return server(arguments)
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

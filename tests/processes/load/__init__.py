@@ -1,0 +1,1 @@
+"""Clients that load real servers and record what was acknowledged."""

@@ -1,0 +1,99 @@
+"""What waits to be replicated is bounded: beyond that writes wait."""
+
+from mmap import mmap
+from typing import cast
+
+import pytest
+
+from respkv.clock import SeededChance
+from respkv.commands.table import resolve
+from respkv.consensus.messages import HEARTBEAT, Message
+from respkv.replica.admission import (
+    BATCH_BYTES_MAX,
+    PENDING_BYTES_MAX,
+    TOO_LARGE,
+    TOO_LARGE_TO_LOG,
+)
+from respkv.replica.apply.transaction import Transaction
+from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.wire.run import encode_command
+from tests.replica.one_voter import HandClient, OneVoter
+
+MIB = 1 << 20
+
+
+@pytest.fixture
+def node() -> OneVoter:
+    return OneVoter(FaultyDisk(SeededChance(1)))
+
+
+def test_writes_beyond_the_limit_wait_until_there_is_room(node: OneVoter) -> None:
+    """Also what comes behind them, and commands larger than the limit."""
+    client, other, huge = HandClient(), HandClient(), HandClient()
+    count = PENDING_BYTES_MAX // MIB + 5
+    for number in range(count):
+        node.submit(client, b"SET", b"%d" % number, bytes(MIB))
+        size = resolve([b"DBSIZE"])
+        node.replica.submit_read(client, size, [[b"DBSIZE"]])
+    node.submit(other, b"SET", b"other", bytes(MIB))
+    node.submit(huge, b"SET", b"huge", bytes(PENDING_BYTES_MAX + 1))
+    assert node.replica.pending_bytes <= PENDING_BYTES_MAX
+    assert not node.replica.is_idle(other)
+    node.turns()
+    sizes = [int(size[1:]) for size in client.replies[1::2] if type(size) is bytes]
+    assert client.replies[::2] == [b"+OK\r\n"] * count
+    assert sizes == sorted(sizes)
+    assert other.replies == huge.replies == [b"+OK\r\n"]
+    assert node.replica.pending_bytes == 0
+
+
+def test_a_transaction_waits_for_room_as_well(node: OneVoter) -> None:
+    client, other = HandClient(), HandClient()
+    node.submit(client, b"SET", b"k", bytes(PENDING_BYTES_MAX - MIB))
+    transaction = Transaction(other)
+    argv = [b"SET", b"k", bytes(MIB)]
+    transaction.commands.append((resolve(argv).handler, argv, False))
+    transaction.writes = True
+    node.replica.submit_transaction(other, transaction, [encode_command(argv)], [b"EXEC"])
+    assert node.replica.pending_bytes < PENDING_BYTES_MAX
+    node.turns()
+    assert client.replies == [b"+OK\r\n"]
+    assert other.replies == [b"*1\r\n+OK\r\n"]
+
+
+def test_who_waits_for_room_is_redirected_once_another_node_leads() -> None:
+    node = OneVoter(FaultyDisk(SeededChance(1)), follower=2)
+    client, other = HandClient(), HandClient()
+    node.submit(client, b"SET", b"k", bytes(PENDING_BYTES_MAX - MIB))
+    node.submit(other, b"SET", b"k", bytes(MIB))
+    node.turns()
+    assert other.replies == []
+    node.replica.step(Message(HEARTBEAT, 2, 1, node.replica.raft.term + 1))
+    node.turns()
+    assert other.replies == [b"-LOADING\r\n"]
+
+
+def test_what_has_followers_refuses_it_for_good_and_not_what_is_read_together_with_it() -> None:
+    node = OneVoter(FaultyDisk(SeededChance(1)), follower=2)
+    assert node.replica.leads
+    huge = [b"SET", b"huge", bytes(PENDING_BYTES_MAX)]
+    small = [b"SET", b"small", b"1"]
+    client = HandClient()
+    raw = encode_command(huge) + encode_command(small)
+    node.replica.submit_write(client, resolve(huge), [huge, small], raw)
+    node.turns()
+    assert client.replies == [b"-%b\r\n" % TOO_LARGE]
+    assert 0 < node.replica.pending_bytes < 100  # the small one waits for the follower
+
+
+def test_a_command_that_no_batch_of_the_log_can_hold_is_refused(node: OneVoter) -> None:
+    """A batch counts its bytes in 32 bits."""
+    client = HandClient()
+    command = [b"SET", b"huge", b""]
+    with mmap(-1, BATCH_BYTES_MAX + 1) as untouched:  # no page of it is ever filled
+        raw = cast(bytes, memoryview(untouched))
+        node.replica.submit_write(client, resolve(command), [command], raw)
+        del raw
+    assert client.replies == [b"-%b\r\n" % TOO_LARGE_TO_LOG]
+    node.write(client, b"SET", b"small", b"1")
+    assert client.replies[1:] == [b"+OK\r\n"]

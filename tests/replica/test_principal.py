@@ -1,0 +1,137 @@
+"""Commands whose user loses a right while they are on their way."""
+
+import subprocess
+import sys
+
+import pytest
+
+from respkv.clock import SeededChance
+from respkv.commands.table import SCRIPT, resolve, resolve_logged
+from respkv.entry import COMMANDS
+from respkv.replica.apply.transaction import Transaction
+from respkv.replica.principal import Author
+from respkv.scripts.shebang import sha_of
+from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.wire.run import encode_command
+from tests.replica.one_voter import HandClient, OneVoter
+from tests.replica.test_forwarding import Follower
+
+OK = b"+OK\r\n"
+NO_KEY = b"-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
+SETS = b"return redis.call('SET', ARGV[1], 1)"
+
+
+def change(version: int, item: bytes, action: bytes = b"PUT") -> list[bytes]:
+    """Return a change of the users as the log has it."""
+    return [b"RESPKV.USERS", b"%d" % version, action, item]
+
+
+def client_of(name: bytes) -> HandClient:
+    """Return a client whose commands the first version of the users has allowed."""
+    client = HandClient()
+    client.author = Author(name, 1)
+    return client
+
+
+class Leader(OneVoter):
+    """A sole voter on which bob may do everything at first."""
+
+    def __init__(self, runs_first: bool) -> None:
+        super().__init__(FaultyDisk(SeededChance(1)))
+        self.change(1, b"bob on ~* &* +@all")
+        self.turns()
+        if runs_first:
+            self.submit(HandClient(), b"EVAL", b"return 1", b"0")
+
+    def change(self, *what) -> None:
+        """Submit a change of the users."""
+        argv = change(*what)
+        self.replica.submit_write(HandClient(), resolve_logged(argv), [argv], encode_command(argv))
+
+    def keys_among(self, names: bytes) -> bytes:
+        """End the turn and return which of these keys exist, also after a restart."""
+        self.turns()
+        keyspace = self.replica.keyspace
+        found = [name for name in names.split() if keyspace.contains(name)]
+        self.wal.close()
+        again = OneVoter(self.disk).replica.keyspace
+        assert [name for name in names.split() if again.contains(name)] == found
+        return b" ".join(found)
+
+
+@pytest.fixture(params=[False, True], ids=["logged first", "beside a script"])
+def node(request) -> Leader:
+    return Leader(request.param)
+
+
+@pytest.mark.parametrize("name", [b"bob", b"default"])
+def test_each_command_goes_by_the_users_at_its_place(node: Leader, name: bytes) -> None:
+    client, of_the_node = client_of(name), HandClient()
+    node.submit(client, b"SET", b"before", b"1")
+    node.change(2, name + b" on ~own +@all")
+    node.submit(client, b"SET", b"after", b"1")
+    node.submit(of_the_node, b"SET", b"other", b"1")
+    node.submit(client, b"SET", b"own", b"1")
+    node.replica.submit_read(client, resolve([b"GET", b"other"]), [[b"GET", b"other"]])
+    assert node.keys_among(b"before after other own") == b"before other own"
+    assert client.replies == [OK, NO_KEY, OK, NO_KEY]
+
+
+def test_nothing_runs_for_a_deleted_user(node: Leader) -> None:
+    bob = client_of(b"bob")
+    node.change(2, b"bob", b"DROP")
+    node.submit(bob, b"SET", b"key", b"1")
+    assert node.keys_among(b"key") == b""
+    assert bob.replies == [b"-NOPERM the user who has sent this does not exist any more\r\n"]
+
+
+@pytest.mark.parametrize("first", [[b"SET", b"key", b"1"], [b"EVAL", SETS, b"0", b"key"]])
+def test_a_transaction_runs_what_is_still_allowed(node: Leader, first: list[bytes]) -> None:
+    bob = client_of(b"bob")
+    node.change(2, b"bob on ~own +@all")
+    argvs = [first, [b"SET", b"own", b"1"]]
+    queued = Transaction(bob)
+    queued.commands = [(resolve(argv).handler, argv, False) for argv in argvs]
+    queued.runs_first = resolve(first).flags & SCRIPT != 0
+    node.replica.submit_transaction(bob, queued, list(map(encode_command, argvs)), [b"EXEC"])
+    assert node.keys_among(b"key own") == b"own"
+    (reply,) = bob.replies
+    assert reply.startswith(b"*2\r\n-")
+    assert reply.endswith(OK)
+
+
+@pytest.mark.parametrize(
+    ("rules", "written"),
+    [
+        (b"~own +@all", b"own"),
+        (b"~* +set", b""),
+        (b"~* +set +evalsha", b"key own"),
+        (b"~* +set +evalsha|" + sha_of(SETS), b"key own"),
+    ],
+)
+def test_a_script_needs_the_right_to_itself_and_to_its_calls(rules: bytes, written: bytes) -> None:
+    node, bob = Leader(runs_first=False), client_of(b"bob")
+    node.change(2, b"bob on " + rules)
+    node.submit(bob, b"EVAL", SETS, b"0", b"key")
+    node.submit(bob, b"EVAL", SETS, b"0", b"own")
+    assert node.keys_among(b"key own") == written
+
+
+def test_a_follower_that_has_missed_a_change_neither_writes_nor_reads_against_it() -> None:
+    node, writer, reader = Follower(), client_of(b"default"), client_of(b"default")
+    node.write(writer, b"SET", b"key", b"1")
+    node.read(reader, b"GET", b"key")
+    node.append((encode_command(change(2, b"default on ~own +@all")), COMMANDS), *node.forwarded())
+    node.confirm_reads()
+    assert writer.replies == reader.replies == [NO_KEY]
+    assert not node.replica.keyspace.contains(b"key")
+
+
+def test_the_process_that_builds_snapshots_knows_all_commands_that_rules_may_name() -> None:
+    """A user with a rule that it does not know may do nothing there, and its writes would be lost."""
+    names = "import {}; from respkv.acl.selector import all_names; print(sorted(all_names()))"
+    child, server = (
+        subprocess.check_output([sys.executable, "-c", names.format(f"respkv.node.{module}")])
+        for module in ("snapshot_child", "serve")
+    )
+    assert child == server

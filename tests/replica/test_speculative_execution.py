@@ -1,0 +1,149 @@
+"""Batches with scripts run before they are logged: nobody sees what they did until it is committed."""
+
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+from respkv.clock import SeededChance
+from respkv.commands.table import resolve
+from respkv.consensus.messages import APPEND_REPLY, Message
+from respkv.keyspace.keyspace import Keyspace
+from respkv.log.wal import Wal
+from respkv.replica.apply.forwarded_results import encode_items
+from respkv.replica.apply.replay import apply_entry
+from respkv.replica.apply.transaction import Transaction
+from respkv.replica.batch import COMPOSED
+from respkv.replica.core import execution, writes
+from respkv.replica.principal import NODE
+from respkv.replica.protocol.forward import BEGUN, ENDED, Forward, ForwardAnswer
+from respkv.simulation.faulty_disk import FaultyDisk
+from respkv.steps import Steps
+from tests.replica.one_voter import SEGMENT_BYTES, HandClient, OneVoter
+from tests.replica.test_turns import Noting
+
+SET = b"return redis.call('SET', KEYS[1], 'new')"
+
+
+def test_a_batch_cut_within_its_turn_is_not_seen_before_its_sync(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    for module in (writes, execution):
+        monkeypatch.setattr(module, "ENTRY_BYTES_MAX", 200)
+    node = Noting(FaultyDisk(SeededChance(1)))
+    writer, reader = HandClient(), HandClient()
+    node.write(writer, b"SET", b"key", b"old")
+    node.syncs = []
+    node.submit(writer, b"SET", b"other", b"1")
+    node.submit(writer, b"EVAL", SET, b"1", b"key")
+    node.submit(writer, b"SET", b"other", b"x" * 200)
+    node.replica.begin_input()
+    node.replica.submit_read(reader, resolve([b"GET", b"key"]), [[b"GET", b"key"]])
+    assert reader.replies == []
+    node.turns()
+    assert (writer.replies, reader.replies) == ([b"+OK\r\n"], [])
+    node.end_syncs()
+    assert reader.replies == [b"$3\r\nnew\r\n"]
+
+
+def test_a_transaction_that_only_reads_takes_no_place_in_the_entry() -> None:
+    """A call that waits behind it has the name that replicas give it."""
+    disk = FaultyDisk(SeededChance(1))
+    node = OneVoter(disk)
+    reader, waiting = HandClient(), HandClient()
+    node.submit(reader, b"EVAL", SET, b"1", b"key")
+    transaction = Transaction()
+    for argv in ([b"GET", b"key"], [b"TTL", b"key"]):
+        transaction.commands.append((resolve(argv).handler, argv, False))
+    node.replica.submit_transaction(reader, transaction, [], [b"EXEC"])
+    node.write(waiting, b"BLPOP", b"list", b"0")
+    assert reader.replies == [b"+OK\r\n", b"*2\r\n$3\r\nnew\r\n:-1\r\n"]
+    assert len(waiting.waits) == 1
+    follower = Keyspace(1)
+    for entry in Wal.open(disk.after_kill(), "data", SEGMENT_BYTES).recovered[0].entries:
+        apply_entry(follower, entry)
+    assert follower.digest() == node.replica.keyspace.digest()
+
+
+class Slow(OneVoter):
+    """A script stands still at each look; `between` is called before it goes on."""
+
+    between: Callable[[], None] = staticmethod(lambda: None)
+
+    def is_time_up(self, began_ms: int) -> bool:
+        return True
+
+    def run_steps(self, steps: Steps[None]) -> None:
+        for _ in steps:
+            self.between()
+
+
+@pytest.mark.parametrize(
+    "stands", [b"for _ = 1, 20000 do end", b"redis.call('SORT', KEYS[1], 'LIMIT', 0, 1)"]
+)
+def test_only_the_script_that_stands_still_is_ended(stands: bytes) -> None:
+    """Another one of its batch goes on, and what has not written writes nothing afterwards."""
+    node = Slow(FaultyDisk(SeededChance(1)))
+    client = HandClient()
+    node.write(client, b"RPUSH", b"list", *[b"%d" % number for number in range(60_000)])
+    client.replies.clear()
+    ended = stands + b" redis.call('SET', KEYS[2], 'never')"
+    node.submit(client, b"EVAL", ended, b"2", b"list", b"key")
+
+    def end_once() -> None:
+        node.replica.end_script()
+        node.between = lambda: None
+
+    node.between = end_once
+    node.submit(
+        client, b"EVAL", b"redis.call('SET', KEYS[1], 1) for _ = 1, 20000 do end", b"1", b"a"
+    )
+    node.write(client, b"EXISTS", b"key", b"a")
+    killed, *others = client.replies
+    assert b"Script killed by user" in killed
+    assert others == [b"$-1\r\n", b":1\r\n"]
+
+
+def test_who_is_told_that_a_script_takes_long_is_answered_in_order() -> None:
+    node = Slow(FaultyDisk(SeededChance(1)))
+    node.replica.busy_after_ms = 50
+    writer, other = HandClient(), HandClient()
+
+    def wait_once() -> None:
+        node.between = lambda: None
+        node.submit(other, b"SET", b"key", b"1")
+        node.replica.answer(other, b"echo")
+        node.submit(other, b"SET", b"key", b"2")
+        node.tick()
+
+    node.between = wait_once
+    node.write(writer, b"EVAL", b"for _ = 1, 20000 do end", b"0")
+    first, second, third = other.replies
+    assert (first[:6], second, third[:6]) == (b"-BUSY ", b"$4\r\necho\r\n", b"-BUSY ")
+
+
+class Telling(OneVoter):
+    """Keeps what the leader tells of a follower's batches."""
+
+    def __init__(self, disk: FaultyDisk, follower: int) -> None:
+        self.told: list[int] = []
+        super().__init__(disk, follower)
+
+    def send(self, message: Any) -> None:
+        if isinstance(message, ForwardAnswer):
+            self.told.append(message.said)
+
+
+def test_a_follower_hears_of_its_scripts_run_only_when_it_begins() -> None:
+    """If the leader is lost before that, the next one runs them."""
+    node = Telling(FaultyDisk(SeededChance(1)), follower=2)
+    node.replica.forward_as(1)
+    term, last = node.replica.raft.term, node.replica.raft.last_index
+    script = [b"EVAL", SET, b"1", b"key"]
+    items = encode_items([(HandClient(), resolve(script).handler, [script], 0, COMPOSED, NODE)])
+    node.replica.take_forward(Forward(2, 1, term, 1, 1, True, items))
+    node.turns()
+    assert node.told == []  # an entry before it is not committed
+    node.replica.step(Message(APPEND_REPLY, 2, 1, term, index=last))
+    node.turns()
+    assert node.told == [BEGUN, ENDED]

@@ -1,0 +1,1 @@
+"""Checkers of the histories that simulated clients record."""

@@ -1,0 +1,203 @@
+"""What scripts do to the keys of one slot, as values: users' histories have to fit this.
+
+A step is (name, argument, whether a script does it); an operation takes some, at once.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from itertools import combinations
+from typing import Any
+
+from respkv.scripts.lua_state import KILLED
+from tests.simulation.checkers.linearizability import ANONYMOUS, Loses, Operation
+
+State = Any  # of one slot's keys; None: they are not there
+Step = tuple[str, Any, bool]
+
+COUNT_MAX = 20  # beyond, the script of a counter refuses
+AMOUNT_MAX = 3  # that a script counts on by, as chance has it
+MANY_CALLS = 6  # of redis.call, by one script
+
+UNSEEN = object()  # the reply to a step of unknown outcome
+
+# What becomes of a script that the node does not know, that gets no memory, or that somebody ends
+# before it writes: it does nothing.
+WITHOUT_EFFECT = (b"NOSCRIPT", b"OOM", KILLED)
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """An error reply; where one is expected, what it begins with."""
+
+    text: bytes
+
+
+Outcomes = list[tuple[State, Any]]  # of one step: states it may lead to, and the replies then
+
+
+def _acquire(holder: State, token: bytes) -> Outcomes:
+    return [(token, b"OK") if holder is None else (holder, None)]
+
+
+def _release(holder: State, token: bytes) -> Outcomes:
+    return [(None, 1) if holder == token else (holder, 0)]
+
+
+def _read(state: State, _: None) -> Outcomes:
+    return [(state, state)]
+
+
+def _count_up(count: State, amount: int) -> Outcomes:
+    total = (count or 0) + amount
+    return [(total, total) if total <= COUNT_MAX else (count, -1)]
+
+
+def _count_on(count: State, _: None) -> Outcomes:
+    totals = [(amount, (count or 0) + amount) for amount in range(1, AMOUNT_MAX + 1)]
+    return [(total, [amount, total]) for amount, total in totals]
+
+
+def _count_many(count: State, _: None) -> Outcomes:
+    total = (count or 0) + MANY_CALLS
+    return [(total, total)]
+
+
+def _increment(count: State, _: None) -> Outcomes:
+    return [((count or 0) + 1, (count or 0) + 1)]
+
+
+def _forget(count: State, _: None) -> Outcomes:
+    return [(None, int(count is not None))]
+
+
+def _read_count(count: State, _: None) -> Outcomes:
+    return [(count, None if count is None else b"%d" % count)]
+
+
+def _deposit(accounts: State, amount: int) -> Outcomes:
+    one, other = accounts or (0, 0)
+    return [((one + amount, other), one + amount)]
+
+
+def _move(accounts: State, most: int) -> Outcomes:
+    one, other = accounts or (0, 0)
+    amounts = range(min(1, one), min(most, one) + 1)
+    after = [(one - amount, other + amount) for amount in amounts]
+    return [(balances, list(balances)) for balances in after]
+
+
+def _read_accounts(accounts: State, _: None) -> Outcomes:
+    return [(accounts, list(accounts or (0, 0)))]
+
+
+def _write(_: State, value: bytes) -> Outcomes:
+    return [(value, value)]
+
+
+def _write_and_fail(_: State, value: bytes) -> Outcomes:
+    return [(value, Failure(b"WRONGTYPE"))]
+
+
+def _push(elements: State, element: bytes) -> Outcomes:
+    elements = elements or ()
+    sides = ((b"L", (element, *elements)), (b"R", (*elements, element)))
+    return [(after, [side, len(after)]) for side, after in sides]
+
+
+def _take(elements: State, _: None) -> Outcomes:
+    if not elements:
+        return [((), None)]
+    return [(elements[1:], elements[0]), (elements[:-1], elements[-1])]
+
+
+def _read_elements(elements: State, _: None) -> Outcomes:
+    return [(elements, list(elements or ()))]
+
+
+EFFECTS: dict[str, Callable[[State, Any], Outcomes]] = {
+    "acquire": _acquire,
+    "release": _release,
+    "read": _read,
+    "count up": _count_up,
+    "count on": _count_on,
+    "count many": _count_many,
+    "increment": _increment,
+    "forget": _forget,
+    "read count": _read_count,
+    "deposit": _deposit,
+    "move": _move,
+    "read accounts": _read_accounts,
+    "write": _write,
+    "write and fail": _write_and_fail,
+    "push": _push,
+    "take": _take,
+    "read elements": _read_elements,
+}
+
+
+def with_anonymous_tokens(history: list[Operation]) -> list[Operation]:
+    """Give what unknown operations write, and nobody ever saw, one common token: it is all alike."""
+    seen: set[bytes] = set()
+    for operation in history:
+        for reply in operation.result or ():
+            seen.update(reply if isinstance(reply, list) else [reply])
+    return [one if one.known else _anonymous(one, seen) for one in history]
+
+
+def _anonymous(operation: Operation, seen: set[bytes]) -> Operation:
+    steps = tuple(
+        (name, argument if argument in seen or argument is None else ANONYMOUS, by_script)
+        for name, argument, by_script in operation.argument
+    )
+    return Operation(operation.name, steps, operation.invoked)
+
+
+def losing_elements(history: list[Operation]) -> Loses:
+    """Return whether a list can no longer become what was read of it, last at the history's end.
+
+    Each element is pushed once: it does not come back, and never changes places with another.
+    """
+    at_end = history[-1].result[0]
+    in_order: set[tuple[bytes, bytes]] = set()
+    for operation in history:
+        for one, reply in zip(operation.argument, operation.result or (), strict=False):
+            if one[0] == "read elements" and isinstance(reply, list):
+                in_order.update(combinations(reply, 2))
+
+    def loses(before: State, after: State, _: int) -> bool:
+        if any([each in at_end and each not in after for each in before or ()]):
+            return True
+        return not in_order.isdisjoint(combinations(reversed(after or ()), 2))
+
+    return loses
+
+
+def step(state: State, operation: Operation) -> list[State]:
+    """Return the states an operation may lead to; none when its replies do not fit."""
+    steps: tuple[Step, ...] = operation.argument
+    replies = operation.result if operation.known else [UNSEEN] * len(steps)
+    if len(replies) != len(steps):
+        return []
+    states = [state]
+    for one, reply in zip(steps, replies, strict=True):
+        states = [
+            *dict.fromkeys([after for before in states for after in _after(before, one, reply)])
+        ]
+    return states
+
+
+def _after(state: State, step: Step, reply: Any) -> list[State]:
+    """Return what one step may lead to; what a script chose is taken from its reply."""
+    name, argument, by_script = step
+    if isinstance(reply, Failure) and reply.text.startswith(WITHOUT_EFFECT):
+        return [state]
+    outcomes = EFFECTS[name](state, argument)
+    if reply is UNSEEN:
+        return [*([state] if by_script else []), *[after for after, _ in outcomes]]
+    return [after for after, expected in outcomes if _fits(reply, expected)]
+
+
+def _fits(reply: Any, expected: Any) -> bool:
+    if isinstance(expected, Failure):
+        return isinstance(reply, Failure) and reply.text.startswith(expected.text)
+    return bool(reply == expected)

@@ -1,0 +1,1 @@
+"""The simulated cluster: nodes, connections, faults and invariants."""

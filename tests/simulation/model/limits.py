@@ -1,0 +1,29 @@
+"""Product limits made small, so that a run of a minute meets them."""
+
+from respkv.consensus import raft
+from respkv.replica.core import execution, writes
+from respkv.replica.protocol import snapshot_transfer
+from respkv.scripts import lua_state
+
+APPEND_ENTRIES = raft.APPEND_ENTRIES_MAX
+SNAPSHOT_CHUNK_BYTES = snapshot_transfer.CHUNK_BYTES
+ENTRY_BYTES = writes.ENTRY_BYTES_MAX
+READ_LOOKS = lua_state.READ_LOOKS_MAX
+
+
+class Limits:
+    """Whatever a profile does not set has the product's own value."""
+
+    def __init__(self) -> None:
+        self.append_entries = APPEND_ENTRIES
+        self.snapshot_chunk_bytes = SNAPSHOT_CHUNK_BYTES
+        self.entry_bytes = ENTRY_BYTES
+        self.read_looks = READ_LOOKS  # of a script that reads; a longer one is interrupted
+
+    def apply(self) -> None:
+        """Set them for this process, which runs one seed at a time."""
+        vars(raft)["APPEND_ENTRIES_MAX"] = self.append_entries
+        vars(snapshot_transfer)["CHUNK_BYTES"] = self.snapshot_chunk_bytes
+        for module in (writes, execution):
+            vars(module)["ENTRY_BYTES_MAX"] = self.entry_bytes
+        vars(lua_state)["READ_LOOKS_MAX"] = self.read_looks

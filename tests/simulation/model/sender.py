@@ -1,0 +1,96 @@
+"""A simple client of a simulated cluster, for simulations that check its replies themselves."""
+
+from typing import Any
+
+from respkv.errors import CommandError
+from respkv.simulation.host import PORT_BASE
+from respkv.simulation.world import MILLISECOND, SECOND
+from tests.simulation.model.cluster import Cluster
+from tests.simulation.model.connection import SimulatedConnection
+
+PATIENCE = 5 * SECOND  # ACL SETUSER waits twice for a node that is silent
+
+
+class Sender:
+    """Sends one command at a time, as a `User` of `Cluster` does, and goes to another node if told."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.world = cluster.world
+        self.connection: SimulatedConnection | None = None
+        self.stopped = False
+        self.waits = False
+        self._node_id = 0
+        self._sent = 0
+
+    def start(self) -> None:
+        """Begin."""
+        self.soon()
+
+    def soon(self) -> None:
+        """Send the next command in a while."""
+        self.world.after(self.world.between(1, 60) * MILLISECOND, self._next)
+
+    def _next(self) -> None:
+        if self.stopped or self.waits:
+            return
+        connection = self.connection
+        if connection is None or not connection.open:
+            node = self.cluster.nodes[self._node_id or self.world.between(1, self.cluster.size)]
+            self._node_id = 0
+            if not node.booted:
+                self.soon()
+                return
+            connection = self.connection = SimulatedConnection(self, node)  # type: ignore[arg-type]
+            self.opened()
+        self.waits = True
+        self._sent = sent = self._sent + 1
+        argv = self.request()
+
+        def arrive() -> None:
+            if connection.open and connection.node.booted:
+                connection.node.handle(lambda: submit(connection))
+            else:
+                connection.break_off()
+
+        def submit(connection: SimulatedConnection) -> None:
+            connection.command(0, *argv)
+            connection.end_of_input()
+
+        def impatient() -> None:
+            if self.waits and sent == self._sent:
+                connection.break_off()
+
+        self.world.after(self.world.between(100, MILLISECOND), arrive)
+        self.world.after(PATIENCE, impatient)
+
+    def take(self, connection: SimulatedConnection, values: list[Any]) -> None:
+        """A reply has come."""
+        if connection is not self.connection or not values:
+            return
+        self.waits = False
+        self.answered(values[0])
+        if isinstance(values[0], CommandError) and values[0].text.startswith(b"MOVED"):
+            self._node_id = int(values[0].text.rpartition(b":")[2]) - PORT_BASE
+            connection.leave()
+            self.connection = None
+        self.soon()
+
+    def lost(self, connection: SimulatedConnection) -> None:
+        """The connection is gone, and with it what would have been answered."""
+        if connection is self.connection:
+            self.connection, self.waits = None, False
+            self.soon()
+
+    def look_again(self, node: object, after_ms: int) -> None:
+        """It has not written anything that it might read."""
+
+    def opened(self) -> None:
+        """A new connection."""
+
+    def request(self) -> list[bytes]:
+        """Return the next command."""
+        raise NotImplementedError
+
+    def answered(self, reply: Any) -> None:
+        """Take its reply."""

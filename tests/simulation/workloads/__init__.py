@@ -1,0 +1,1 @@
+"""Simulated clients and the commands that they send."""

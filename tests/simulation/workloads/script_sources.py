@@ -1,0 +1,124 @@
+"""The scripts that simulated users run, and how they call them.
+
+No two runs of one agree: they write what follows from the clock, from chance, from addresses and from
+what else differs between nodes. Their last argument is how long they take between their calls.
+"""
+
+from hashlib import sha1
+
+from respkv.wire.run import Argv
+from tests.simulation.checkers.scripts import AMOUNT_MAX, COUNT_MAX, MANY_CALLS
+
+REST = b"for _ = 1, ARGV[#ARGV] do end\n"
+# All of one length, whatever it says: else no run of a seed would be like the one before.
+ANYTHING = b"""
+local function anything()
+  local time, numbers, order = redis.call('TIME'), {}, ''
+  for number = 1, 4 do numbers[{}] = number end
+  for _, number in pairs(numbers) do order = order .. number end
+  return string.format(
+    '%09d-%s-%06d-%s-%s-%08d', math.random(1e9) - 1, time[1], time[2], tostring({}):sub(-6), order, gcinfo()
+  )
+end
+"""
+
+RELEASE = b"""
+if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end
+return 0
+"""
+COUNT_UP = b"""
+if tonumber(redis.call('GET', KEYS[1]) or 0) + ARGV[1] > %d then return -1 end
+%breturn redis.call('INCRBY', KEYS[1], ARGV[1])
+""" % (COUNT_MAX, REST)
+COUNT_ON = (
+    b"""
+local n = math.random(%d)
+return {n, redis.call('INCRBY', KEYS[1], n)}
+"""
+    % AMOUNT_MAX
+)
+COUNT_MANY = b"""
+local count
+for _ = 1, %d do
+  count = redis.call('INCR', KEYS[1])
+  %bend
+return count
+""" % (MANY_CALLS, REST)
+MOVE = (
+    b"""
+local n = math.min(math.random(ARGV[1]), redis.call('GET', KEYS[1]) or 0)
+local from = redis.call('DECRBY', KEYS[1], n)
+%breturn {from, redis.call('INCRBY', KEYS[2], n)}
+"""
+    % REST
+)
+READ_ACCOUNTS = (
+    b"""
+local n = redis.call('MGET', KEYS[1], KEYS[2])
+%breturn {tonumber(n[1] or 0), tonumber(n[2] or 0)}
+"""
+    % REST
+)
+WRITE = (
+    ANYTHING
+    + b"""
+redis.call('SADD', KEYS[2], ARGV[1]:sub(2))
+local member, encoding = redis.call('SRANDMEMBER', KEYS[2]), redis.call('OBJECT', 'ENCODING', KEYS[2])
+if redis.call('SCARD', KEYS[2]) > 4 then redis.call('SPOP', KEYS[2]) end
+%blocal value = table.concat({ARGV[1], anything(), member, encoding}, ':')
+redis.call('SET', KEYS[1], value)
+return value
+"""
+    % REST
+)
+WRITE_AND_FAIL = (
+    b"""
+redis.call('SET', KEYS[1], ARGV[1])
+%bredis.call('LPUSH', KEYS[1], 'e')
+redis.call('SET', KEYS[1], 'never')
+"""
+    % REST
+)
+PUSH = (
+    b"""
+local side = math.random(2) == 1 and 'L' or 'R'
+%breturn {side, redis.call(side .. 'PUSH', KEYS[1], ARGV[1])}
+"""
+    % REST
+)
+TAKE = b"""
+local taken = redis.call('BLMPOP', 0, 1, KEYS[1], math.random(2) == 1 and 'LEFT' or 'RIGHT')
+return taken and taken[2][1]
+"""
+MARK = (
+    ANYTHING
+    + b"""
+redis.call('SET', KEYS[1], anything())
+%bredis.call('PUBLISH', 'marks', KEYS[1])
+redis.call('APPEND', KEYS[1], '.')
+return redis.call('GET', KEYS[1])
+"""
+    % REST
+)
+TEXTS = (
+    *(RELEASE, COUNT_UP, COUNT_ON, COUNT_MANY, MOVE, READ_ACCOUNTS, WRITE, WRITE_AND_FAIL),
+    *(PUSH, TAKE, MARK),
+)
+
+ECHO = REST + b"return redis.call('ECHO', ARGV[1])"
+CALL = REST + b"return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2, #ARGV - 1))"
+
+
+def name_of(text: bytes) -> bytes:
+    """Return the name EVALSHA knows a script by."""
+    return sha1(text).hexdigest().encode()
+
+
+def eval_of(text: bytes, keys: list[bytes], *arguments: bytes, command: bytes = b"EVAL") -> Argv:
+    """Return the call of a script with its text."""
+    return [command, text, b"%d" % len(keys), *keys, *arguments]
+
+
+def by_name(argv: Argv) -> Argv:
+    """Return the call of the same script by its name."""
+    return [argv[0].replace(b"EVAL", b"EVALSHA"), name_of(argv[1]), *argv[2:]]
