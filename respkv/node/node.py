@@ -38,10 +38,10 @@ from respkv.node.pubsub.keyspace_notifications import Notifications
 from respkv.node.routing.keyless_scripts import KeylessScripts
 from respkv.node.routing.reply_order import Stream
 from respkv.node.routing.router import ClusterRouter
+from respkv.node.runtime.alarms import Alarms
 from respkv.node.runtime.asyncio_runtime import NodeRuntime
 from respkv.node.runtime.loop import Loop, Timer
 from respkv.node.runtime.snapshot_scheduler import Snapshots
-from respkv.node.stats.alarms import Alarms
 from respkv.node.stats.errorstats import error_name
 from respkv.node.stats.monitor import Monitors
 from respkv.node.stats.readiness import Readiness

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.node.stats.alarms import Alarms
+from respkv.node.runtime.alarms import Alarms
 
 ALARM: Final = "snapshot_memory"
 OUT_OF_MEMORY_STATUS: Final = 12  # of the process when an allocation fails: ENOMEM

@@ -12,10 +12,10 @@ from typing import Final
 from respkv.config import Config
 from respkv.log.files import FileSystem
 from respkv.log.script_mark import IN_SNAPSHOT, ScriptMark
+from respkv.node.runtime.alarms import Alarms
 from respkv.node.runtime.asyncio_runtime import NodeRuntime
 from respkv.node.runtime.legacy_script_warning import warn_of_snapshot
 from respkv.node.runtime.snapshot_fallback import SnapshotFallback
-from respkv.node.stats.alarms import Alarms
 from respkv.own_modules import run_module
 from respkv.replica.snapshots.consistency_check import Comparing
 from respkv.replica.snapshots.manager import (

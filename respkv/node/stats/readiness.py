@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Final
 
-from respkv.node.stats.alarms import Alarms
+from respkv.node.runtime.alarms import Alarms
 
 # The values of `not_ready` in INFO; the name of an alarm that blocks serving is one too.
 LOADING: Final = "loading"

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
+from respkv.node.runtime.alarms import Alarms
 from respkv.node.runtime.snapshot_fallback import SnapshotFallback
-from respkv.node.stats.alarms import Alarms
 from respkv.system.cgroup import memory_headroom
 
 DATA = 100 << 20
