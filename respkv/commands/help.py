@@ -1,4 +1,4 @@
-"""HELP of a container command: how to call its subcommands, in Redis' words."""
+"""HELP of a container command: the syntax and purpose of each subcommand."""
 
 from collections.abc import Callable
 from typing import Any
@@ -42,5 +42,5 @@ def help_lines(container: str) -> list[str]:
         f"{container} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
         *HELP[container].strip("\n").splitlines(),
         "HELP",
-        "    Prints this help.",
+        "    Show this list of subcommands.",
     ]

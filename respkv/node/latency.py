@@ -66,20 +66,22 @@ def _age(seconds: int) -> str:
 
 
 def report(latency: Latency, threshold: int) -> str:
-    """Say in words what was slow, and what to do."""
+    """Return the text of LATENCY DOCTOR: the spikes of each event, and where to look next."""
     if not latency.events:
         if threshold:
-            return f"Nothing has taken {threshold} ms or more since this server began to watch.\n"
+            return f"No latency spikes are recorded. The threshold is {threshold} ms.\n"
         return (
-            "Nothing is watched. CONFIG SET latency-monitor-threshold 100 notes what takes 100 ms or "
-            "more.\n"
+            "Latency monitoring is off. To record commands that take 100 ms or more, run "
+            "CONFIG SET latency-monitor-threshold 100.\n"
         )
     lines = []
     for name, event in latency.events.items():
         lengths = [length for _, length in event.samples]
         lines.append(
-            f"{name}: {len(lengths)} times, {sum(lengths) // len(lengths)} ms on average, "
-            f"{event.longest} ms at most."
+            f"{name}: samples {len(lengths)}, mean {sum(lengths) // len(lengths)} ms, "
+            f"maximum {event.longest} ms."
         )
-    lines.append("SLOWLOG GET shows which commands took long, and LATENCY GRAPH when.")
+    lines.append(
+        "Use SLOWLOG GET to find the slow commands, and LATENCY GRAPH to see when they ran."
+    )
     return "\n".join([*lines, ""])

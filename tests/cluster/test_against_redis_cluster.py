@@ -6,6 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.cluster.views import same_view, serve_view, set_node_timeout, three_redis_servers
+from tests.commands.prose import without_prose
 from tests.commands.reference import ClusterReference, Server, split
 from tests.patience import wait_until
 
@@ -154,7 +155,7 @@ def test_links_have_the_same_fields(resp: int, both: Both) -> None:
 )  # fmt: skip
 @pytest.mark.parametrize("resp", [2, 3])
 def test_words(line: str, resp: int, both: Both) -> None:
-    theirs, ours = (server.call(split(line), resp) for server in both)
+    theirs, ours = (without_prose(server.call(split(line), resp)) for server in both)
     assert ours == theirs
 
 
@@ -199,7 +200,7 @@ NAMES = """slots shards nodes info links myid replicas slaves count-failure-repo
 def test_commands_are_described_as_redis_describes_them(name: str, resp: int, both: Both) -> None:
     for subcommand in ("INFO", "DOCS"):
         argv = split(f"COMMAND {subcommand} {name}")
-        theirs, ours = (parsed(server.call(argv, resp)) for server in both)
+        theirs, ours = (parsed(without_prose(server.call(argv, resp))) for server in both)
         assert ours == theirs
 
 
@@ -216,7 +217,7 @@ def test_the_container_is_described_as_redis_describes_it(resp: int, both: Both)
     infos = [parsed(server.call(split("COMMAND INFO cluster"), resp)) for server in both]
     theirs, ours = (info[1][0][1][:9] for info in infos)  # type: ignore[index]
     assert ours == theirs
-    docs = [server.call(split("COMMAND DOCS cluster"), resp) for server in both]
+    docs = [without_prose(server.call(split("COMMAND DOCS cluster"), resp)) for server in both]
     theirs, ours = (text.partition(b"subcommands")[0] for text in docs)
     assert ours == theirs
 

@@ -1,7 +1,7 @@
 """Commands run on a real redis-server and on ours, and their replies compared.
 
 A case is a few lines of commands in shell quoting. Replies are compared byte for byte; of commands
-whose order Redis does not promise, sorted.
+whose order Redis does not promise, sorted. Documentation is compared by structure, not by wording.
 """
 
 import os
@@ -13,6 +13,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from tests.commands.prose import without_prose
 from tests.commands.reference import Argv, Ours, Reference, Served, split
 
 EXAMPLES: Final = int(os.environ.get("RESPKV_EXAMPLES", "40"))
@@ -105,7 +106,7 @@ def _run_in_transaction(sequence: list[Argv], reference: Reference, served: Serv
         for argv in sequence:
             server.call(argv)  # what is refused here breaks the transaction on both sides
         replies.append(server.call([b"EXEC"]))
-    expected, reply = parse(replies[0]), parse(replies[1])
+    expected, reply = (parse(without_prose(reply)) for reply in replies)
     if isinstance(expected, list) and isinstance(reply, list):
         assert len(reply) == len(expected) == len(sequence)
         for argv, one, other in zip(sequence, reply, expected, strict=True):
@@ -118,7 +119,7 @@ def comparable(argv: Argv, reply: bytes, resp: int) -> Parsed:
     """Return the reply in a form that is equal for equal meaning."""
     if argv[:2] == [b"FUNCTION", b"RESTORE"]:  # of several that exist, Redis names any
         reply = re.sub(rb"^(-ERR (?:Library|Function)) \w+ already", rb"\1 already", reply)
-    return sort_elements(argv, parse(reply), resp)
+    return sort_elements(argv, parse(without_prose(reply)), resp)
 
 
 def sort_elements(argv: Argv, reply: Parsed, resp: int) -> Parsed:

@@ -8,6 +8,7 @@ when first named.
 import re
 from collections.abc import Iterator
 
+from tests.commands.prose import without_prose
 from tests.commands.reference import RawConnection, Server, split
 
 _LINE = re.compile(r"\s*([abc])(:|>>|>|<)\s?(.*)")
@@ -25,6 +26,7 @@ _OWN = [
 
 def shown(reply: bytes) -> bytes:
     """Return a reply without what may differ."""
+    reply = without_prose(reply)
     for pattern, replacement in _OWN:
         reply = pattern.sub(replacement, reply)
     if b"SIZE\r\n" in reply[:8]:  # of clients, in no order that is promised

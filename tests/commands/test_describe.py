@@ -1,23 +1,39 @@
-"""COMMAND and its subcommands describe our commands exactly as redis-server describes its own."""
+"""COMMAND and HELP replies have the structure of redis-server's, and prose of their own."""
+
+import re
+from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 
 from respkv.commands import describe
+from respkv.commands.help import help_lines
 from respkv.commands.table import keys_of, resolve
 from respkv.commands.texts import TEXTS
 from respkv.commands.texts.help import HELP
 from respkv.errors import CommandError
 from respkv.wire.reply import encode
 from tests.command_table import BEGIN, END, PAGE, table
-from tests.commands.reference import Reference, split
+from tests.commands.prose import prose_of, without_prose
+from tests.commands.reference import ClusterReference, Reference, split
 from tests.generated import between
 
 NAMES = [command.display_name.encode() for command in describe.commands()]
-# Where a promise of Redis' text would not be true of us: which thread frees memory, and when.
-OWN_WORDS = {b"unlink", b"flushall", b"flushdb"}
 CONTAINERS = {
     command.display_name.encode() for command in describe.commands() if command.subcommands
 }
+# A bare formula or command name has no wording to borrow.
+NOT_PROSE = re.compile(r"O\(1\)|`[A-Z ]+`")
+BORROWED_WORDS = 8  # so many consecutive words in common are no coincidence
+
+
+@pytest.fixture(scope="module")
+def cluster_reference(
+    tmp_path_factory: pytest.TempPathFactory, redis_programs: None
+) -> Iterator[Reference]:
+    """A redis-server in cluster mode, where every container command answers HELP."""
+    with closing(ClusterReference(tmp_path_factory.mktemp("redis"))) as server:
+        yield server
 
 
 def test_every_command_has_a_text_and_every_text_a_command() -> None:
@@ -34,21 +50,62 @@ def test_every_command_has_a_text_and_every_text_a_command() -> None:
 @pytest.mark.parametrize("name", [name for name in NAMES if name not in CONTAINERS])
 def test_command_info(name: bytes, resp: int, reference: Reference) -> None:
     expected = reference.call([b"COMMAND", b"INFO", name], resp)
-    assert encode(describe.info_reply([name]), resp) == expected
+    assert without_prose(encode(describe.info_reply([name]), resp)) == without_prose(expected)
 
 
 @pytest.mark.parametrize("resp", [2, 3])
-@pytest.mark.parametrize("name", [name for name in NAMES if name not in OWN_WORDS | CONTAINERS])
+@pytest.mark.parametrize("name", [name for name in NAMES if name not in CONTAINERS])
 def test_command_docs(name: bytes, resp: int, reference: Reference) -> None:
     expected = reference.call([b"COMMAND", b"DOCS", name], resp)
-    assert encode(describe.docs_reply([name]), resp) == expected
+    assert without_prose(encode(describe.docs_reply([name]), resp)) == without_prose(expected)
 
 
 @pytest.mark.parametrize("subcommand", [b"encoding", b"freq", b"idletime", b"refcount", b"help"])
 def test_subcommands(subcommand: bytes, reference: Reference) -> None:
     name = b"object|" + subcommand
     assert encode(describe.info_reply([name]), 3) == reference.call([b"COMMAND", b"INFO", name], 3)
-    assert encode(describe.docs_reply([name]), 3) == reference.call([b"COMMAND", b"DOCS", name], 3)
+    expected = reference.call([b"COMMAND", b"DOCS", name], 3)
+    assert without_prose(encode(describe.docs_reply([name]), 3)) == without_prose(expected)
+
+
+@pytest.mark.parametrize("name", sorted(HELP.keys() - {"DEBUG"}))  # DEBUG has fewer subcommands
+def test_help_has_the_syntax_lines_of_redis(name: str, cluster_reference: Reference) -> None:
+    expected = cluster_reference.call([name.encode(), b"HELP"])
+    assert without_prose(encode(help_lines(name), 2)) == without_prose(expected)
+
+
+def test_no_prose_is_borrowed_from_redis(cluster_reference: Reference) -> None:
+    calls = [[b"COMMAND", b"DOCS"], [b"COMMAND"], *[[name.encode(), b"HELP"] for name in HELP]]
+    replies = [describe.docs_reply([]), describe.info_reply(None), *map(help_lines, HELP)]
+    theirs = [text for argv in calls for text in prose_of(cluster_reference.call(argv))]
+    ours = [text for reply in replies for text in prose_of(encode(reply, 2))]
+    assert min(len(ours), len(theirs)) > 900  # most commands have a summary and a complexity
+    known = {phrase for text in theirs for phrase in _phrases(text)}
+    borrowed = [text for text in ours if _phrases(text) & known and not NOT_PROSE.fullmatch(text)]
+    assert borrowed == []
+
+
+def _phrases(text: str) -> set[tuple[str, ...]]:
+    """Return the text, its sentences and its runs of words, ignoring case and punctuation."""
+    words, *sentences = [
+        tuple(re.findall(r"\w+", part.lower())) for part in (text, *text.split(". "))
+    ]
+    runs = [words[at : at + BORROWED_WORDS] for at in range(len(words) - BORROWED_WORDS + 1)]
+    return {words, *sentences, *runs}
+
+
+def test_masking_hides_the_prose_and_nothing_else() -> None:
+    docs = encode(describe.docs_reply([b"set"]), 3)
+    text = TEXTS["string"]["SET"]
+    assert prose_of(docs) == [text.summary, text.complexity, *[note for _, note in text.history]]
+    assert set(prose_of(without_prose(docs))) == {"PROSE"}
+    for version, _ in text.history:
+        assert b"\r\n%b\r\n$5\r\nPROSE" % version.encode() in without_prose(docs)
+    assert without_prose(docs).partition(b"arguments")[2] == docs.partition(b"arguments")[2]
+    heading = help_lines("SLOWLOG")[0]
+    masked = [heading, "GET [<count>]", "    PROSE", "LEN", "    PROSE", "RESET", "    PROSE"]
+    expected = encode([*masked, "HELP", "    PROSE"], 2)
+    assert without_prose(encode(help_lines("SLOWLOG"), 2)) == expected
 
 
 def test_a_container_lists_its_subcommands(reference: Reference) -> None:

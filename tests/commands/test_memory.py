@@ -1,14 +1,12 @@
 """MEMORY against redis-server: its replies where they are fixed, and estimates that add up."""
 
-import contextlib
-from pathlib import Path
-
 import pytest
 
 import respkv.node.commands  # noqa: F401 - declares MEMORY
 from respkv.commands import describe
 from respkv.wire.reply import encode
 from tests.commands.comparing import parse, replies_test
+from tests.commands.prose import without_prose
 from tests.commands.reference import Reference, Served, split
 
 CASES = {
@@ -36,14 +34,26 @@ test_replies_are_those_of_redis = replies_test(CASES)
 @pytest.mark.parametrize("resp", [2, 3])
 @pytest.mark.parametrize("line", OF_THE_NODE)
 def test_replies_of_the_node(line: str, resp: int, reference: Reference, served: Served) -> None:
-    assert served.call(split(line), resp) == reference.call(split(line), resp)
+    ours, theirs = (without_prose(server.call(split(line), resp)) for server in (served, reference))
+    assert ours == theirs
 
 
-@pytest.mark.reference
-def test_the_doctor_of_an_empty_server(tmp_path: Path, served: Served) -> None:
-    """Of a redis-server of its own: the other one remembers what other tests have put into it."""
-    with contextlib.closing(Reference(tmp_path)) as empty:
-        assert served.call([b"MEMORY", b"DOCTOR"]) == empty.call([b"MEMORY", b"DOCTOR"])
+@pytest.mark.parametrize("resp", [2, 3])
+def test_the_doctor_replies_with_the_type_that_redis_uses(
+    resp: int, reference: Reference, served: Served
+) -> None:
+    argv = split("MEMORY DOCTOR")
+    assert served.call(argv, resp)[:1] == reference.call(argv, resp)[:1]
+
+
+def test_the_doctor_reports_the_limit(served: Served) -> None:
+    assert b"Limit: none." in served.call(split("MEMORY DOCTOR"))
+    served.call(split("CONFIG SET maxmemory 1gb"))
+    try:
+        report = served.call(split("MEMORY DOCTOR"))
+    finally:
+        served.call(split("CONFIG SET maxmemory 0"))
+    assert b"maxmemory is 1073741824 bytes of data, with policy noeviction." in report
 
 
 @pytest.mark.parametrize("name", ["usage", "doctor", "stats", "malloc-stats", "purge", "help"])
@@ -53,7 +63,8 @@ def test_descriptions(name: str, reference: Reference) -> None:
         (b"INFO", describe.info_reply([full_name])),
         (b"DOCS", describe.docs_reply([full_name])),
     ):
-        assert encode(reply, 3) == reference.call([b"COMMAND", subcommand, full_name], 3)
+        expected = reference.call([b"COMMAND", subcommand, full_name], 3)
+        assert without_prose(encode(reply, 3)) == without_prose(expected)
 
 
 FILLED = {

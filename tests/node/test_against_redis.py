@@ -5,9 +5,11 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import hiredis
 import pytest
 import redis
 
+from tests.commands.prose import without_prose
 from tests.commands.reference import RawConnection, Reference, split
 from tests.conftest import ServerProcess
 
@@ -67,7 +69,7 @@ def play(path: Path, script: str, resp: int) -> list[tuple[str, bytes]]:
                     reply += answer
                     answer = connection.reply()
             else:
-                reply = connection.call(argv)
+                reply = without_prose(connection.call(argv))
             if "CLIENT" in script:
                 reply = re.sub(rb"(?<![$*~>])\b%d\b" % number, b"<ID>", reply)
             replies.append((line, reply))
@@ -100,15 +102,17 @@ def test_the_declarations_say_what_redis_says(sockets: Sockets, name: str) -> No
 
 
 @pytest.mark.parametrize("name", [*CHOSEN, "SHUTDOWN"])
-def test_the_documentation_is_that_of_redis(sockets: Sockets, name: str) -> None:
+def test_the_documentation_has_the_structure_of_redis(sockets: Sockets, name: str) -> None:
     told = [_command_docs(path, name) for path in sockets]
     assert told[1] == told[0]
 
 
 def _command_docs(path: Path, name: str) -> dict[str, object]:
-    with redis.Redis(unix_socket_path=str(path), protocol=3) as client:
-        client.response_callbacks.clear()
-        [docs] = client.execute_command("COMMAND DOCS", name).values()
+    reader = hiredis.Reader()
+    with contextlib.closing(RawConnection(path)) as connection:
+        connection.call([b"HELLO", b"3"])
+        reader.feed(without_prose(connection.call(split(f"COMMAND DOCS {name}"))))
+    [docs] = reader.gets().values()
     subcommands = docs.pop(b"subcommands", {})
     described: dict[str, object] = {"": {field: _plain(value) for field, value in docs.items()}}
     for subcommand, entry in subcommands.items():

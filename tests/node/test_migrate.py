@@ -13,6 +13,7 @@ import respkv.node.commands  # noqa: F401 - declares MIGRATE
 from respkv.commands import describe
 from respkv.errors import CommandError
 from respkv.wire.reply import encode
+from tests.commands.prose import without_prose
 from tests.commands.reference import Reference, split
 from tests.conftest import ServerProcess
 from tests.processes.ports import listening_port
@@ -362,7 +363,8 @@ def test_its_description(redis_server: Reference) -> None:
         (b"INFO", describe.info_reply([b"migrate"])),
         (b"DOCS", describe.docs_reply([b"migrate"])),
     ):
-        assert encode(reply, 3) == redis_server.call([b"COMMAND", subcommand, b"migrate"], 3)
+        expected = redis_server.call([b"COMMAND", subcommand, b"migrate"], 3)
+        assert without_prose(encode(reply, 3)) == without_prose(expected)
 
 
 def test_many_keys_and_a_large_one(source: redis.Redis, reference: redis.Redis) -> None:

@@ -162,7 +162,7 @@ def test_latency_counts_calls_and_keeps_what_was_slow(server: ServerProcess) -> 
         assert f"all time high {longest} ms" in client.execute_command(
             "LATENCY", "GRAPH", "command"
         )
-        assert f"{longest} ms at most" in client.execute_command("LATENCY", "DOCTOR")
+        assert f"maximum {longest} ms" in client.execute_command("LATENCY", "DOCTOR")
         assert client.execute_command("LATENCY", "RESET") == 1
         found = client.info("latencystats")
         assert set(found["latency_percentiles_usec_get"]) == {"p50", "p99", "p99.9"}

@@ -1,6 +1,6 @@
-"""Texts that only COMMAND DOCS, COMMAND INFO and HELP show, one module for each group of commands.
+"""Command documentation for COMMAND DOCS, COMMAND INFO and HELP, one module per command group.
 
-Imported when somebody asks for the first time.
+A server imports this package on first use, since most clients never ask for documentation.
 """
 
 from typing import Final
@@ -25,7 +25,7 @@ from respkv.commands.texts import (
 )
 from respkv.commands.texts.text import Text
 
-# By group, then by name.
+# Indexed by group, then by command name.
 TEXTS: Final[dict[str, dict[str, Text]]] = {
     "bitmap": bitmaps.TEXTS,
     "cluster": cluster.TEXTS,

@@ -1,4 +1,4 @@
-"""Commands on bits of strings."""
+"""Documentation of the bitmap commands."""
 
 from typing import Final
 
@@ -6,50 +6,55 @@ from respkv.commands.texts.text import Text
 
 TEXTS: Final = {
     "BITCOUNT": Text(
-        "Count set bits in a string",
+        "Return how many bits are 1 in a string, or in a range of it",
         since="2.6.0",
-        complexity="O(N)",
+        complexity="O(N) for a range of N bytes",
         syntax="key [index(start:integer end:integer [index_unit(BYTE | BIT)@7.0.0])]",
-        history=(("7.0.0", "Added the `BYTE|BIT` option."),),
+        history=(
+            ("7.0.0", "The range can be given in bits (`BIT`) as well as in bytes (`BYTE`)."),
+        ),
     ),
     "BITFIELD": Text(
-        "Perform arbitrary bitfield integer operations on strings",
+        "Read, write and increment integers of up to 64 bits at any bit offset of a string",
         since="3.2.0",
-        complexity="O(1) for each subcommand specified",
+        complexity="O(N) for N operations",
         syntax="key [operation(GET encoding_offset(encoding offset:integer) | "
         "write([OVERFLOW wrap_sat_fail(WRAP | SAT | FAIL)] write_operation(SET "
         "encoding_offset_value(encoding offset:integer value:integer) | INCRBY "
         "encoding_offset_increment(encoding offset:integer increment:integer))))...]",
-        notes=("This command allows both access and modification of the key",),
+        notes=("GET reads the key; SET and INCRBY also write it",),
     ),
     "BITFIELD_RO": Text(
-        "Perform arbitrary bitfield integer operations on strings. Read-only variant of BITFIELD",
+        "Read integers of up to 64 bits at any bit offset of a string",
         since="6.0.0",
-        complexity="O(1) for each subcommand specified",
+        complexity="O(N) for N operations",
         syntax="key [GET encoding_offset(encoding offset:integer)...!]",
     ),
     "BITOP": Text(
-        "Perform bitwise operations between strings",
+        "Store the AND, OR or XOR of strings, or the NOT of one string, in a key",
         since="2.6.0",
-        complexity="O(N)",
+        complexity="O(K*N) for K source keys, the longest of N bytes",
         syntax="operation destkey:key key#1...",
     ),
     "BITPOS": Text(
-        "Find first bit set or clear in a string",
+        "Return the offset of the first 0 or the first 1 in a string, or in a range of it",
         since="2.8.7",
-        complexity="O(N)",
+        complexity="O(N) for N bytes searched",
         syntax="key bit:integer [index(start:integer [end_index(end:integer [index_unit(BYTE | "
         "BIT)@7.0.0])])]",
-        history=(("7.0.0", "Added the `BYTE|BIT` option."),),
+        history=(
+            ("7.0.0", "The range can be given in bits (`BIT`) as well as in bytes (`BYTE`)."),
+        ),
     ),
     "GETBIT": Text(
-        "Returns the bit value at offset in the string value stored at key",
+        "Read one bit of a string; bits past the end are 0",
         since="2.2.0",
         syntax="key offset:integer",
     ),
     "SETBIT": Text(
-        "Sets or clears the bit at offset in the string value stored at key",
+        "Write one bit of a string, padding it with zeros if needed, and return the old bit",
         since="2.2.0",
+        complexity="O(1), but the first in-place write copies a string of up to 1 MiB",
         syntax="key offset:integer value:integer",
     ),
 }

@@ -1,173 +1,181 @@
-"""Commands on a cluster."""
+"""Documentation of the cluster commands."""
 
 from typing import Final
 
-from respkv.commands.texts.text import Text
+from respkv.commands.texts.text import BY_SUBCOMMAND, HELP_SUMMARY, Text
+
+_SLOTS: Final = (
+    "Refused: slots move only with their partition; see `respkv cluster rebalance` and `respkv "
+    "cluster move`"
+)
+_EPOCHS: Final = "Refused: epochs follow the Raft terms, which elections advance"
+_REPLICAS: Final = (
+    "Return an empty list for any known node, because every node is reported as a master"
+)
+_MAP: Final = "Grows with the number of nodes and partitions, not with the data"
+_MEMBERSHIP: Final = "Grows with the amount of data in the replicas that have to move"
 
 TEXTS: Final = {
     "ASKING": Text(
-        "Sent by cluster clients after an -ASK redirect",
+        "Has no effect: a slot never has two owners, so respkv sends no ASK redirects",
         since="3.0.0",
     ),
     "CLUSTER": Text(
-        "A container for cluster commands",
+        "Inspect the cluster, add and remove nodes, and move leadership (cluster mode only)",
         since="3.0.0",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
     ),
     "CLUSTER|ADDSLOTS": Text(
-        "Assign new hash slots to receiving node",
+        _SLOTS,
         since="3.0.0",
-        complexity="O(N) where N is the total number of hash slot arguments",
         syntax="slot:integer...",
     ),
     "CLUSTER|ADDSLOTSRANGE": Text(
-        "Assign new hash slots to receiving node",
+        _SLOTS,
         since="7.0.0",
-        complexity="O(N) where N is the total number of the slots between the start slot and end "
-        "slot arguments.",
         syntax="start-slot_end-slot(start-slot:integer end-slot:integer)...",
     ),
     "CLUSTER|BUMPEPOCH": Text(
-        "Advance the cluster config epoch",
+        _EPOCHS,
         since="3.0.0",
     ),
     "CLUSTER|COUNT-FAILURE-REPORTS": Text(
-        "Return the number of failure reports active for a given node",
+        "Return 1 if the given node is unreachable from this one, otherwise 0",
         since="3.0.0",
-        complexity="O(N) where N is the number of failure reports",
         syntax="node-id",
     ),
     "CLUSTER|COUNTKEYSINSLOT": Text(
-        "Return the number of local keys in the specified hash slot",
+        "Count a slot's keys in this node's replica; 0 if the node has no replica of the slot",
         since="3.0.0",
+        complexity="O(N) for N keys in the slot's partition",
         syntax="slot:integer",
     ),
     "CLUSTER|DELSLOTS": Text(
-        "Set hash slots as unbound in receiving node",
+        _SLOTS,
         since="3.0.0",
-        complexity="O(N) where N is the total number of hash slot arguments",
         syntax="slot:integer...",
     ),
     "CLUSTER|DELSLOTSRANGE": Text(
-        "Set hash slots as unbound in receiving node",
+        _SLOTS,
         since="7.0.0",
-        complexity="O(N) where N is the total number of the slots between the start slot and end "
-        "slot arguments.",
         syntax="start-slot_end-slot(start-slot:integer end-slot:integer)...",
     ),
     "CLUSTER|FAILOVER": Text(
-        "Forces a replica to perform a manual failover of its master.",
+        "Transfer leadership to this node for every partition in which it is a voting follower; "
+        "TAKEOVER is refused",
         since="3.0.0",
+        complexity="O(P) for P partitions",
         syntax="[options(FORCE | TAKEOVER)]",
     ),
     "CLUSTER|FLUSHSLOTS": Text(
-        "Delete a node's own slots information",
+        _SLOTS,
         since="3.0.0",
     ),
     "CLUSTER|FORGET": Text(
-        "Remove a node from the nodes table",
+        "Remove a node from the whole cluster permanently, like `respkv cluster remove`",
         since="3.0.0",
+        complexity=_MEMBERSHIP,
         syntax="node-id",
     ),
     "CLUSTER|GETKEYSINSLOT": Text(
-        "Return local key names in the specified hash slot",
+        "List up to `count` of a slot's keys from this node's replica",
         since="3.0.0",
-        complexity="O(log(N)) where N is the number of requested keys",
+        complexity="O(N) for N keys in the slot's partition",
         syntax="slot:integer count:integer",
     ),
     "CLUSTER|HELP": Text(
-        "Show helpful text about the different subcommands",
+        HELP_SUMMARY,
         since="5.0.0",
     ),
     "CLUSTER|INFO": Text(
-        "Provides info about Redis Cluster node state",
+        "Report whether every slot has a leader, with node, epoch and message counts",
         since="3.0.0",
+        complexity=_MAP,
     ),
     "CLUSTER|KEYSLOT": Text(
-        "Returns the hash slot of the specified key",
+        "Compute the slot that a key name, or its hash tag, maps to",
         since="3.0.0",
-        complexity="O(N) where N is the number of bytes in the key",
+        complexity="O(N) for a name of N bytes",
         syntax="key:string",
     ),
     "CLUSTER|LINKS": Text(
-        "Returns a list of all TCP links to and from peer nodes in cluster",
+        "Describe this node's open peer connections",
         since="7.0.0",
-        complexity="O(N) where N is the total number of Cluster nodes",
+        complexity="O(N) for N connections",
     ),
     "CLUSTER|MEET": Text(
-        "Force a node cluster to handshake with another node",
+        "Add the node that is waiting to join at an address, like `respkv cluster add`",
         since="3.0.0",
+        complexity=_MEMBERSHIP,
         syntax="ip port:integer [cluster_bus_port:integer@4.0.0]",
-        history=(("4.0.0", "Added the optional `cluster_bus_port` argument."),),
+        history=(("4.0.0", "`cluster_bus_port` is accepted; respkv ignores it."),),
     ),
     "CLUSTER|MYID": Text(
-        "Return the node id",
+        "Return this node's permanent ID, 40 hexadecimal digits",
         since="3.0.0",
     ),
     "CLUSTER|NODES": Text(
-        "Get Cluster config for the node",
+        "Describe each node on one line, as the master of the slots that it leads",
         since="3.0.0",
-        complexity="O(N) where N is the total number of Cluster nodes",
+        complexity=_MAP,
     ),
     "CLUSTER|REPLICAS": Text(
-        "List replica nodes of the specified master node",
+        _REPLICAS,
         since="5.0.0",
         syntax="node-id",
     ),
     "CLUSTER|REPLICATE": Text(
-        "Reconfigure a node as a replica of the specified master node",
+        "Refused: replicas are placed per partition, according to cluster-replication-factor",
         since="3.0.0",
         syntax="node-id",
     ),
     "CLUSTER|RESET": Text(
-        "Reset a Redis Cluster node",
+        "Refused: use FLUSHALL to delete the data, or `respkv cluster replace` to replace a node",
         since="3.0.0",
-        complexity="O(N) where N is the number of known nodes. The command may execute a FLUSHALL "
-        "as a side effect.",
         syntax="[hard_soft(HARD | SOFT)]",
     ),
     "CLUSTER|SAVECONFIG": Text(
-        "Forces the node to save cluster state on disk",
+        "Refused: every topology change is on disk before it takes effect",
         since="3.0.0",
     ),
     "CLUSTER|SET-CONFIG-EPOCH": Text(
-        "Set the configuration epoch in a new node",
+        _EPOCHS,
         since="3.0.0",
         syntax="config-epoch:integer",
     ),
     "CLUSTER|SETSLOT": Text(
-        "Bind a hash slot to a specific node",
+        _SLOTS,
         since="3.0.0",
         syntax="slot:integer "
         "subcommand(IMPORTING node-id | MIGRATING node-id | NODE node-id | STABLE)",
     ),
     "CLUSTER|SHARDS": Text(
-        "Get array of cluster slots to node mappings",
+        "Describe each node as one shard, with the slot ranges that it leads",
         since="7.0.0",
-        complexity="O(N) where N is the total number of cluster nodes",
+        complexity=_MAP,
     ),
     "CLUSTER|SLAVES": Text(
-        "List replica nodes of the specified master node",
+        _REPLICAS,
         since="3.0.0",
         syntax="node-id",
         deprecated=("5.0.0", "`CLUSTER REPLICAS`"),
     ),
     "CLUSTER|SLOTS": Text(
-        "Get array of Cluster slot to node mappings",
+        "List the slot ranges, each with the address of its leader",
         since="3.0.0",
-        complexity="O(N) where N is the total number of Cluster nodes",
+        complexity=_MAP,
         history=(
-            ("4.0.0", "Added node IDs."),
-            ("7.0.0", "Added additional networking metadata field."),
+            ("4.0.0", "Each node's entry includes its ID."),
+            ("7.0.0", "Each node's entry ends with a map of its other addresses."),
         ),
         deprecated=("7.0.0", "`CLUSTER SHARDS`"),
     ),
     "READONLY": Text(
-        "Enables read queries for a connection to a cluster replica node",
+        "Allow followers to serve this connection's reads, which may then be stale",
         since="3.0.0",
     ),
     "READWRITE": Text(
-        "Disables read queries for a connection to a cluster replica node",
+        "Undo READONLY, so that this connection's reads are linearizable again",
         since="3.0.0",
     ),
 }

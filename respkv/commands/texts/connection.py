@@ -1,172 +1,180 @@
-"""Commands of a connection."""
+"""Documentation of the commands that manage client connections."""
 
 from typing import Final
 
-from respkv.commands.texts.text import Text
+from respkv.commands.texts.text import BY_SUBCOMMAND, HELP_SUMMARY, Text
 
 TEXTS: Final = {
     "AUTH": Text(
-        "Authenticate to the server",
+        "Log in as the named user, or as `default`",
         since="1.0.0",
-        complexity="O(N) where N is the number of passwords defined for the user",
+        complexity="O(N) for a user with N passwords",
         syntax="[username@6.0.0] password",
-        history=(("6.0.0", "Added ACL style (username and password)."),),
+        history=(("6.0.0", "A user name may precede the password."),),
     ),
     "CLIENT": Text(
-        "A container for client connection commands",
+        "Inspect and control client connections",
         since="2.4.0",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
     ),
     "CLIENT|CACHING": Text(
-        "Instruct the server about tracking or not keys in the next request",
+        "Opt the next command's keys in to tracking (OPTIN mode) or out of it (OPTOUT mode)",
         since="6.0.0",
         syntax="mode(YES | NO)",
     ),
     "CLIENT|GETNAME": Text(
-        "Get the current connection name",
+        "Return this connection's name, or null if it has none",
         since="2.6.9",
     ),
     "CLIENT|GETREDIR": Text(
-        "Get tracking notifications redirection client ID if any",
+        "Return the ID of the client that receives this connection's invalidations; 0 without a "
+        "redirect, -1 without tracking",
         since="6.0.0",
     ),
     "CLIENT|HELP": Text(
-        "Show helpful text about the different subcommands",
+        HELP_SUMMARY,
         since="5.0.0",
     ),
     "CLIENT|ID": Text(
-        "Returns the client ID for the current connection",
+        "Return the number that identifies this connection",
         since="5.0.0",
     ),
     "CLIENT|INFO": Text(
-        "Returns information about the current client connection.",
+        "Return this connection's line of CLIENT LIST",
         since="6.2.0",
     ),
     "CLIENT|KILL": Text(
-        "Kill the connection of a client",
+        "Disconnect the clients that match an address or all of the given filters",
         since="2.4.0",
-        complexity="O(N) where N is the number of client connections",
+        complexity="O(N) for N connected clients",
         syntax="filter(ip:port:string@<2.8.12 | new-format([ID client-id:integer@2.8.12] | "
         "[TYPE normal_master_slave_pubsub(NORMAL | MASTER@3.2.0 | SLAVE | REPLICA@5.0.0 | "
         "PUBSUB)@2.8.12] | [USER username] | [ADDR ip:port:string] | "
         "[LADDR ip:port:string@6.2.0] | [SKIPME yes/no:string])...)",
         history=(
-            ("2.8.12", "Added new filter format."),
-            ("2.8.12", "`ID` option."),
-            ("3.2.0", "Added `master` type in for `TYPE` option."),
+            ("2.8.12", "Filters can be given in place of a single address."),
+            ("2.8.12", "Clients can be selected by `ID`."),
+            ("3.2.0", "`TYPE` accepts `master`, which matches no client of respkv."),
             (
                 "5.0.0",
-                "Replaced `slave` `TYPE` with `replica`. `slave` still supported for backward "
-                "compatibility.",
+                "`TYPE` accepts `replica` as a synonym of `slave`; neither matches a client of "
+                "respkv.",
             ),
-            ("6.2.0", "`LADDR` option."),
+            (
+                "6.2.0",
+                "Clients can be selected by the local address that they connected to (`LADDR`).",
+            ),
         ),
     ),
     "CLIENT|LIST": Text(
-        "Get the list of client connections",
+        "Describe each client on one line; in replicated mode, the clients of all nodes",
         since="2.4.0",
-        complexity="O(N) where N is the number of client connections",
+        complexity="O(N) for N connected clients",
         syntax="[TYPE normal_master_replica_pubsub(NORMAL | MASTER | REPLICA | PUBSUB)@5.0.0] "
         "[ID id(client-id:integer...)@6.2.0]",
         history=(
-            ("2.8.12", "Added unique client `id` field."),
-            ("5.0.0", "Added optional `TYPE` filter."),
-            ("6.0.0", "Added `user` field."),
+            ("2.8.12", "Each line has an `id`."),
+            ("5.0.0", "Clients can be selected by `TYPE`."),
+            ("6.0.0", "Each line has a `user`."),
             (
                 "6.2.0",
-                "Added `argv-mem`, `tot-mem`, `laddr` and `redir` fields and the optional `ID` "
-                "filter.",
+                "Clients can be selected by `ID`. Each line has `laddr` and `redir`, as well as "
+                "`argv-mem` and `tot-mem`, which respkv reports as 0.",
             ),
-            ("7.0.0", "Added `resp`, `multi-mem`, `rbs` and `rbp` fields."),
-            ("7.0.3", "Added `ssub` field."),
+            (
+                "7.0.0",
+                "Each line has `resp`, as well as `multi-mem`, `rbs` and `rbp`, which respkv "
+                "reports as 0.",
+            ),
+            ("7.0.3", "Each line has `ssub`, the number of shard channel subscriptions."),
         ),
     ),
     "CLIENT|NO-EVICT": Text(
-        "Set client eviction mode for the current connection",
+        "Only sets a flag in CLIENT LIST, because respkv never evicts clients",
         since="7.0.0",
         syntax="enabled(ON | OFF)",
     ),
     "CLIENT|NO-TOUCH": Text(
-        "Controls whether commands alter the LRU/LFU of keys",
+        "Has no effect: this connection's commands still count as key accesses",
         since="7.2.0",
         syntax="enabled(ON | OFF)",
     ),
     "CLIENT|PAUSE": Text(
-        "Stop processing commands from clients for some time",
+        "Hold back all commands, or only writes, for a number of milliseconds",
         since="2.9.50",
         syntax="timeout:integer [mode(WRITE | ALL)@6.2.0]",
-        history=(("6.2.0", "`CLIENT PAUSE WRITE` mode added along with the `mode` option."),),
+        history=(("6.2.0", "The pause can be limited to writes (`WRITE`)."),),
     ),
     "CLIENT|REPLY": Text(
-        "Instruct the server whether to reply to commands",
+        "Turn this connection's replies on or off, or suppress the next one",
         since="3.2.0",
         syntax="on_off_skip(ON | OFF | SKIP)",
     ),
     "CLIENT|SETINFO": Text(
-        "Set client or connection specific info",
+        "Record the client library's name or version, for CLIENT LIST",
         since="7.2.0",
         syntax="attr(LIB-NAME libname | LIB-VER libver)",
     ),
     "CLIENT|SETNAME": Text(
-        "Set the current connection name",
+        "Label this connection in CLIENT LIST and the slow log",
         since="2.6.9",
         syntax="connection-name",
     ),
     "CLIENT|TRACKING": Text(
-        "Enable or disable server assisted client side caching support",
+        "Start or stop sending invalidation messages for keys that this client may have cached",
         since="6.0.0",
-        complexity="O(1). Some options may introduce additional complexity.",
+        complexity="Grows with the number of prefixes",
         syntax="status(ON | OFF) [REDIRECT client-id:integer] [PREFIX prefix...!] [BCAST] [OPTIN] "
         "[OPTOUT] [NOLOOP]",
     ),
     "CLIENT|TRACKINGINFO": Text(
-        "Return information about server assisted client side caching for the current connection",
+        "Return this connection's tracking flags, redirect target and prefixes",
         since="6.2.0",
+        complexity="O(N) for N prefixes",
     ),
     "CLIENT|UNBLOCK": Text(
-        "Unblock a client blocked in a blocking command from a different connection",
+        "End another client's blocking command or WAIT, as a timeout or with an error",
         since="5.0.0",
-        complexity="O(log N) where N is the number of client connections",
         syntax="client-id:integer [timeout_error(TIMEOUT | ERROR)]",
     ),
     "CLIENT|UNPAUSE": Text(
-        "Resume processing of clients that were paused",
+        "End a CLIENT PAUSE WRITE before its timeout",
         since="6.2.0",
-        complexity="O(N) Where N is the number of paused clients",
+        complexity="O(N) for N paused clients",
     ),
     "ECHO": Text(
-        "Echo the given string",
+        "Reply with the message unchanged",
         since="1.0.0",
         syntax="message",
     ),
     "HELLO": Text(
-        "Handshake with Redis",
+        "Choose RESP2 or RESP3, optionally log in, and return the server's properties",
         since="6.0.0",
         syntax="[arguments(protover:integer [AUTH username_password(username password)] "
         "[SETNAME clientname])]",
         history=(
             (
                 "6.2.0",
-                "`protover` made optional; when called without arguments the command reports the "
-                "current connection's context.",
+                "Without `protover`, the properties are returned and the protocol stays as it is.",
             ),
         ),
     ),
     "PING": Text(
-        "Ping the server",
+        "Reply with PONG, or with the message if there is one",
         since="1.0.0",
         syntax="[message]",
     ),
     "QUIT": Text(
-        "Close the connection",
+        "Disconnect after all earlier replies have been sent",
         since="1.0.0",
     ),
     "RESET": Text(
-        "Reset the connection",
+        "Put this connection back into the state of a new one",
         since="6.2.0",
+        complexity="O(N) for N subscriptions, watched keys and queued commands",
     ),
     "SELECT": Text(
-        "Change the selected database for the current connection",
+        "Switch this connection to another database; cluster mode has only database 0",
         since="1.0.0",
         syntax="index:integer",
     ),

@@ -1,246 +1,226 @@
-"""Commands on keys of any type."""
+"""Documentation of the commands that work on keys of any type."""
 
 from typing import Final
 
-from respkv.commands.texts.text import Text
+from respkv.commands.texts.text import BY_SUBCOMMAND, HELP_SUMMARY, RESTORE_COMPLEXITY, Text
+
+_DELETE: Final = "O(N) for N keys of any size; large values are freed incrementally afterwards"
+_CONDITIONS: Final = "`NX`, `XX`, `GT` and `LT` make the change depend on the current expiry time."
+_MISSING: Final = "A missing key returns -2, and only a key without expiry returns -1."
+_PATTERNS: Final = (
+    "BY and GET build key names from the sorted elements, so the arguments do not reveal them"
+)
 
 TEXTS: Final = {
     "COPY": Text(
-        "Copy a key",
+        "Duplicate a key's value and expiry time under another name or in another database",
         since="6.2.0",
-        complexity="O(N) worst case for collections, where N is the number of nested items. O(1) "
-        "for string values.",
+        complexity="O(N) for a value of N elements",
         syntax="source:key destination:key#1 [DB destination-db:integer] [REPLACE]",
     ),
     "DEL": Text(
-        "Delete a key",
+        "Remove keys and return how many of them existed",
         since="1.0.0",
-        complexity="O(N) where N is the number of keys that will be removed. When a key to remove "
-        "holds a value other than a string, the individual complexity for this key is O(M) where "
-        "M is the number of elements in the list, set, sorted set or hash. Removing a single key "
-        "that holds a string value is O(1).",
+        complexity=_DELETE,
         syntax="key...",
     ),
     "DUMP": Text(
-        "Return a serialized version of the value stored at the specified key.",
+        "Serialize a key's value in the RDB format that RESTORE reads",
         since="2.6.0",
-        complexity="O(1) to access the key and additional O(N*M) to serialize it, where N is the "
-        "number of Redis objects composing the value and M their average size. For small string "
-        "values the time complexity is thus O(1)+O(1*M) where M is small, so simply O(1).",
+        complexity="O(N) for a value of N bytes",
         syntax="key",
     ),
     "EXISTS": Text(
-        "Determine if a key exists",
+        "Count how many of the named keys exist, including repeated names",
         since="1.0.0",
-        complexity="O(N) where N is the number of keys to check.",
+        complexity="O(N) for N keys",
         syntax="key...",
-        history=(("3.0.3", "Accepts multiple `key` arguments."),),
+        history=(("3.0.3", "Several keys can be checked in one call."),),
     ),
     "EXPIRE": Text(
-        "Set a key's time to live in seconds",
+        "Make a key expire after a number of seconds",
         since="1.0.0",
         syntax="key seconds:integer [condition(NX | XX | GT | LT)@7.0.0]",
-        history=(("7.0.0", "Added options: `NX`, `XX`, `GT` and `LT`."),),
+        history=(("7.0.0", _CONDITIONS),),
     ),
     "EXPIREAT": Text(
-        "Set the expiration for a key as a UNIX timestamp",
+        "Make a key expire at a Unix time in seconds",
         since="1.2.0",
         syntax="key unix-time-seconds:unix-time [condition(NX | XX | GT | LT)@7.0.0]",
-        history=(("7.0.0", "Added options: `NX`, `XX`, `GT` and `LT`."),),
+        history=(("7.0.0", _CONDITIONS),),
     ),
     "EXPIRETIME": Text(
-        "Get the expiration Unix timestamp for a key",
+        "Return when a key expires, as a Unix time in seconds",
         since="7.0.0",
         syntax="key",
     ),
     "KEYS": Text(
-        "Find all keys matching the given pattern",
+        "List the key names that match a glob pattern",
         since="1.0.0",
-        complexity="O(N) with N being the number of keys in the database, under the assumption "
-        "that the key names in the database and the given pattern have limited length.",
+        complexity="O(N) for N keys in the database; a large database is searched incrementally",
         syntax="pattern",
     ),
     "MIGRATE": Text(
-        "Atomically transfer a key from a Redis instance to another one.",
+        "Copy keys to another server, then delete those that did not change during the transfer",
         since="2.6.0",
-        complexity="This command actually executes a DUMP+DEL in the source instance, and a "
-        "RESTORE in the target instance. See the pages of these commands for time complexity. "
-        "Also an O(N) data transfer between the two instances is performed.",
+        complexity="O(N) for N bytes transferred; other clients are served meanwhile",
         syntax='host port:integer key_or_empty_string(key | ""=empty_string) '
         "destination-db:integer timeout:integer [COPY@3.0.0] [REPLACE@3.0.0] "
         "[authentication([AUTH password@4.0.7] | "
         "[AUTH2 username_password(username password)@6.0.0])] [KEYS key#1...@3.0.6]",
         history=(
-            ("3.0.0", "Added the `COPY` and `REPLACE` options."),
-            ("3.0.6", "Added the `KEYS` option."),
-            ("4.0.7", "Added the `AUTH` option."),
-            ("6.0.0", "Added the `AUTH2` option."),
+            ("3.0.0", "`COPY` keeps the local keys, and `REPLACE` overwrites keys on the target."),
+            ("3.0.6", "`KEYS` transfers several keys in one call."),
+            ("4.0.7", "`AUTH` logs in to the target with a password."),
+            ("6.0.0", "`AUTH2` logs in to the target with a user name and a password."),
         ),
     ),
     "MOVE": Text(
-        "Move a key to another database",
+        "Transfer a key to a database that does not have it yet; refused in cluster mode",
         since="1.0.0",
         syntax="key db:integer",
     ),
     "OBJECT": Text(
-        "A container for object introspection commands",
+        "Report a key's encoding and access statistics",
         since="2.2.3",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
     ),
     "OBJECT|ENCODING": Text(
-        "Inspect the internal encoding of a Redis object",
+        "Name the encoding that Redis would use for a value; respkv's own storage differs",
         since="2.2.3",
         syntax="key",
     ),
     "OBJECT|FREQ": Text(
-        "Get the logarithmic access frequency counter of a Redis object",
+        "Return this node's LFU counter for a key; requires an LFU eviction policy",
         since="4.0.0",
         syntax="key",
     ),
     "OBJECT|HELP": Text(
-        "Show helpful text about the different subcommands",
+        HELP_SUMMARY,
         since="6.2.0",
     ),
     "OBJECT|IDLETIME": Text(
-        "Get the time since a Redis object was last accessed",
+        "Return the seconds since this node saw a key accessed; refused under an LFU eviction "
+        "policy",
         since="2.2.3",
         syntax="key",
     ),
     "OBJECT|REFCOUNT": Text(
-        "Get the number of references to the value of the key",
+        "Return the reference count that Redis would report: 2147483647 for the integers 0 to "
+        "9999, otherwise 1",
         since="2.2.3",
         syntax="key",
     ),
     "PERSIST": Text(
-        "Remove the expiration from a key",
+        "Cancel a key's expiry",
         since="2.2.0",
         syntax="key",
     ),
     "PEXPIRE": Text(
-        "Set a key's time to live in milliseconds",
+        "Make a key expire after a number of milliseconds",
         since="2.6.0",
         syntax="key milliseconds:integer [condition(NX | XX | GT | LT)@7.0.0]",
-        history=(("7.0.0", "Added options: `NX`, `XX`, `GT` and `LT`."),),
+        history=(("7.0.0", _CONDITIONS),),
     ),
     "PEXPIREAT": Text(
-        "Set the expiration for a key as a UNIX timestamp specified in milliseconds",
+        "Make a key expire at a Unix time in milliseconds",
         since="2.6.0",
         syntax="key unix-time-milliseconds:unix-time [condition(NX | XX | GT | LT)@7.0.0]",
-        history=(("7.0.0", "Added options: `NX`, `XX`, `GT` and `LT`."),),
+        history=(("7.0.0", _CONDITIONS),),
     ),
     "PEXPIRETIME": Text(
-        "Get the expiration Unix timestamp for a key in milliseconds",
+        "Return when a key expires, as a Unix time in milliseconds",
         since="7.0.0",
         syntax="key",
     ),
     "PTTL": Text(
-        "Get the time to live for a key in milliseconds",
+        "Return the milliseconds left until a key expires",
         since="2.6.0",
         syntax="key",
-        history=(("2.8.0", "Added the -2 reply."),),
+        history=(("2.8.0", _MISSING),),
     ),
     "RANDOMKEY": Text(
-        "Return a random key from the keyspace",
+        "Pick the name of one key at random",
         since="1.0.0",
+        complexity="O(1), or O(N) if nearly all of the N keys have expired but are not yet removed",
     ),
     "RENAME": Text(
-        "Rename a key",
+        "Give a key a new name, overwriting any key of that name",
         since="1.0.0",
         syntax="key newkey:key#1",
     ),
     "RENAMENX": Text(
-        "Rename a key, only if the new key does not exist",
+        "Give a key a new name, unless that name is taken",
         since="1.0.0",
         syntax="key newkey:key#1",
-        history=(
-            (
-                "3.2.0",
-                "The command no longer returns an error when source and destination names are the "
-                "same.",
-            ),
-        ),
+        history=(("3.2.0", "Renaming a key to its own name returns 0 and is not an error."),),
     ),
     "RESTORE": Text(
-        "Create a key using the provided serialized value, previously obtained using DUMP.",
+        "Rebuild a key from a DUMP payload of respkv or Redis",
         since="2.6.0",
-        complexity="O(1) to create the new key and additional O(N*M) to reconstruct the "
-        "serialized value, where N is the number of Redis objects composing the value and M their "
-        "average size. For small string values the time complexity is thus O(1)+O(1*M) where M is "
-        "small, so simply O(1). However for sorted set values the complexity is O(N*M*log(N)) "
-        "because inserting values into sorted sets is O(log(N)).",
+        complexity=RESTORE_COMPLEXITY,
         syntax="key ttl:integer serialized-value [REPLACE@3.0.0] [ABSTTL@5.0.0] "
         "[IDLETIME seconds:integer@5.0.0] [FREQ frequency:integer@5.0.0]",
         history=(
-            ("3.0.0", "Added the `REPLACE` modifier."),
-            ("5.0.0", "Added the `ABSTTL` modifier."),
-            ("5.0.0", "Added the `IDLETIME` and `FREQ` options."),
+            ("3.0.0", "`REPLACE` overwrites an existing key."),
+            ("5.0.0", "`ABSTTL` makes `ttl` a Unix time in milliseconds."),
+            ("5.0.0", "`IDLETIME` and `FREQ` set the key's eviction statistics."),
         ),
     ),
     "SCAN": Text(
-        "Incrementally iterate the keys space",
+        "Return the next batch of key names, and the cursor to continue from",
         since="2.8.0",
-        complexity="O(1) for every call. O(N) for a complete iteration, including enough command "
-        "calls for the cursor to return back to 0. N is the number of elements inside the "
-        "collection.",
+        complexity="O(COUNT) per call",
         syntax="cursor:integer [MATCH pattern] [COUNT count:integer] [TYPE type@6.0.0]",
-        history=(("6.0.0", "Added the `TYPE` subcommand."),),
+        history=(("6.0.0", "`TYPE` keeps only the keys of one data type."),),
     ),
     "SORT": Text(
-        "Sort the elements in a list, set or sorted set",
+        "Order the elements of a list, set or sorted set, and return or store them",
         since="1.0.0",
-        complexity="O(N+M*log(M)) where N is the number of elements in the list or set to sort, "
-        "and M the number of returned elements. When the elements are not sorted, complexity is "
-        "O(N).",
+        complexity="O(N log N) for N elements; without STORE, a large value is sorted "
+        "incrementally",
         syntax="key [BY pattern#1] [LIMIT offset_count(offset:integer count:integer)] "
         "[GET pattern#1...!] [order(ASC | DESC)] [ALPHA=sorting] [STORE destination:key#2]",
         notes=(
             "",
-            "For the optional BY/GET keyword. It is marked 'unknown' because the key names derive "
-            "from the content of the key we sort",
-            "For the optional STORE keyword. It is marked 'unknown' because the keyword can "
-            "appear anywhere in the argument array",
+            _PATTERNS,
+            "STORE names the destination, at no fixed position among the arguments",
         ),
     ),
     "SORT_RO": Text(
-        "Sort the elements in a list, set or sorted set. Read-only variant of SORT.",
+        "Order the elements of a list, set or sorted set, and return them",
         since="7.0.0",
-        complexity="O(N+M*log(M)) where N is the number of elements in the list or set to sort, "
-        "and M the number of returned elements. When the elements are not sorted, complexity is "
-        "O(N).",
+        complexity="O(N log N) for N elements; a large value is sorted incrementally",
         syntax="key [BY pattern#1] [LIMIT offset_count(offset:integer count:integer)] "
         "[GET pattern#1...!] [order(ASC | DESC)] [ALPHA=sorting]",
-        notes=(
-            "",
-            "For the optional BY/GET keyword. It is marked 'unknown' because the key names derive "
-            "from the content of the key we sort",
-        ),
+        notes=("", _PATTERNS),
     ),
     "TOUCH": Text(
-        "Alters the last access time of a key(s). Returns the number of existing keys specified.",
+        "Mark keys as accessed on this node, and return how many of them exist",
         since="3.2.1",
-        complexity="O(N) where N is the number of keys that will be touched.",
+        complexity="O(N) for N keys",
         syntax="key...",
     ),
     "TTL": Text(
-        "Get the time to live for a key in seconds",
+        "Return the seconds left until a key expires",
         since="1.0.0",
         syntax="key",
-        history=(("2.8.0", "Added the -2 reply."),),
+        history=(("2.8.0", _MISSING),),
     ),
     "TYPE": Text(
-        "Determine the type stored at key",
+        "Name the data type of a key's value, or `none` for a missing key",
         since="1.0.0",
         syntax="key",
     ),
     "UNLINK": Text(
-        "Delete a key (the same as DEL)",
+        "Remove keys exactly as DEL does",
         since="4.0.0",
-        complexity="O(1) for each key removed regardless of its size; memory is freed in slices.",
+        complexity=_DELETE,
         syntax="key...",
     ),
     "WAIT": Text(
-        "Wait for the synchronous replication of all the write commands sent in the context of "
-        "the current connection",
+        "Block until enough other nodes have this connection's writes on disk, and return how "
+        "many do",
         since="3.0.0",
         syntax="numreplicas:integer timeout:integer",
     ),

@@ -1,117 +1,104 @@
-"""Commands on places."""
+"""Documentation of the geospatial commands."""
 
 from typing import Final
 
 from respkv.commands.texts.text import Text
 
+_SEARCH: Final = (
+    "O(log N + M) for N members, M of them in the up to nine geohash cells that cover the area; "
+    "O(R log R) more to sort or store R results"
+)
+_ANY: Final = "`COUNT ... ANY` stops at the first matches instead of finding the nearest."
+_UNITS: Final = "Units are case-insensitive."
+
 TEXTS: Final = {
     "GEOADD": Text(
-        "Add one or more geospatial items in the geospatial index represented using a sorted set",
+        "Store named positions in a sorted set, with their geohashes as scores",
         since="3.2.0",
-        complexity="O(log(N)) for each item added, where N is the number of elements in the "
-        "sorted set.",
+        complexity="O(M log N) to add M members to N",
         syntax="key [condition(NX | XX)@6.2.0] [CH=change@6.2.0] "
         "longitude_latitude_member(longitude:double latitude:double member)...",
-        history=(("6.2.0", "Added the `CH`, `NX` and `XX` options."),),
+        history=(
+            ("6.2.0", "`NX` only adds, `XX` only updates, and `CH` also counts updated members."),
+        ),
     ),
     "GEODIST": Text(
-        "Returns the distance between two members of a geospatial index",
+        "Compute the great-circle distance from one member to another",
         since="3.2.0",
-        complexity="O(log(N))",
         syntax="key member1 member2 [unit(M | KM | FT | MI)]",
     ),
     "GEOHASH": Text(
-        "Returns members of a geospatial index as standard geohash strings",
+        "Encode the positions of members as 11-character geohashes",
         since="3.2.0",
-        complexity="O(log(N)) for each member requested, where N is the number of elements in the "
-        "sorted set.",
+        complexity="O(M) for M members",
         syntax="key member...",
     ),
     "GEOPOS": Text(
-        "Returns longitude and latitude of members of a geospatial index",
+        "Look up the coordinates of members",
         since="3.2.0",
-        complexity="O(N) where N is the number of members requested.",
+        complexity="O(M) for M members",
         syntax="key member...",
     ),
     "GEORADIUS": Text(
-        "Query a sorted set representing a geospatial index to fetch members matching a given "
-        "maximum distance from a point",
+        "Find the members within a radius of a coordinate, and return or store them",
         since="3.2.0",
-        complexity="O(N+log(M)) where N is the number of elements inside the bounding box of the "
-        "circular area delimited by center and radius and M is the number of items inside the "
-        "index.",
+        complexity=_SEARCH,
         syntax="key longitude:double latitude:double radius:double unit(M | KM | FT | MI) "
         "[WITHCOORD] [WITHDIST] [WITHHASH] [count(COUNT count:integer [ANY@6.2.0])] "
         "[order(ASC | DESC)] [STORE key#1] [STOREDIST key#2]",
-        history=(
-            ("6.2.0", "Added the `ANY` option for `COUNT`."),
-            ("7.0.0", "Added support for uppercase unit names."),
-        ),
-        deprecated=("6.2.0", "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument"),
+        history=(("6.2.0", _ANY), ("7.0.0", _UNITS)),
+        deprecated=("6.2.0", "`GEOSEARCH ... BYRADIUS` or `GEOSEARCHSTORE ... BYRADIUS`"),
     ),
     "GEORADIUSBYMEMBER": Text(
-        "Query a sorted set representing a geospatial index to fetch members matching a given "
-        "maximum distance from a member",
+        "Find the members within a radius of another member, and return or store them",
         since="3.2.0",
-        complexity="O(N+log(M)) where N is the number of elements inside the bounding box of the "
-        "circular area delimited by center and radius and M is the number of items inside the "
-        "index.",
+        complexity=_SEARCH,
         syntax="key member radius:double unit(M | KM | FT | MI) [WITHCOORD] [WITHDIST] [WITHHASH] "
         "[count(COUNT count:integer [ANY])] [order(ASC | DESC)] [STORE key#1] [STOREDIST key#2]",
-        history=(("7.0.0", "Added support for uppercase unit names."),),
+        history=(("7.0.0", _UNITS),),
         deprecated=(
             "6.2.0",
-            "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments",
+            "`GEOSEARCH ... FROMMEMBER ... BYRADIUS` or its `GEOSEARCHSTORE` form",
         ),
     ),
     "GEORADIUSBYMEMBER_RO": Text(
-        "A read-only variant for GEORADIUSBYMEMBER",
+        "Return the members within a radius of another member",
         since="3.2.10",
-        complexity="O(N+log(M)) where N is the number of elements inside the bounding box of the "
-        "circular area delimited by center and radius and M is the number of items inside the "
-        "index.",
+        complexity=_SEARCH,
         syntax="key member radius:double unit(M | KM | FT | MI) [WITHCOORD] [WITHDIST] [WITHHASH] "
         "[count(COUNT count:integer [ANY])] [order(ASC | DESC)]",
-        deprecated=("6.2.0", "`GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments"),
+        deprecated=("6.2.0", "`GEOSEARCH ... FROMMEMBER ... BYRADIUS`"),
     ),
     "GEORADIUS_RO": Text(
-        "A read-only variant for GEORADIUS",
+        "Return the members within a radius of a coordinate",
         since="3.2.10",
-        complexity="O(N+log(M)) where N is the number of elements inside the bounding box of the "
-        "circular area delimited by center and radius and M is the number of items inside the "
-        "index.",
+        complexity=_SEARCH,
         syntax="key longitude:double latitude:double radius:double unit(M | KM | FT | MI) "
         "[WITHCOORD] [WITHDIST] [WITHHASH] [count(COUNT count:integer [ANY@6.2.0])] "
         "[order(ASC | DESC)]",
-        history=(("6.2.0", "Added the `ANY` option for `COUNT`."),),
-        deprecated=("6.2.0", "`GEOSEARCH` with the `BYRADIUS` argument"),
+        history=(("6.2.0", _ANY),),
+        deprecated=("6.2.0", "`GEOSEARCH ... BYRADIUS`"),
     ),
     "GEOSEARCH": Text(
-        "Query a sorted set representing a geospatial index to fetch members inside an area of a "
-        "box or a circle.",
+        "Return the members in a circle or rectangle around a coordinate or a member",
         since="6.2.0",
-        complexity="O(N+log(M)) where N is the number of elements in the grid-aligned bounding "
-        "box area around the shape provided as the filter and M is the number of items inside the "
-        "shape",
+        complexity=_SEARCH,
         syntax="key from(FROMMEMBER member | "
         "FROMLONLAT longitude_latitude(longitude:double latitude:double)) "
         "by(circle(BYRADIUS radius:double unit(M | KM | FT | MI)) | "
         "box(BYBOX width:double height:double unit(M | KM | FT | MI))) [order(ASC | DESC)] "
         "[count(COUNT count:integer [ANY])] [WITHCOORD] [WITHDIST] [WITHHASH]",
-        history=(("7.0.0", "Added support for uppercase unit names."),),
+        history=(("7.0.0", _UNITS),),
     ),
     "GEOSEARCHSTORE": Text(
-        "Query a sorted set representing a geospatial index to fetch members inside an area of a "
-        "box or a circle, and store the result in another key.",
+        "Write the result of a GEOSEARCH to a sorted set",
         since="6.2.0",
-        complexity="O(N+log(M)) where N is the number of elements in the grid-aligned bounding "
-        "box area around the shape provided as the filter and M is the number of items inside the "
-        "shape",
+        complexity=_SEARCH,
         syntax="destination:key source:key#1 from(FROMMEMBER member | "
         "FROMLONLAT longitude_latitude(longitude:double latitude:double)) "
         "by(circle(BYRADIUS radius:double unit(M | KM | FT | MI)) | "
         "box(BYBOX width:double height:double unit(M | KM | FT | MI))) [order(ASC | DESC)] "
         "[count(COUNT count:integer [ANY])] [STOREDIST]",
-        history=(("7.0.0", "Added support for uppercase unit names."),),
+        history=(("7.0.0", _UNITS),),
     ),
 }

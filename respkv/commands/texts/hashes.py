@@ -1,103 +1,102 @@
-"""Commands on hashes."""
+"""Documentation of the hash commands."""
 
 from typing import Final
 
 from respkv.commands.texts.text import Text
 
+_ALL: Final = "O(N) for a hash of N fields"
+
 TEXTS: Final = {
     "HDEL": Text(
-        "Delete one or more hash fields",
+        "Remove fields from a hash and return how many of them existed",
         since="2.0.0",
-        complexity="O(N) where N is the number of fields to be removed.",
+        complexity="O(M) for M fields",
         syntax="key field...",
-        history=(("2.4.0", "Accepts multiple `field` arguments."),),
+        history=(("2.4.0", "Several fields can be removed in one call."),),
     ),
     "HEXISTS": Text(
-        "Determine if a hash field exists",
+        "Return 1 if a hash has the field, otherwise 0",
         since="2.0.0",
         syntax="key field",
     ),
     "HGET": Text(
-        "Get the value of a hash field",
+        "Read one field of a hash",
         since="2.0.0",
         syntax="key field",
     ),
     "HGETALL": Text(
-        "Get all the fields and values in a hash",
+        "Read a whole hash as field-value pairs",
         since="2.0.0",
-        complexity="O(N) where N is the size of the hash.",
+        complexity=_ALL,
         syntax="key",
     ),
     "HINCRBY": Text(
-        "Increment the integer value of a hash field by the given number",
+        "Add an integer to a hash field, which counts as 0 if missing",
         since="2.0.0",
         syntax="key field increment:integer",
     ),
     "HINCRBYFLOAT": Text(
-        "Increment the float value of a hash field by the given amount",
+        "Add a floating-point number to a hash field, which counts as 0 if missing",
         since="2.6.0",
         syntax="key field increment:double",
     ),
     "HKEYS": Text(
-        "Get all the fields in a hash",
+        "List a hash's field names",
         since="2.0.0",
-        complexity="O(N) where N is the size of the hash.",
+        complexity=_ALL,
         syntax="key",
     ),
     "HLEN": Text(
-        "Get the number of fields in a hash",
+        "Count a hash's fields",
         since="2.0.0",
         syntax="key",
     ),
     "HMGET": Text(
-        "Get the values of all the given hash fields",
+        "Read several fields of a hash, with null for each missing one",
         since="2.0.0",
-        complexity="O(N) where N is the number of fields being requested.",
+        complexity="O(M) for M fields",
         syntax="key field...",
     ),
     "HMSET": Text(
-        "Set multiple hash fields to multiple values",
+        "Write fields of a hash and reply OK",
         since="2.0.0",
-        complexity="O(N) where N is the number of fields being set.",
+        complexity="O(M) for M fields",
         syntax="key field_value(field value)...",
-        deprecated=("4.0.0", "`HSET` with multiple field-value pairs"),
+        deprecated=("4.0.0", "`HSET`"),
     ),
     "HRANDFIELD": Text(
-        "Get one or multiple random fields from a hash",
+        "Pick fields of a hash at random; a negative count allows repeats",
         since="6.2.0",
-        complexity="O(N) where N is the number of fields returned",
+        complexity="O(M) for M fields picked",
         syntax="key [options(count:integer [WITHVALUES])]",
     ),
     "HSCAN": Text(
-        "Incrementally iterate hash fields and associated values",
+        "Return the next batch of a hash's fields and values, and the cursor to continue from",
         since="2.8.0",
-        complexity="O(1) for every call. O(N) for a complete iteration, including enough command "
-        "calls for the cursor to return back to 0. N is the number of elements inside the "
-        "collection..",
+        complexity="O(COUNT) per call; a small hash is returned in one call",
         syntax="key cursor:integer [MATCH pattern] [COUNT count:integer]",
     ),
     "HSET": Text(
-        "Set the string value of a hash field",
+        "Write fields of a hash and return how many of them are new",
         since="2.0.0",
-        complexity="O(1) for each field/value pair added, so O(N) to add N field/value pairs when "
-        "the command is called with multiple field/value pairs.",
+        complexity="O(M) for M fields",
         syntax="key field_value(field value)...",
-        history=(("4.0.0", "Accepts multiple `field` and `value` arguments."),),
+        history=(("4.0.0", "Several fields can be written in one call."),),
     ),
     "HSETNX": Text(
-        "Set the value of a hash field, only if the field does not exist",
+        "Write a hash field unless it already exists",
         since="2.0.0",
         syntax="key field value",
     ),
     "HSTRLEN": Text(
-        "Get the length of the value of a hash field",
+        "Return the size in bytes of a hash field's value",
         since="3.2.0",
         syntax="key field",
     ),
     "HVALS": Text(
-        "Get all the values in a hash",
+        "List a hash's values without their field names",
         since="2.0.0",
-        complexity="O(N) where N is the size of the hash.",
+        complexity=_ALL,
         syntax="key",
     ),
 }

@@ -1,380 +1,367 @@
-"""What HELP says of the subcommands of a command."""
+"""The body of each container command's HELP reply.
+
+The unindented syntax lines match those of redis-server 7.0.15, except for DEBUG, which has fewer
+subcommands here. The indented descriptions say what respkv does.
+"""
 
 from typing import Final
 
 HELP: Final = {
     "ACL": """
 CAT [<category>]
-    List all commands that belong to <category>, or all command categories
-    when no category is specified.
+    Name the command categories, or the commands in <category>.
 DELUSER <username> [<username> ...]
-    Delete a list of users.
+    Delete users on all nodes and disconnect their clients.
 DRYRUN <username> <command> [<arg> ...]
-    Returns whether the user can execute the given command without executing the command.
+    Check a command against a user's permissions without running it.
 GETUSER <username>
-    Get the user's details.
+    Describe a user's flags, password hashes, permissions and selectors.
 GENPASS [<bits>]
-    Generate a secure 256-bit user password. The optional `bits` argument can
-    be used to specify a different size.
+    Return a random hexadecimal password of <bits> bits (256 by default, 4096 at most).
 LIST
-    Show users details in config file format.
+    Describe each user as one line of an ACL file.
 LOAD
-    Reload users from the ACL file.
+    Replace the users of all nodes with those in this node's ACL file.
 LOG [<count> | RESET]
-    Show the ACL log entries.
+    Return this node's last <count> denied commands and failed logins (10 by default),
+    or clear them with RESET.
 SAVE
-    Save the current config to the ACL file.
+    Write all users to this node's ACL file.
 SETUSER <username> <attribute> [<attribute> ...]
-    Create or modify a user with the specified attributes.
+    Apply rules to a user on all nodes, creating the user if needed.
 USERS
-    List all the registered usernames.
+    Name all users.
 WHOAMI
-    Return the current connection username.
+    Name the user that this connection is logged in as.
 """,
     "CLIENT": """
 CACHING (YES|NO)
-    Enable/disable tracking of the keys for next command in OPTIN/OPTOUT modes.
+    Opt the next command's keys in to tracking (OPTIN) or out of it (OPTOUT).
 GETREDIR
-    Return the client ID we are redirecting to when tracking is enabled.
+    Return the ID of the client that receives this connection's invalidations: 0 without
+    a redirect, -1 without tracking.
 GETNAME
-    Return the name of the current connection.
+    Return this connection's name, or null if it has none.
 ID
-    Return the ID of the current connection.
+    Return the number that identifies this connection.
 INFO
-    Return information about the current client connection.
+    Return this connection's line of CLIENT LIST.
 KILL <ip:port>
-    Kill connection made from <ip:port>.
+    Disconnect the client at this remote address.
 KILL <option> <value> [<option> <value> [...]]
-    Kill connections. Options are:
+    Disconnect the clients that match all of the filters:
+    * ID <client-id>
+      The client has this ID.
     * ADDR (<ip:port>|<unixsocket>:0)
-      Kill connections made from the specified address
+      The client has this remote address.
     * LADDR (<ip:port>|<unixsocket>:0)
-      Kill connections made to specified local address
+      The client connected to this local address.
     * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)
-      Kill connections by type.
+      The client is of this type. MASTER and REPLICA match no client.
     * USER <username>
-      Kill connections authenticated by <username>.
+      The client is logged in as this user.
     * SKIPME (YES|NO)
-      Skip killing current connection (default: yes).
+      NO lets the calling connection match too.
 LIST [options ...]
-    Return information about client connections. Options:
+    Describe each client on one line. One filter may be given:
     * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)
-      Return clients of specified type.
+      The client is of this type. MASTER and REPLICA match no client.
+    * ID <client-id> [<client-id> ...]
+      The client has one of these IDs.
 UNPAUSE
-    Stop the current client pause, resuming traffic.
+    End a PAUSE WRITE before its timeout.
 PAUSE <timeout> [WRITE|ALL]
-    Suspend all, or just write, clients for <timeout> milliseconds.
+    Hold back all commands (the default), or only writes, for <timeout> milliseconds.
 REPLY (ON|OFF|SKIP)
-    Control the replies sent to the current connection.
+    Turn this connection's replies on or off, or suppress the next one.
 SETNAME <name>
-    Assign the name <name> to the current connection.
+    Label this connection in CLIENT LIST and the slow log.
 UNBLOCK <clientid> [TIMEOUT|ERROR]
-    Unblock the specified blocked client.
+    End another client's blocking command or WAIT, as a timeout or with an error.
 TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]]
          [OPTIN] [OPTOUT] [NOLOOP]
-    Control server assisted client side caching.
+    Start or stop sending invalidation messages for keys that this client may have
+    cached.
 TRACKINGINFO
-    Report tracking status for the current connection.
+    Return this connection's tracking flags, redirect target and prefixes.
 NO-EVICT (ON|OFF)
-    Protect current client connection from eviction.
+    Only sets a flag in CLIENT LIST, because respkv never evicts clients.
 """,
     "CLUSTER": """
 ADDSLOTS <slot> [<slot> ...]
-    Assign slots to current node.
+    Refused: slots move only with their partition. See 'respkv cluster move'.
 ADDSLOTSRANGE <start slot> <end slot> [<start slot> <end slot> ...]
-    Assign slots which are between <start-slot> and <end-slot> to current node.
+    Refused, like ADDSLOTS.
 BUMPEPOCH
-    Advance the cluster config epoch.
+    Refused: epochs follow the Raft terms, which elections advance.
 COUNT-FAILURE-REPORTS <node-id>
-    Return number of failure reports for <node-id>.
+    Return 1 if <node-id> is unreachable from this node, otherwise 0.
 COUNTKEYSINSLOT <slot>
-    Return the number of keys in <slot>.
+    Count the keys of <slot> in this node's replica. Scans the slot's whole partition.
 DELSLOTS <slot> [<slot> ...]
-    Delete slots information from current node.
+    Refused, like ADDSLOTS.
 DELSLOTSRANGE <start slot> <end slot> [<start slot> <end slot> ...]
-    Delete slots information which are between <start-slot> and <end-slot> from current node.
+    Refused, like ADDSLOTS.
 FAILOVER [FORCE|TAKEOVER]
-    Promote current replica node to being a master.
+    Transfer leadership to this node for every partition in which it is a voting
+    follower. FORCE starts elections without the leaders' help. TAKEOVER is refused.
 FORGET <node-id>
-    Remove a node from the cluster.
+    Remove <node-id> from the whole cluster permanently, like 'respkv cluster remove'.
 GETKEYSINSLOT <slot> <count>
-    Return key names stored by current node in a slot.
+    List up to <count> keys of <slot> from this node's replica.
 FLUSHSLOTS
-    Delete current node own slots information.
+    Refused, like ADDSLOTS.
 INFO
-    Return information about the cluster.
+    Report whether every slot has a leader, with node, epoch and message counts.
 KEYSLOT <key>
-    Return the hash slot for <key>.
+    Compute the slot that <key>, or its hash tag, maps to.
 MEET <ip> <port> [<bus-port>]
-    Connect nodes into a working cluster.
+    Add the node that is waiting to join at this address, like 'respkv cluster add'.
+    <bus-port> is ignored.
 MYID
-    Return the node id.
+    Return this node's permanent ID.
 NODES
-    Return cluster configuration seen by node. Output format:
-    <id> <ip:port> <flags> <master> <pings> <pongs> <epoch> <link> <slot> ...
+    Describe each node on one line, as the master of the slots that it leads.
 REPLICATE <node-id>
-    Configure current node as replica to <node-id>.
+    Refused: replicas are placed per partition. See cluster-replication-factor.
 RESET [HARD|SOFT]
-    Reset current node (default: soft).
+    Refused: use FLUSHALL to delete the data, or 'respkv cluster replace' to replace a
+    node.
 SET-CONFIG-EPOCH <epoch>
-    Set config epoch of current node.
+    Refused, like BUMPEPOCH.
 SETSLOT <slot> (IMPORTING <node-id>|MIGRATING <node-id>|STABLE|NODE <node-id>)
-    Set slot state.
+    Refused, like ADDSLOTS.
 REPLICAS <node-id>
-    Return <node-id> replicas.
+    Return an empty list, because every node is reported as a master.
 SAVECONFIG
-    Force saving cluster configuration on disk.
+    Refused: every topology change is on disk before it takes effect.
 SLOTS
-    Return information about slots range mappings. Each range is made of:
-    start, end, master and replicas IP addresses, ports and ids
+    List the slot ranges, each with the address and ID of its leader. With
+    cluster-announce-replicas, the followers are listed too.
 SHARDS
-    Return information about slot range mappings and the nodes associated with them.
+    Describe each node as one shard, with the slot ranges that it leads.
 LINKS
-    Return information about all network links between this node and its peers.
-    Output format is an array where each array element is a map containing attributes of a link
+    Describe this node's open peer connections: direction, peer, creation time and
+    buffered bytes.
 """,
     "COMMAND": """
 (no subcommand)
-    Return details about all Redis commands.
+    Describe every command, as INFO does.
 COUNT
-    Return the total number of commands in this Redis server.
+    Count the supported commands, leaving out subcommands.
 LIST
-    Return a list of all commands in this Redis server.
+    Name the commands and subcommands. FILTERBY ACLCAT <category> or FILTERBY PATTERN
+    <pattern> narrows the list.
 INFO [<command-name> ...]
-    Return details about multiple Redis commands.
-    If no command names are given, documentation details for all
-    commands are returned.
+    Return the arity, flags, key positions and ACL categories of the named commands, or
+    of all.
 DOCS [<command-name> ...]
-    Return documentation details about multiple Redis commands.
-    If no command names are given, documentation details for all
-    commands are returned.
+    Return the summary, arguments and history of the named commands, or of all.
 GETKEYS <full-command>
-    Return the keys from a full Redis command.
+    Pick out the key names from a command line.
 GETKEYSANDFLAGS <full-command>
-    Return the keys and the access flags from a full Redis command.
+    Pick out the key names from a command line, each with how it is accessed.
 """,
     "CONFIG": """
 GET <pattern>
-    Return parameters matching the glob-like <pattern> and their values.
+    Return this node's directives that match the glob <pattern>, with their values.
 SET <directive> <value>
-    Set the configuration <directive> to <value>.
+    Change a directive on this node at run time. Several pairs may be given.
 RESETSTAT
-    Reset statistics reported by the INFO command.
+    Zero this node's statistics counters.
 REWRITE
-    Rewrite the configuration file.
+    Save the settings in effect to this node's configuration file, keeping its comments.
 """,
     "DEBUG": """
 AOF-FLUSH-SLEEP <microsec>
-    Taken, without effect.
+    Accepted and ignored.
 CHANGE-REPL-ID
-    Change the replication IDs of the instance.
+    Give this node a new random run ID.
 DIGEST
-    Output a hex signature representing the current DB content.
+    Hash the keys and values of the partitions that this node leads, as Redis would.
 DIGEST-VALUE <key> [<key> ...]
-    Output a hex signature of the values of all the specified keys.
+    Hash the value of each <key>, as Redis would.
 ERROR <string>
-    Return a Redis protocol error with <string> as message. Useful for clients
-    unit tests to simulate Redis errors.
+    Reply with <string> as an error, to test a client's error handling.
 LOG <message>
-    Write <message> to the server log.
+    Log <message> as a warning on this node.
 HTSTATS <dbid>
-    Return the number of keys of the specified database.
+    Count the keys of database <dbid> on this node, and those with an expiry time.
 LOADAOF
-    The same as RELOAD.
+    Do the same as RELOAD.
 OBJECT <key>
-    Show low level info about `key` and associated value.
+    Report the encoding and serialized length of a value. The other fields are
+    placeholders.
 POPULATE <count> [<prefix>] [<size>]
-    Create <count> string keys named key:<num>. If <prefix> is specified then
-    it is used instead of the 'key' prefix. Not in cluster mode.
+    Create the strings <prefix>:0, <prefix>:1, ... The default prefix is 'key'. Refused
+    in cluster mode.
 PROTOCOL <type>
-    Reply with a test value of the specified type. <type> can be: string,
-    integer, double, bignum, null, array, set, map, attrib, push, verbatim,
-    true, false.
+    Send a sample reply, to test a client's parser. <type> is one of array, attrib,
+    bignum, double, false, integer, map, null, push, set, string, true and verbatim.
 RELOAD [option ...]
-    Write the keyspace down and read it back; the options of Redis change
-    nothing.
+    Serialize this node's data and load it again. MERGE, NOFLUSH and NOSAVE are accepted
+    and ignored.
 SET-ACTIVE-EXPIRE <0|1>
-    Setting it to 0 disables expiring keys in background when they are not
-    accessed (otherwise the Redis behavior). Setting it to 1 reenables back the
-    default.
+    Stop (0) or resume (1) the background removal of expired keys. Expired keys stay
+    invisible to clients either way.
 QUICKLIST-PACKED-THRESHOLD <size>
-    Taken, without effect.
+    Accepted and ignored.
 SET-SKIP-CHECKSUM-VALIDATION <0|1>
-    Taken, without effect.
+    Accepted and ignored.
 SLEEP <seconds>
-    Keep this client waiting for <seconds>; others are served. Decimals allowed.
+    Delay this connection by <seconds>, which may be fractional. Other clients are
+    served meanwhile.
 STRINGMATCH-LEN <pattern> <string>
-    Return whether the glob-style <pattern> matches.
+    Return 1 if <string> matches the glob <pattern>, otherwise 0.
 STRUCTSIZE
-    Return the size of different core structures.
+    Return fixed sizes of Redis' C structures, which respkv does not use.
 LISTPACK <key>
-    Check that <key> is reported as a listpack.
+    Succeed if OBJECT ENCODING reports listpack for <key>. Nothing is printed.
 QUICKLIST <key> [<0|1>]
-    Check that <key> is reported as a quicklist.
+    Succeed if OBJECT ENCODING reports quicklist for <key>. Nothing is printed.
 LEAK <string>
-    Taken, without effect.
+    Accepted and ignored.
 PAUSE-CRON <0|1>
-    Taken, without effect.
+    Accepted and ignored.
 REPLYBUFFER PEAK-RESET-TIME <NEVER|RESET|time>
 REPLYBUFFER RESIZING <0|1>
-    Taken, without effect.
+    Accepted and ignored.
 SET-DISABLE-DENY-SCRIPTS <0|1>
-    Taken, without effect.
+    Accepted and ignored.
 """,
     "FUNCTION": """
 LOAD [REPLACE] <FUNCTION CODE>
-    Create a new library with the given library name and code.
+    Compile a Lua library and register its functions on all nodes. The first line of the
+    code names the library. REPLACE overwrites a library of that name.
 DELETE <LIBRARY NAME>
-    Delete the given library.
+    Remove a library and all of its functions.
 LIST [LIBRARYNAME PATTERN] [WITHCODE]
-    Return general information on all the libraries:
-    * Library name
-    * The engine used to run the Library
-    * Library description
-    * Functions list
-    * Library code (if WITHCODE is given)
-    It also possible to get only function that matches a pattern using LIBRARYNAME argument.
+    Describe each library and its functions. LIBRARYNAME selects libraries by a glob
+    pattern, and WITHCODE includes their source code.
 STATS
-    Return information about the current function running:
-    * Function name
-    * Command used to run the function
-    * Duration in MS that the function is running
-    If no function is running, return nil
-    In addition, returns a list of available engines.
+    Report the name, command line and duration of the function that is running on this
+    node, if any, and count libraries and functions.
 KILL
-    Kill the current running function.
+    Abort a running function, unless it has already written.
 FLUSH [ASYNC|SYNC]
-    Delete all the libraries.
-    When called without the optional mode argument, the behavior is determined by the
-    lazyfree-lazy-user-flush configuration directive. Valid modes are:
-    * ASYNC: Asynchronously flush the libraries.
-    * SYNC: Synchronously flush the libraries.
+    Remove every library. ASYNC and SYNC make no difference.
 DUMP
-    Return a serialized payload representing the current libraries, can be restored using FUNCTION RESTORE command
+    Serialize all libraries for FUNCTION RESTORE on respkv or Redis.
 RESTORE <PAYLOAD> [FLUSH|APPEND|REPLACE]
-    Restore the libraries represented by the given payload, it is possible to give a restore policy to
-    control how to handle existing libraries (default APPEND):
-    * FLUSH: delete all existing libraries.
-    * APPEND: appends the restored libraries to the existing libraries. On collision, abort.
-    * REPLACE: appends the restored libraries to the existing libraries, On collision, replace the old
-      libraries with the new libraries (notice that even on this option there is a chance of failure
-      in case of functions name collision with another library).
+    Load the libraries from a FUNCTION DUMP payload, either all of them or none:
+    * APPEND (default): fail if a library of the same name exists.
+    * REPLACE: overwrite libraries of the same name.
+    * FLUSH: remove every other library.
+    Two libraries can never define the same function name.
 """,
     "MEMORY": """
 DOCTOR
-    Return memory problems reports.
+    Summarize this node's memory use and its limit as text.
 MALLOC-STATS
-    Return internal statistics report from the memory allocator.
+    Return a notice that respkv has no allocator statistics.
 PURGE
-    Attempt to purge dirty pages for reclamation by the allocator.
+    Accepted and ignored.
 STATS
-    Return information about the memory usage of the server.
+    Break down this node's estimated memory use into data and overhead.
 USAGE <key> [SAMPLES <count>]
-    Return memory in bytes used by <key> and its value. Nested values are
-    sampled up to <count> times (default: 5, 0 means sample all).
+    Return the estimated bytes that <key> and its value occupy. SAMPLES is ignored,
+    because the estimate always covers the whole value.
 """,
     "OBJECT": """
 ENCODING <key>
-    Return the kind of internal representation used in order to store the value
-    associated with a <key>.
+    Name the encoding that Redis would use for the value. respkv's own storage differs.
 FREQ <key>
-    Return the access frequency index of the <key>. The returned integer is
-    proportional to the logarithm of the recent access frequency of the key.
+    Return this node's LFU counter for <key>. Requires an LFU eviction policy.
 IDLETIME <key>
-    Return the idle time of the <key>, that is the approximated number of
-    seconds elapsed since the last access to the key.
+    Return the seconds since this node saw <key> accessed. Refused under an LFU eviction
+    policy.
 REFCOUNT <key>
-    Return the number of references of the value associated with the specified
-    <key>.
+    Return the reference count that Redis would report: 2147483647 for the integers 0 to
+    9999, otherwise 1.
 """,
     "PUBSUB": """
 CHANNELS [<pattern>]
-    Return the currently active channels matching a <pattern> (default: '*').
+    Name the channels that have subscribers, optionally filtered by a glob <pattern>.
 NUMPAT
-    Return number of subscriptions to patterns.
+    Count the distinct patterns that have subscribers.
 NUMSUB [<channel> ...]
-    Return the number of subscribers for the specified channels, excluding
-    pattern subscriptions(default: no channels).
+    Count each channel's subscribers, leaving out pattern subscriptions.
 SHARDCHANNELS [<pattern>]
-    Return the currently active shard level channels matching a <pattern> (default: '*').
+    Name the shard channels that have subscribers, optionally filtered by a glob
+    <pattern>.
 SHARDNUMSUB [<shardchannel> ...]
-    Return the number of subscribers for the specified shard level channel(s)
+    Count each shard channel's subscribers.
 """,
     "SCRIPT": """
 DEBUG (YES|SYNC|NO)
-    Set the debug mode for subsequent scripts executed.
+    NO is accepted. YES and SYNC are refused, because respkv has no Lua debugger.
 EXISTS <sha1> [<sha1> ...]
-    Return information about the existence of the scripts in the script cache.
+    Return 1 for each digest whose script is cached, and 0 for the others.
 FLUSH [ASYNC|SYNC]
-    Flush the Lua scripts cache. Very dangerous on replicas.
-    When called without the optional mode argument, the behavior is determined by the
-    lazyfree-lazy-user-flush configuration directive. Valid modes are:
-    * ASYNC: Asynchronously flush the scripts cache.
-    * SYNC: Synchronously flush the scripts cache.
+    Empty the script cache. ASYNC and SYNC make no difference.
 KILL
-    Kill the currently executing Lua script.
+    Abort a running script, unless it has already written.
 LOAD <script>
-    Load a script into the scripts cache without executing it.
+    Cache <script> without running it, and return its SHA-1 digest.
 """,
     "XGROUP": """
 CREATE <key> <groupname> <id|$> [option]
-    Create a new consumer group. Options are:
+    Add a group that reads the entries after <id>; $ means only future entries.
     * MKSTREAM
-      Create the empty stream if it does not exist.
+      Start an empty stream if <key> is missing.
     * ENTRIESREAD entries_read
-      Set the group's entries_read counter (internal use).
+      Set the count from which the group's lag is computed.
 CREATECONSUMER <key> <groupname> <consumer>
-    Create a new consumer in the specified group.
+    Add a consumer to a group before its first read.
 DELCONSUMER <key> <groupname> <consumer>
-    Remove the specified consumer.
+    Remove a consumer and its pending entries, and return how many were pending.
 DESTROY <key> <groupname>
-    Remove the specified group.
+    Remove a group with its consumers and pending entries.
 SETID <key> <groupname> <id|$> [ENTRIESREAD entries_read]
-    Set the current group ID and entries_read counter.
+    Move a group's read position to <id>; $ means the end of the stream.
 """,
     "XINFO": """
 CONSUMERS <key> <groupname>
-    Show consumers of <groupname>.
+    Return each consumer's name, pending count and idle time.
 GROUPS <key>
-    Show the stream consumer groups.
+    Return each group's read position, lag, and consumer and pending counts.
 STREAM <key> [FULL [COUNT <count>]
-    Show information about the stream.
+    Return a stream's length, IDs, and first and last entry. FULL returns its groups and
+    up to <count> entries (10 by default, 0 for all).
 """,
     "LATENCY": """
 DOCTOR
-    Return a human readable latency analysis report.
+    Summarize the recorded latency spikes as text.
 GRAPH <event>
-    Return an ASCII latency graph for the <event> class.
+    Plot the recent spikes of <event> as a text chart.
 HISTORY <event>
-    Return time-latency samples for the <event> class.
+    List the last 160 spikes of <event>, each as Unix time and milliseconds.
 LATEST
-    Return the latest latency samples for all events.
+    List each event with its most recent spike and its longest.
 RESET [<event> ...]
-    Reset latency data of one or more <event> classes.
-    (default: reset all data for all event classes)
+    Discard the spikes of the named events, or of all.
 HISTOGRAM [COMMAND ...]
-    Return a cumulative distribution of latencies in the format of a histogram for the specified command names.
-    If no commands are specified then all histograms are replied.
+    Return how many calls finished within 1, 2, 4, ... microseconds, for the named
+    commands or for all that have been called.
 """,
     "MODULE": """
 LIST
-    Return a list of loaded modules.
+    Return an empty list, because respkv does not support modules.
 LOAD <path> [<arg> ...]
-    Load a module library from <path>, passing to it any optional arguments.
+    Refused: use Lua scripts or functions instead.
 LOADEX <path> [[CONFIG NAME VALUE] [CONFIG NAME VALUE]] [ARGS ...]
-    Load a module library from <path>, while passing it module configurations and optional arguments.
+    Refused, like LOAD.
 UNLOAD <name>
-    Unload a module.
+    Refused, like LOAD.
 """,
     "SLOWLOG": """
 GET [<count>]
-    Return top <count> entries from the slowlog (default: 10, -1 mean all).
-    Entries are made of:
-    id, timestamp, time in microseconds, arguments array, client IP and port,
-    client name
+    Return this node's last <count> slow commands, newest first (10 by default, -1 for
+    all). Each has an ID, a Unix time, a duration in microseconds, the command line, and
+    the client's address and name.
 LEN
-    Return the length of the slowlog.
+    Count the recorded slow commands.
 RESET
-    Reset the slowlog.
+    Discard the recorded slow commands.
 """,
 }

@@ -1,4 +1,4 @@
-"""Commands on HyperLogLogs."""
+"""Documentation of the HyperLogLog commands."""
 
 from typing import Final
 
@@ -6,40 +6,36 @@ from respkv.commands.texts.text import Text
 
 TEXTS: Final = {
     "PFADD": Text(
-        "Adds the specified elements to the specified HyperLogLog.",
+        "Record elements in a HyperLogLog, and return 1 if that changed it",
         since="2.8.9",
-        complexity="O(1) to add every element.",
+        complexity="O(M) for M elements",
         syntax="key [element...]",
     ),
     "PFCOUNT": Text(
-        "Return the approximated cardinality of the set(s) observed by the HyperLogLog at key(s).",
+        "Estimate how many distinct elements one or more HyperLogLogs have recorded together",
         since="2.8.9",
-        complexity="O(1) with a very small average constant time when called with a single key. "
-        "O(N) with N being the number of keys, and much bigger constant times, when called with "
-        "multiple keys.",
+        complexity="O(1) for one key with a cached estimate; otherwise a pass over each key's "
+        "16,384 registers",
         syntax="key...",
-        notes=(
-            "RW because it may change the internal representation of the key, and propagate to "
-            "replicas",
-        ),
+        notes=("The estimate is cached inside the value, so respkv logs this command as a write",),
     ),
     "PFDEBUG": Text(
-        "Internal commands for debugging HyperLogLog values",
+        "Show a HyperLogLog's encoding or registers, or convert it to the dense encoding",
         since="2.8.9",
-        complexity="N/A",
+        complexity="At most one pass over 16,384 registers",
         syntax="subcommand key",
         system=True,
     ),
     "PFMERGE": Text(
-        "Merge N different HyperLogLogs into a single one.",
+        "Fold HyperLogLogs into the destination, which then estimates their union",
         since="2.8.9",
-        complexity="O(N) to merge N HyperLogLogs, but with high constant times.",
+        complexity="O(K) for K keys, with a pass over each key's 16,384 registers",
         syntax="destkey:key sourcekey:key#1...",
     ),
     "PFSELFTEST": Text(
-        "An internal command for testing HyperLogLog values",
+        "Check that the sparse and dense HyperLogLog encodings agree and estimate accurately",
         since="2.8.9",
-        complexity="N/A",
+        complexity="Constant: the test input has a fixed size",
         system=True,
     ),
 }

@@ -1,164 +1,157 @@
-"""Commands on lists."""
+"""Documentation of the list commands."""
 
 from typing import Final
 
-from respkv.commands.texts.text import Text
+from respkv.commands.texts.text import FRACTIONAL_TIMEOUT, Text
+
+_MANY: Final = "O(K + M) for K keys and M elements taken"
+_POSITION: Final = (
+    "O(1); after LINSERT or LREM in the middle of N elements, an O(N) walk over blocks of up to "
+    "128 elements"
+)
+_PUSH: Final = "O(M) for M elements added"
+_COUNT: Final = "`count` takes several elements in one call."
+_SEVERAL: Final = "Several elements can be added in one call."
 
 TEXTS: Final = {
     "BLMOVE": Text(
-        "Pop an element from a list, push it to another list and return it; or block until one is "
-        "available",
+        "Run LMOVE, blocking while the source list is empty",
         since="6.2.0",
         syntax="source:key destination:key#1 wherefrom(LEFT | RIGHT) whereto(LEFT | RIGHT) "
         "timeout:double",
     ),
     "BLMPOP": Text(
-        "Pop elements from a list, or block until one is available",
+        "Run LMPOP, blocking while all of the lists are empty",
         since="7.0.0",
-        complexity="O(N+M) where N is the number of provided keys and M is the number of elements "
-        "returned.",
+        complexity=_MANY,
         syntax="timeout:double numkeys:integer key... where(LEFT | RIGHT) [COUNT count:integer]",
     ),
     "BLPOP": Text(
-        "Remove and get the first element in a list, or block until one is available",
+        "Take the head of the first non-empty list, blocking while all are empty",
         since="2.0.0",
-        complexity="O(N) where N is the number of provided keys.",
+        complexity="O(K) for K keys",
         syntax="key... timeout:double",
-        history=(("6.0.0", "`timeout` is interpreted as a double instead of an integer."),),
+        history=(("6.0.0", FRACTIONAL_TIMEOUT),),
     ),
     "BRPOP": Text(
-        "Remove and get the last element in a list, or block until one is available",
+        "Take the tail of the first non-empty list, blocking while all are empty",
         since="2.0.0",
-        complexity="O(N) where N is the number of provided keys.",
+        complexity="O(K) for K keys",
         syntax="key... timeout:double",
-        history=(("6.0.0", "`timeout` is interpreted as a double instead of an integer."),),
+        history=(("6.0.0", FRACTIONAL_TIMEOUT),),
     ),
     "BRPOPLPUSH": Text(
-        "Pop an element from a list, push it to another list and return it; or block until one is "
-        "available",
+        "Run RPOPLPUSH, blocking while the source list is empty",
         since="2.2.0",
         syntax="source:key destination:key#1 timeout:double",
-        history=(("6.0.0", "`timeout` is interpreted as a double instead of an integer."),),
-        deprecated=("6.2.0", "`BLMOVE` with the `RIGHT` and `LEFT` arguments"),
+        history=(("6.0.0", FRACTIONAL_TIMEOUT),),
+        deprecated=("6.2.0", "`BLMOVE ... RIGHT LEFT`"),
     ),
     "LINDEX": Text(
-        "Get an element from a list by its index",
+        "Read the list element at a position; negative positions count from the tail",
         since="1.0.0",
-        complexity="O(N) where N is the number of elements to traverse to get to the element at "
-        "index. This makes asking for the first or the last element of the list O(1).",
+        complexity=_POSITION,
         syntax="key index:integer",
     ),
     "LINSERT": Text(
-        "Insert an element before or after another element in a list",
+        "Add an element next to the first occurrence of a pivot in a list",
         since="2.2.0",
-        complexity="O(N) where N is the number of elements to traverse before seeing the value "
-        "pivot. This means that inserting somewhere on the left end on the list (head) can be "
-        "considered O(1) and inserting somewhere on the right end (tail) is O(N).",
+        complexity="O(N) for N elements ahead of the pivot",
         syntax="key where(BEFORE | AFTER) pivot element",
     ),
     "LLEN": Text(
-        "Get the length of a list",
+        "Count a list's elements",
         since="1.0.0",
         syntax="key",
     ),
     "LMOVE": Text(
-        "Pop an element from a list, push it to another list and return it",
+        "Transfer one element from either end of a list to either end of another, or of the same "
+        "list",
         since="6.2.0",
         syntax="source:key destination:key#1 wherefrom(LEFT | RIGHT) whereto(LEFT | RIGHT)",
     ),
     "LMPOP": Text(
-        "Pop elements from a list",
+        "Take elements from one end of the first non-empty list",
         since="7.0.0",
-        complexity="O(N+M) where N is the number of provided keys and M is the number of elements "
-        "returned.",
+        complexity=_MANY,
         syntax="numkeys:integer key... where(LEFT | RIGHT) [COUNT count:integer]",
     ),
     "LPOP": Text(
-        "Remove and get the first elements in a list",
+        "Take one or more elements from the head of a list",
         since="1.0.0",
-        complexity="O(N) where N is the number of elements returned",
+        complexity="O(M) for M elements taken",
         syntax="key [count:integer@6.2.0]",
-        history=(("6.2.0", "Added the `count` argument."),),
+        history=(("6.2.0", _COUNT),),
     ),
     "LPOS": Text(
-        "Return the index of matching elements on a list",
+        "Search a list for a value and return the positions where it occurs",
         since="6.0.6",
-        complexity="O(N) where N is the number of elements in the list, for the average case. "
-        "When searching for elements near the head or the tail of the list, or when the MAXLEN "
-        "option is provided, the command may run in constant time.",
+        complexity="O(N) for N elements searched, at most MAXLEN",
         syntax="key element [RANK rank:integer] [COUNT num-matches:integer] [MAXLEN len:integer]",
     ),
     "LPUSH": Text(
-        "Prepend one or multiple elements to a list",
+        "Add elements at the head of a list, creating the list if needed",
         since="1.0.0",
-        complexity="O(1) for each element added, so O(N) to add N elements when the command is "
-        "called with multiple arguments.",
+        complexity=_PUSH,
         syntax="key element...",
-        history=(("2.4.0", "Accepts multiple `element` arguments."),),
+        history=(("2.4.0", _SEVERAL),),
     ),
     "LPUSHX": Text(
-        "Prepend an element to a list, only if the list exists",
+        "Add elements at the head of an existing list",
         since="2.2.0",
-        complexity="O(1) for each element added, so O(N) to add N elements when the command is "
-        "called with multiple arguments.",
+        complexity=_PUSH,
         syntax="key element...",
-        history=(("4.0.0", "Accepts multiple `element` arguments."),),
+        history=(("4.0.0", _SEVERAL),),
     ),
     "LRANGE": Text(
-        "Get a range of elements from a list",
+        "Read the list elements between two positions, inclusive",
         since="1.0.0",
-        complexity="O(S+N) where S is the distance of start offset from HEAD for small lists, "
-        "from nearest end (HEAD or TAIL) for large lists; and N is the number of elements in the "
-        "specified range.",
+        complexity="O(M) for M elements returned, plus the cost of LINDEX for the first",
         syntax="key start:integer stop:integer",
     ),
     "LREM": Text(
-        "Remove elements from a list",
+        "Delete occurrences of a value from a list, searching from the head or the tail",
         since="1.0.0",
-        complexity="O(N+M) where N is the length of the list and M is the number of elements "
-        "removed.",
+        complexity="O(N) for N elements searched",
         syntax="key count:integer element",
     ),
     "LSET": Text(
-        "Set the value of an element in a list by its index",
+        "Overwrite the list element at a position",
         since="1.0.0",
-        complexity="O(N) where N is the length of the list. Setting either the first or the last "
-        "element of the list is O(1).",
+        complexity=_POSITION,
         syntax="key index:integer element",
     ),
     "LTRIM": Text(
-        "Trim a list to the specified range",
+        "Keep only the list elements between two positions, inclusive",
         since="1.0.0",
-        complexity="O(N) where N is the number of elements to be removed by the operation.",
+        complexity="O(M) for the M elements removed or the M kept, whichever are fewer",
         syntax="key start:integer stop:integer",
     ),
     "RPOP": Text(
-        "Remove and get the last elements in a list",
+        "Take one or more elements from the tail of a list",
         since="1.0.0",
-        complexity="O(N) where N is the number of elements returned",
+        complexity="O(M) for M elements taken",
         syntax="key [count:integer@6.2.0]",
-        history=(("6.2.0", "Added the `count` argument."),),
+        history=(("6.2.0", _COUNT),),
     ),
     "RPOPLPUSH": Text(
-        "Remove the last element in a list, prepend it to another list and return it",
+        "Transfer the tail of a list to the head of another, or of the same list",
         since="1.2.0",
         syntax="source:key destination:key#1",
-        deprecated=("6.2.0", "`LMOVE` with the `RIGHT` and `LEFT` arguments"),
+        deprecated=("6.2.0", "`LMOVE ... RIGHT LEFT`"),
     ),
     "RPUSH": Text(
-        "Append one or multiple elements to a list",
+        "Add elements at the tail of a list, creating the list if needed",
         since="1.0.0",
-        complexity="O(1) for each element added, so O(N) to add N elements when the command is "
-        "called with multiple arguments.",
+        complexity=_PUSH,
         syntax="key element...",
-        history=(("2.4.0", "Accepts multiple `element` arguments."),),
+        history=(("2.4.0", _SEVERAL),),
     ),
     "RPUSHX": Text(
-        "Append an element to a list, only if the list exists",
+        "Add elements at the tail of an existing list",
         since="2.2.0",
-        complexity="O(1) for each element added, so O(N) to add N elements when the command is "
-        "called with multiple arguments.",
+        complexity=_PUSH,
         syntax="key element...",
-        history=(("4.0.0", "Accepts multiple `element` arguments."),),
+        history=(("4.0.0", _SEVERAL),),
     ),
 }

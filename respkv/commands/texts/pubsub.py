@@ -1,99 +1,99 @@
-"""Commands that publish and subscribe."""
+"""Documentation of the publish/subscribe commands."""
 
 from typing import Final
 
-from respkv.commands.texts.text import Text
+from respkv.commands.texts.text import BY_SUBCOMMAND, HELP_SUMMARY, Text
+
+_CHANNELS: Final = "O(N) for N channels"
 
 TEXTS: Final = {
     "PSUBSCRIBE": Text(
-        "Listen for messages published to channels matching the given patterns",
+        "Receive messages from every channel whose name matches one of the glob patterns",
         since="2.0.0",
-        complexity="O(N) where N is the number of patterns the client is already subscribed to.",
+        complexity="O(N) for N patterns",
         syntax="pattern(pattern)...",
     ),
     "PUBLISH": Text(
-        "Post a message to a channel",
+        "Send a message to a channel's subscribers on all nodes; in cluster mode the reply counts "
+        "only this node's",
         since="2.0.0",
-        complexity="O(N+M) where N is the number of clients subscribed to the receiving channel "
-        "and M is the total number of subscribed patterns (by any client).",
+        complexity="O(N + P) for N receivers and P patterns whose literal prefix matches the "
+        "channel",
         syntax="channel message",
     ),
     "PUBSUB": Text(
-        "A container for Pub/Sub commands",
+        "Report which channels and patterns have subscribers",
         since="2.8.0",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
     ),
     "PUBSUB|CHANNELS": Text(
-        "List active channels",
+        "Name the channels that have subscribers",
         since="2.8.0",
-        complexity="O(N) where N is the number of active channels, and assuming constant time "
-        "pattern matching (relatively short channels and patterns)",
+        complexity="O(N) for N channels with subscribers",
         syntax="[pattern]",
     ),
     "PUBSUB|HELP": Text(
-        "Show helpful text about the different subcommands",
+        HELP_SUMMARY,
         since="6.2.0",
     ),
     "PUBSUB|NUMPAT": Text(
-        "Get the count of unique patterns pattern subscriptions",
+        "Count the distinct patterns that have subscribers",
         since="2.8.0",
+        complexity="O(N) for N patterns with subscribers",
     ),
     "PUBSUB|NUMSUB": Text(
-        "Get the count of subscribers for channels",
+        "Count each named channel's subscribers, leaving out pattern subscriptions",
         since="2.8.0",
-        complexity="O(N) for the NUMSUB subcommand, where N is the number of requested channels",
+        complexity=_CHANNELS,
         syntax="[channel...]",
     ),
     "PUBSUB|SHARDCHANNELS": Text(
-        "List active shard channels",
+        "Name the shard channels that have subscribers",
         since="7.0.0",
-        complexity="O(N) where N is the number of active shard channels, and assuming constant "
-        "time pattern matching (relatively short shard channels).",
+        complexity="O(N) for N shard channels with subscribers",
         syntax="[pattern]",
     ),
     "PUBSUB|SHARDNUMSUB": Text(
-        "Get the count of subscribers for shard channels",
+        "Count each named shard channel's subscribers",
         since="7.0.0",
-        complexity="O(N) for the SHARDNUMSUB subcommand, where N is the number of requested shard "
-        "channels",
+        complexity=_CHANNELS,
         syntax="[shardchannel...]",
     ),
     "PUNSUBSCRIBE": Text(
-        "Stop listening for messages posted to channels matching the given patterns",
+        "Cancel the named pattern subscriptions, or all of them",
         since="2.0.0",
-        complexity="O(N+M) where N is the number of patterns the client is already subscribed and "
-        "M is the number of total patterns subscribed in the system (by any client).",
+        complexity="O(N) for N patterns",
         syntax="[pattern...]",
     ),
     "SPUBLISH": Text(
-        "Post a message to a shard channel",
+        "Send a message to a shard channel's subscribers, at the leader of its slot",
         since="7.0.0",
-        complexity="O(N) where N is the number of clients subscribed to the receiving shard "
-        "channel.",
+        complexity="O(N) for N receivers",
         syntax="shardchannel message",
     ),
     "SSUBSCRIBE": Text(
-        "Listen for messages published to the given shard channels",
+        "Receive messages from shard channels; in cluster mode, for as long as this node leads "
+        "their slot",
         since="7.0.0",
-        complexity="O(N) where N is the number of shard channels to subscribe to.",
+        complexity=_CHANNELS,
         syntax="shardchannel...",
     ),
     "SUBSCRIBE": Text(
-        "Listen for messages published to the given channels",
+        "Receive the messages that are sent to the named channels from now on",
         since="2.0.0",
-        complexity="O(N) where N is the number of channels to subscribe to.",
+        complexity=_CHANNELS,
         syntax="channel...",
     ),
     "SUNSUBSCRIBE": Text(
-        "Stop listening for messages posted to the given shard channels",
+        "Cancel the named shard channel subscriptions, or all of them",
         since="7.0.0",
-        complexity="O(N) where N is the number of clients already subscribed to a shard channel.",
+        complexity=_CHANNELS,
         syntax="[shardchannel...]",
     ),
     "UNSUBSCRIBE": Text(
-        "Stop listening for messages posted to the given channels",
+        "Cancel the named channel subscriptions, or all of them",
         since="2.0.0",
-        complexity="O(N) where N is the number of clients already subscribed to a channel.",
+        complexity=_CHANNELS,
         syntax="[channel...]",
     ),
 }

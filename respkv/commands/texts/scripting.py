@@ -1,141 +1,145 @@
-"""Commands that run and keep scripts."""
+"""Documentation of the commands for Lua scripts and functions."""
 
 from typing import Final
 
-from respkv.commands.texts.text import Text
+from respkv.commands.texts.text import BY_SUBCOMMAND, HELP_SUMMARY, Text
+
+_LUA: Final = "The cost of the Lua code and of the commands that it calls"
+_FUNCTIONS: Final = "O(N) for N loaded functions"
+_COMPILE: Final = (
+    "The cost of compiling and running the library code, plus O(N) for N loaded functions"
+)
+_WRITES: Final = "Lua code may read and write any key that it declares"
+_READS: Final = "Lua code may read any key that it declares"
 
 TEXTS: Final = {
     "EVAL": Text(
-        "Execute a Lua script server side",
+        "Run Lua source code atomically on the leader, and replicate the writes that it makes",
         since="2.6.0",
-        complexity="Depends on the script that is executed.",
+        complexity=_LUA,
         syntax="script numkeys:integer [key...] [arg...]",
-        notes=("We cannot tell how the keys will be used so we assume the worst, RW and UPDATE",),
+        notes=(_WRITES,),
     ),
     "EVALSHA": Text(
-        "Execute a Lua script server side",
+        "Run a cached script, named by its SHA-1 digest, as EVAL does",
         since="2.6.0",
-        complexity="Depends on the script that is executed.",
+        complexity=_LUA,
         syntax="sha1 numkeys:integer [key...] [arg...]",
     ),
     "EVALSHA_RO": Text(
-        "Execute a read-only Lua script server side",
+        "Run a cached script, named by its SHA-1 digest, and refuse any write that it attempts",
         since="7.0.0",
-        complexity="Depends on the script that is executed.",
+        complexity=_LUA,
         syntax="sha1 numkeys:integer [key...] [arg...]",
     ),
     "EVAL_RO": Text(
-        "Execute a read-only Lua script server side",
+        "Run Lua source code, and refuse any write that it attempts",
         since="7.0.0",
-        complexity="Depends on the script that is executed.",
+        complexity=_LUA,
         syntax="script numkeys:integer [key...] [arg...]",
-        notes=("We cannot tell how the keys will be used so we assume the worst, RO and ACCESS",),
+        notes=(_READS,),
     ),
     "FCALL": Text(
-        "Invoke a function",
+        "Run a library function atomically on the leader, and replicate the writes that it makes",
         since="7.0.0",
-        complexity="Depends on the function that is executed.",
+        complexity=_LUA,
         syntax="function numkeys:integer [key...] [arg...]",
-        notes=("We cannot tell how the keys will be used so we assume the worst, RW and UPDATE",),
+        notes=(_WRITES,),
     ),
     "FCALL_RO": Text(
-        "Invoke a read-only function",
+        "Run a library function that has the no-writes flag",
         since="7.0.0",
-        complexity="Depends on the function that is executed.",
+        complexity=_LUA,
         syntax="function numkeys:integer [key...] [arg...]",
-        notes=("We cannot tell how the keys will be used so we assume the worst, RO and ACCESS",),
+        notes=(_READS,),
     ),
     "FUNCTION": Text(
-        "A container for function commands",
+        "Manage the Lua function libraries, which are replicated with the data",
         since="7.0.0",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
     ),
     "FUNCTION|DELETE": Text(
-        "Delete a function by name",
+        "Remove a library and all of its functions",
         since="7.0.0",
-        complexity="O(1)",
+        complexity=_FUNCTIONS,
         syntax="library-name",
     ),
     "FUNCTION|DUMP": Text(
-        "Dump all functions into a serialized binary payload",
+        "Serialize all libraries for FUNCTION RESTORE on respkv or Redis",
         since="7.0.0",
-        complexity="O(N) where N is the number of functions",
+        complexity="O(N) for N bytes of source code",
     ),
     "FUNCTION|FLUSH": Text(
-        "Deleting all functions",
+        "Remove every library; ASYNC and SYNC make no difference",
         since="7.0.0",
-        complexity="O(N) where N is the number of functions deleted",
+        complexity=_FUNCTIONS,
         syntax="[async(ASYNC | SYNC)]",
     ),
     "FUNCTION|HELP": Text(
-        "Show helpful text about the different subcommands",
+        HELP_SUMMARY,
         since="7.0.0",
-        complexity="O(1)",
     ),
     "FUNCTION|KILL": Text(
-        "Kill the function currently in execution.",
+        "Abort a running function, unless it has already written",
         since="7.0.0",
-        complexity="O(1)",
     ),
     "FUNCTION|LIST": Text(
-        "List information about all the functions",
+        "Describe the libraries and their functions, optionally with source code",
         since="7.0.0",
-        complexity="O(N) where N is the number of functions",
+        complexity=_FUNCTIONS,
         syntax="[LIBRARYNAME library-name-pattern] [WITHCODE]",
     ),
     "FUNCTION|LOAD": Text(
-        "Create a function with the given arguments (name, code, description)",
+        "Compile a Lua library and register its functions on all nodes",
         since="7.0.0",
-        complexity="O(1) (considering compilation time is redundant)",
+        complexity=_COMPILE,
         syntax="[REPLACE] function-code",
     ),
     "FUNCTION|RESTORE": Text(
-        "Restore all the functions on the given payload",
+        "Load the libraries from a FUNCTION DUMP payload",
         since="7.0.0",
-        complexity="O(N) where N is the number of functions on the payload",
+        complexity=_COMPILE,
         syntax="serialized-value [policy(FLUSH | APPEND | REPLACE)]",
     ),
     "FUNCTION|STATS": Text(
-        "Return information about the function currently running (name, description, duration)",
+        "Report the function that is running on this node, and count libraries and functions",
         since="7.0.0",
-        complexity="O(1)",
     ),
     "SCRIPT": Text(
-        "A container for Lua scripts management commands",
+        "Manage the script cache and running scripts",
         since="2.6.0",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
     ),
     "SCRIPT|DEBUG": Text(
-        "Set the debug mode for executed scripts.",
+        "Accept NO and refuse YES and SYNC, because respkv has no Lua debugger",
         since="3.2.0",
         syntax="mode(YES | SYNC | NO)",
     ),
     "SCRIPT|EXISTS": Text(
-        "Check existence of scripts in the script cache.",
+        "Return 1 for each SHA-1 digest whose script is cached, and 0 for the others",
         since="2.6.0",
-        complexity="O(N) with N being the number of scripts to check (so checking a single script "
-        "is an O(1) operation).",
+        complexity="O(N) for N digests",
         syntax="sha1...",
     ),
     "SCRIPT|FLUSH": Text(
-        "Remove all the scripts from the script cache.",
+        "Empty the script cache",
         since="2.6.0",
-        complexity="O(N) with N being the number of scripts in cache",
+        complexity="O(N) for N cached scripts",
         syntax="[async@6.2.0(ASYNC | SYNC)]",
-        history=(("6.2.0", "Added the `ASYNC` and `SYNC` flushing mode modifiers."),),
+        history=(("6.2.0", "`ASYNC` and `SYNC` are accepted; respkv treats them alike."),),
     ),
     "SCRIPT|HELP": Text(
-        "Show helpful text about the different subcommands",
+        HELP_SUMMARY,
         since="5.0.0",
     ),
     "SCRIPT|KILL": Text(
-        "Kill the script currently in execution.",
+        "Abort a running script, unless it has already written",
         since="2.6.0",
     ),
     "SCRIPT|LOAD": Text(
-        "Load the specified Lua script into the script cache.",
+        "Cache a script without running it, and return its SHA-1 digest",
         since="2.6.0",
-        complexity="O(N) with N being the length in bytes of the script body.",
+        complexity="O(N) for N bytes of source code",
         syntax="script",
     ),
 }

@@ -1,432 +1,450 @@
-"""Commands on a server."""
+"""Documentation of the commands that administer and inspect a server."""
 
 from typing import Final
 
-from respkv.commands.texts.text import Text
+from respkv.commands.texts.text import BY_SUBCOMMAND, HELP_SUMMARY, RESTORE_COMPLEXITY, Text
+
+_TABLE: Final = "O(N) for N supported commands"
+_RULES: Final = "O(N) for N rules of all users"
+_CHANGE: Final = (
+    "Grows with the rules and the connected clients; waits for the other reachable nodes"
+)
+_SNAPSHOT: Final = "O(N) for N bytes of data, in the background"
+_FLUSH: Final = "O(1); the memory is freed incrementally afterwards"
+_ASYNC: Final = "`ASYNC` is accepted; respkv frees the memory incrementally with or without it."
+_SYNC: Final = "`SYNC` is accepted; respkv ignores it."
+_MODULES: Final = "Refused: respkv does not support modules; use Lua scripts or functions"
+_REPLICATION: Final = "Refused: respkv replicates with Raft, so a Redis replica cannot follow it"
+_FOLLOW: Final = (
+    "Refused, because Raft elects the leader; only NO ONE succeeds, with no effect, on a "
+    "standalone server or a replicated-mode leader"
+)
 
 TEXTS: Final = {
     "ACL": Text(
-        "A container for Access List Control commands ",
+        "Manage users and their permissions, which all nodes share",
         since="6.0.0",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
     ),
     "ACL|CAT": Text(
-        "List the ACL categories or the commands inside a category",
+        "Name the command categories, or the commands in one category",
         since="6.0.0",
-        complexity="O(1) since the categories and commands are a fixed set.",
+        complexity=_TABLE,
         syntax="[categoryname]",
     ),
     "ACL|DELUSER": Text(
-        "Remove the specified ACL users and the associated rules",
+        "Delete users on all nodes and disconnect their clients",
         since="6.0.0",
-        complexity="O(1) amortized time considering the typical user.",
+        complexity=_CHANGE,
         syntax="username...",
     ),
     "ACL|DRYRUN": Text(
-        "Returns whether the user can execute the given command without executing the command.",
+        "Check a command against a user's permissions without running it",
         since="7.0.0",
-        complexity="O(1).",
+        complexity="Grows with the command's keys and channels and with the user's rules",
         syntax="username command [arg...]",
     ),
     "ACL|GENPASS": Text(
-        "Generate a pseudorandom secure password to use for ACL users",
+        "Return a random hexadecimal password, of 256 bits by default",
         since="6.0.0",
         syntax="[bits:integer]",
     ),
     "ACL|GETUSER": Text(
-        "Get the rules for a specific ACL user",
+        "Describe a user's flags, password hashes, permissions and selectors",
         since="6.0.0",
-        complexity="O(N). Where N is the number of password, command and pattern rules that the user "
-        "has.",
+        complexity="O(N) for a user with N rules",
         syntax="username",
         history=(
-            ("6.2.0", "Added Pub/Sub channel patterns."),
+            ("6.2.0", "The reply includes `channels`."),
             (
                 "7.0.0",
-                "Added selectors and changed the format of key and channel patterns from a list to "
-                "their rule representation.",
+                "The reply includes `selectors`, and gives `keys` and `channels` as rule strings.",
             ),
         ),
     ),
     "ACL|HELP": Text(
-        "Show helpful text about the different subcommands",
+        HELP_SUMMARY,
         since="6.0.0",
     ),
     "ACL|LIST": Text(
-        "List the current ACL rules in ACL config file format",
+        "Describe each user as one line of an ACL file",
         since="6.0.0",
-        complexity="O(N). Where N is the number of configured users.",
+        complexity=_RULES,
     ),
     "ACL|LOAD": Text(
-        "Reload the ACLs from the configured ACL file",
+        "Replace the users of all nodes with those in this node's ACL file",
         since="6.0.0",
-        complexity="O(N). Where N is the number of configured users.",
+        complexity=_CHANGE,
     ),
     "ACL|LOG": Text(
-        "List latest events denied because of ACLs in place",
+        "Return or clear this node's record of denied commands and failed logins",
         since="6.0.0",
-        complexity="O(N) with N being the number of entries shown.",
+        complexity="O(N) for N log entries",
         syntax="[operation(count:integer | RESET)]",
     ),
     "ACL|SAVE": Text(
-        "Save the current ACL rules in the configured ACL file",
+        "Write all users to this node's ACL file",
         since="6.0.0",
-        complexity="O(N). Where N is the number of configured users.",
+        complexity=_RULES,
     ),
     "ACL|SETUSER": Text(
-        "Modify or create the rules for a specific ACL user",
+        "Apply rules to a user on all nodes, creating the user if needed",
         since="6.0.0",
-        complexity="O(N). Where N is the number of rules provided.",
+        complexity=_CHANGE,
         syntax="username [rule...]",
         history=(
-            ("6.2.0", "Added Pub/Sub channel patterns."),
-            ("7.0.0", "Added selectors and key based permissions."),
+            ("6.2.0", "Rules can restrict access to channels."),
+            (
+                "7.0.0",
+                "Rules can define selectors, and grant read or write access to keys separately.",
+            ),
         ),
     ),
     "ACL|USERS": Text(
-        "List the username of all the configured ACL rules",
+        "Name all users",
         since="6.0.0",
-        complexity="O(N). Where N is the number of configured users.",
+        complexity="O(N log N) for N users",
     ),
     "ACL|WHOAMI": Text(
-        "Return the name of the user associated to the current connection",
+        "Name the user that this connection is logged in as",
         since="6.0.0",
     ),
     "BGREWRITEAOF": Text(
-        "Asynchronously rewrite the append-only file",
+        "Start a snapshot, after which the log entries that it covers can be deleted",
         since="1.0.0",
+        complexity=_SNAPSHOT,
     ),
     "BGSAVE": Text(
-        "Asynchronously save the dataset to disk",
+        "Start a snapshot and reply without waiting for it",
         since="1.0.0",
+        complexity=_SNAPSHOT,
         syntax="[SCHEDULE@3.2.2]",
-        history=(("3.2.2", "Added the `SCHEDULE` option."),),
+        history=(("3.2.2", "`SCHEDULE` is accepted; respkv ignores it."),),
     ),
     "COMMAND": Text(
-        "Get array of Redis command details",
+        "Describe every command, as COMMAND INFO does",
         since="2.8.13",
-        complexity="O(N) where N is the total number of Redis commands",
+        complexity=_TABLE,
     ),
     "COMMAND|COUNT": Text(
-        "Get total number of Redis commands",
+        "Count the supported commands, leaving out subcommands",
         since="2.8.13",
+        complexity=_TABLE,
     ),
     "COMMAND|DOCS": Text(
-        "Get array of specific Redis command documentation",
+        "Return the summary, arguments and history of the named commands, or of all",
         since="7.0.0",
-        complexity="O(N) where N is the number of commands to look up",
+        complexity="O(N) for N commands described",
         syntax="[command-name...]",
     ),
     "COMMAND|GETKEYS": Text(
-        "Extract keys given a full Redis command",
+        "Pick out the key names from a command line",
         since="2.8.13",
-        complexity="O(N) where N is the number of arguments to the command",
+        complexity="O(N) for N arguments",
     ),
     "COMMAND|GETKEYSANDFLAGS": Text(
-        "Extract keys and access flags given a full Redis command",
+        "Pick out the key names from a command line, each with how it is accessed",
         since="7.0.0",
-        complexity="O(N) where N is the number of arguments to the command",
+        complexity="O(N) for N arguments",
     ),
     "COMMAND|HELP": Text(
-        "Show helpful text about the different subcommands",
+        HELP_SUMMARY,
         since="5.0.0",
     ),
     "COMMAND|INFO": Text(
-        "Get array of specific Redis command details, or all when no argument is given.",
+        "Return the arity, flags, key positions and ACL categories of the named commands, or of "
+        "all",
         since="2.8.13",
-        complexity="O(N) where N is the number of commands to look up",
+        complexity="O(N) for N commands described",
         syntax="[command-name...]",
-        history=(("7.0.0", "Allowed to be called with no argument to get info on all commands."),),
+        history=(("7.0.0", "Without names, every command is described."),),
     ),
     "COMMAND|LIST": Text(
-        "Get an array of Redis command names",
+        "Name the commands and subcommands, optionally filtered by ACL category or glob pattern",
         since="7.0.0",
-        complexity="O(N) where N is the total number of Redis commands",
+        complexity=_TABLE,
         syntax="[FILTERBY filterby(MODULE module-name | ACLCAT category | PATTERN pattern)]",
     ),
     "CONFIG": Text(
-        "A container for server configuration commands",
+        "Read and change this node's configuration",
         since="2.0.0",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
     ),
     "CONFIG|GET": Text(
-        "Get the values of configuration parameters",
+        "Return this node's directives that match glob patterns, with their values",
         since="2.0.0",
-        complexity="O(N) when N is the number of configuration parameters provided",
+        complexity="O(N*M) for N patterns and M directives",
         syntax="parameter(parameter)...",
-        history=(("7.0.0", "Added the ability to pass multiple pattern parameters in one call"),),
+        history=(("7.0.0", "Several patterns can be given in one call."),),
     ),
     "CONFIG|HELP": Text(
-        "Show helpful text about the different subcommands",
+        HELP_SUMMARY,
         since="5.0.0",
     ),
     "CONFIG|RESETSTAT": Text(
-        "Reset the stats returned by INFO",
+        "Zero this node's statistics counters",
         since="2.0.0",
     ),
     "CONFIG|REWRITE": Text(
-        "Rewrite the configuration file with the in memory configuration",
+        "Save the settings in effect to this node's configuration file, keeping its comments",
         since="2.8.0",
+        complexity="O(N) for N lines in the file",
     ),
     "CONFIG|SET": Text(
-        "Set configuration parameters to the given values",
+        "Change directives on this node at run time, either all of them or none",
         since="2.0.0",
-        complexity="O(N) when N is the number of configuration parameters provided",
+        complexity="O(N) for N directives",
         syntax="parameter value [parameter value ...]",
-        history=(("7.0.0", "Added the ability to set multiple parameters in one call."),),
+        history=(("7.0.0", "Several directives can be changed in one call."),),
     ),
     "DBSIZE": Text(
-        "Return the number of keys in the selected database",
+        "Count the keys in this connection's database, including expired keys that are not yet "
+        "removed",
         since="1.0.0",
     ),
     "DEBUG": Text(
-        "A container for debugging commands",
+        "Run a testing aid; requires enable-debug-command",
         since="1.0.0",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
         system=True,
     ),
     "FAILOVER": Text(
-        "Start a coordinated failover between this server and one of its replicas.",
+        "Refused: a leader transfers leadership when it is stopped; in cluster mode, use CLUSTER "
+        "FAILOVER",
         since="6.2.0",
         syntax="[TO target(host port:integer [FORCE])] [ABORT] [TIMEOUT milliseconds:integer]",
     ),
     "FLUSHALL": Text(
-        "Remove all keys from all databases",
+        "Empty every database, across the whole cluster",
         since="1.0.0",
-        complexity="O(1); memory is freed afterwards, in slices",
+        complexity=_FLUSH,
         syntax="[async(ASYNC@4.0.0 | SYNC@6.2.0)]",
-        history=(
-            ("4.0.0", "Added the `ASYNC` flushing mode modifier."),
-            ("6.2.0", "Added the `SYNC` flushing mode modifier."),
-        ),
+        history=(("4.0.0", _ASYNC), ("6.2.0", _SYNC)),
     ),
     "FLUSHDB": Text(
-        "Remove all keys from the current database",
+        "Empty this connection's database, across the whole cluster",
         since="1.0.0",
-        complexity="O(1); memory is freed afterwards, in slices",
+        complexity=_FLUSH,
         syntax="[async(ASYNC@4.0.0 | SYNC@6.2.0)]",
-        history=(
-            ("4.0.0", "Added the `ASYNC` flushing mode modifier."),
-            ("6.2.0", "Added the `SYNC` flushing mode modifier."),
-        ),
+        history=(("4.0.0", _ASYNC), ("6.2.0", _SYNC)),
     ),
     "INFO": Text(
-        "Get information and statistics about the server",
+        "Report this node's state and counters, by section",
         since="1.0.0",
+        complexity="Grows with the number of clients and partitions, not with the data",
         syntax="[section...]",
-        history=(("7.0.0", "Added support for taking multiple section arguments."),),
+        history=(("7.0.0", "Several sections can be requested in one call."),),
     ),
     "LASTSAVE": Text(
-        "Get the UNIX time stamp of the last successful save to disk",
+        "Return the Unix time of this node's last completed snapshot, or of its startup",
         since="1.0.0",
     ),
     "LATENCY": Text(
-        "A container for latency diagnostics commands",
+        "Report this node's latency spikes and command durations",
         since="2.8.13",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
     ),
     "LATENCY|DOCTOR": Text(
-        "Return a human readable latency analysis report.",
+        "Summarize the recorded latency spikes as text",
         since="2.8.13",
     ),
     "LATENCY|GRAPH": Text(
-        "Return a latency graph for the event.",
+        "Plot an event's recent spikes as a text chart",
         since="2.8.13",
         syntax="event",
     ),
     "LATENCY|HELP": Text(
-        "Show helpful text about the different subcommands.",
+        HELP_SUMMARY,
         since="2.8.13",
     ),
     "LATENCY|HISTOGRAM": Text(
-        "Return the cumulative distribution of latencies of a subset of commands or all.",
+        "Return, per command, how many calls finished within 1, 2, 4, ... microseconds",
         since="7.0.0",
-        complexity="O(N) where N is the number of commands with latency information being "
-        "retrieved.",
+        complexity="O(N) for N commands reported",
         syntax="[command...]",
     ),
     "LATENCY|HISTORY": Text(
-        "Return timestamp-latency samples for the event.",
+        "List an event's last 160 spikes, each as Unix time and milliseconds",
         since="2.8.13",
         syntax="event",
     ),
     "LATENCY|LATEST": Text(
-        "Return the latest latency samples for all events.",
+        "List each event with its most recent spike and its longest",
         since="2.8.13",
     ),
     "LATENCY|RESET": Text(
-        "Reset latency data for one or more events.",
+        "Discard the spikes of the named events, or of all",
         since="2.8.13",
         syntax="[event...]",
     ),
     "LOLWUT": Text(
-        "Display some computer art and the Redis version",
+        "Return respkv's version and the Redis version that it is compatible with; arguments are "
+        "ignored",
         since="5.0.0",
         complexity="",
         syntax="[VERSION version:integer]",
     ),
     "MEMORY": Text(
-        "A container for memory diagnostics commands",
+        "Report the memory use of this node or of one key",
         since="4.0.0",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
     ),
     "MEMORY|DOCTOR": Text(
-        "Outputs memory problems report",
+        "Summarize this node's memory use and its limit as text",
         since="4.0.0",
     ),
     "MEMORY|HELP": Text(
-        "Show helpful text about the different subcommands",
+        HELP_SUMMARY,
         since="4.0.0",
     ),
     "MEMORY|MALLOC-STATS": Text(
-        "Show allocator internal stats",
+        "Return a notice that respkv has no allocator statistics",
         since="4.0.0",
-        complexity="Depends on how much memory is allocated, could be slow",
     ),
     "MEMORY|PURGE": Text(
-        "Ask the allocator to release memory",
+        "Has no effect: Python's allocator decides when freed memory returns to the system",
         since="4.0.0",
-        complexity="Depends on how much memory is allocated, could be slow",
     ),
     "MEMORY|STATS": Text(
-        "Show memory usage details",
+        "Break down this node's estimated memory use into data and overhead",
         since="4.0.0",
+        complexity="O(P*D) for P partitions and D databases",
     ),
     "MEMORY|USAGE": Text(
-        "Estimate the memory usage of a key",
+        "Return the estimated bytes that a key and its value occupy; SAMPLES is ignored",
         since="4.0.0",
-        complexity="O(N) where N is the number of samples.",
+        complexity="O(1), because the estimate is updated on every write; O(G) for a stream with "
+        "G consumer groups",
         syntax="key [SAMPLES count:integer]",
     ),
     "MODULE": Text(
-        "A container for module commands",
+        "Exists for compatibility only, because respkv does not support modules",
         since="4.0.0",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
     ),
     "MODULE|HELP": Text(
-        "Show helpful text about the different subcommands",
+        HELP_SUMMARY,
         since="5.0.0",
     ),
     "MODULE|LIST": Text(
-        "List all modules loaded by the server",
+        "Return an empty list, because respkv does not support modules",
         since="4.0.0",
-        complexity="O(N) where N is the number of loaded modules.",
     ),
     "MODULE|LOAD": Text(
-        "Load a module",
+        _MODULES,
         since="4.0.0",
         syntax="path [arg...]",
     ),
     "MODULE|LOADEX": Text(
-        "Load a module with extended parameters",
+        _MODULES,
         since="7.0.0",
         syntax="path [CONFIG configs(name value)...!] [ARGS args(arg)...]",
     ),
     "MODULE|UNLOAD": Text(
-        "Unload a module",
+        _MODULES,
         since="4.0.0",
         syntax="name",
     ),
     "MONITOR": Text(
-        "Listen for all requests received by the server in real time",
+        "Stream the commands of this node's clients to this connection, until RESET",
         since="1.0.0",
         complexity="",
     ),
     "PSYNC": Text(
-        "Internal command used for replication",
+        _REPLICATION,
         since="2.8.0",
         complexity="",
         syntax="replicationid offset:integer",
     ),
     "REPLCONF": Text(
-        "An internal command for configuring the replication stream",
+        _REPLICATION,
         since="3.0.0",
         system=True,
     ),
     "REPLICAOF": Text(
-        "Make the server a replica of another instance, or promote it as master.",
+        _FOLLOW,
         since="5.0.0",
         syntax="args(host-port(host port:integer) | no-one(NO ONE))",
     ),
     "RESTORE-ASKING": Text(
-        "An internal command for migrating keys in a cluster",
+        "Rebuild a key exactly as RESTORE does; MIGRATE sends this form in cluster mode",
         since="3.0.0",
-        complexity="O(1) to create the new key and additional O(N*M) to reconstruct the "
-        "serialized value, where N is the number of Redis objects composing the value and M their "
-        "average size. For small string values the time complexity is thus O(1)+O(1*M) where M is "
-        "small, so simply O(1). However for sorted set values the complexity is O(N*M*log(N)) "
-        "because inserting values into sorted sets is O(log(N)).",
+        complexity=RESTORE_COMPLEXITY,
         syntax="key ttl:integer serialized-value [REPLACE@3.0.0] [ABSTTL@5.0.0] "
         "[IDLETIME seconds:integer@5.0.0] [FREQ frequency:integer@5.0.0]",
         history=(
-            ("3.0.0", "Added the `REPLACE` modifier."),
-            ("5.0.0", "Added the `ABSTTL` modifier."),
-            ("5.0.0", "Added the `IDLETIME` and `FREQ` options."),
+            ("3.0.0", "`REPLACE` overwrites an existing key."),
+            ("5.0.0", "`ABSTTL` makes `ttl` a Unix time in milliseconds."),
+            ("5.0.0", "`IDLETIME` and `FREQ` set the key's eviction statistics."),
         ),
         system=True,
     ),
     "ROLE": Text(
-        "Return the role of the instance in the context of replication",
+        "Report `slave` on a follower in replicated mode, and `master` on every other node",
         since="2.8.12",
     ),
     "SAVE": Text(
-        "Synchronously save the dataset to disk",
+        "Write a snapshot and reply when it is complete; other clients are served meanwhile",
         since="1.0.0",
-        complexity="O(N) where N is the total number of keys in all databases",
+        complexity=_SNAPSHOT,
     ),
     "SHUTDOWN": Text(
-        "Synchronously save the dataset to disk and then shut down the server",
+        "Finish the requests in flight, sync the log and exit; SAVE and NOSAVE make no difference",
         since="1.0.0",
-        complexity="O(N) when saving, where N is the total number of keys in all databases when "
-        "saving data, otherwise O(1)",
+        complexity="Grows with the work in flight",
         syntax="[NOSAVE | SAVE] [NOW@7.0.0] [FORCE@7.0.0] [ABORT@7.0.0]",
-        history=(("7.0.0", "Added the `NOW`, `FORCE` and `ABORT` modifiers."),),
+        history=(
+            (
+                "7.0.0",
+                "`NOW` and `FORCE` are accepted and ignored. `ABORT` is refused, as no shutdown "
+                "can be cancelled.",
+            ),
+        ),
     ),
     "SLAVEOF": Text(
-        "Make the server a replica of another instance, or promote it as master.",
+        _FOLLOW,
         since="1.0.0",
         syntax="args(host-port(host port:integer) | no-one(NO ONE))",
         deprecated=("5.0.0", "`REPLICAOF`"),
     ),
     "SLOWLOG": Text(
-        "A container for slow log commands",
+        "Report this node's commands that took longer than slowlog-log-slower-than",
         since="2.2.12",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
     ),
     "SLOWLOG|GET": Text(
-        "Get the slow log's entries",
+        "Return the most recent slow commands, newest first",
         since="2.2.12",
-        complexity="O(N) where N is the number of entries returned",
+        complexity="O(N) for N entries returned",
         syntax="[count:integer]",
-        history=(("4.0.0", "Added client IP address, port and name to the reply."),),
+        history=(("4.0.0", "Each entry includes the client's address and name."),),
     ),
     "SLOWLOG|HELP": Text(
-        "Show helpful text about the different subcommands",
+        HELP_SUMMARY,
         since="6.2.0",
     ),
     "SLOWLOG|LEN": Text(
-        "Get the slow log's length",
+        "Count the recorded slow commands",
         since="2.2.12",
     ),
     "SLOWLOG|RESET": Text(
-        "Clear all entries from the slow log",
+        "Discard the recorded slow commands",
         since="2.2.12",
-        complexity="O(N) where N is the number of entries in the slowlog",
+        complexity="O(N) for N entries",
     ),
     "SWAPDB": Text(
-        "Swaps two Redis databases",
+        "Exchange the contents of two databases; refused in cluster mode",
         since="4.0.0",
-        complexity="O(N) where N is the count of clients watching or blocking on keys from both "
-        "databases.",
+        complexity="O(N) for N keys that clients are blocked on",
         syntax="index1:integer index2:integer",
     ),
     "SYNC": Text(
-        "Internal command used for replication",
+        _REPLICATION,
         since="1.0.0",
         complexity="",
     ),
     "TIME": Text(
-        "Return the current server time",
+        "Read this node's wall clock, as Unix seconds and microseconds",
         since="2.6.0",
     ),
 }

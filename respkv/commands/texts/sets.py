@@ -1,119 +1,115 @@
-"""Commands on sets."""
+"""Documentation of the set commands."""
 
 from typing import Final
 
 from respkv.commands.texts.text import Text
 
+_DIFFERENCE: Final = "O(K*N) for K sets, the first of N members"
+_INTERSECTION: Final = "O(K*N) for K sets, the smallest of N members"
+_UNION: Final = "O(N) for N members in all sets together"
+
 TEXTS: Final = {
     "SADD": Text(
-        "Add one or more members to a set",
+        "Insert members into a set and return how many of them are new",
         since="1.0.0",
-        complexity="O(1) for each element added, so O(N) to add N elements when the command is "
-        "called with multiple arguments.",
+        complexity="O(M) for M members",
         syntax="key member...",
-        history=(("2.4.0", "Accepts multiple `member` arguments."),),
+        history=(("2.4.0", "Several members can be inserted in one call."),),
     ),
     "SCARD": Text(
-        "Get the number of members in a set",
+        "Count a set's members",
         since="1.0.0",
         syntax="key",
     ),
     "SDIFF": Text(
-        "Subtract multiple sets",
+        "Return the members of the first set that are in none of the others",
         since="1.0.0",
-        complexity="O(N) where N is the total number of elements in all given sets.",
+        complexity=_DIFFERENCE,
         syntax="key...",
     ),
     "SDIFFSTORE": Text(
-        "Subtract multiple sets and store the resulting set in a key",
+        "Write the result of SDIFF to a key and return its size",
         since="1.0.0",
-        complexity="O(N) where N is the total number of elements in all given sets.",
+        complexity=_DIFFERENCE,
         syntax="destination:key key#1...",
     ),
     "SINTER": Text(
-        "Intersect multiple sets",
+        "Return the members that all of the sets have in common",
         since="1.0.0",
-        complexity="O(N*M) worst case where N is the cardinality of the smallest set and M is the "
-        "number of sets.",
+        complexity=_INTERSECTION,
         syntax="key...",
     ),
     "SINTERCARD": Text(
-        "Intersect multiple sets and return the cardinality of the result",
+        "Count the members that all of the sets have in common, up to an optional limit",
         since="7.0.0",
-        complexity="O(N*M) worst case where N is the cardinality of the smallest set and M is the "
-        "number of sets.",
+        complexity=_INTERSECTION,
         syntax="numkeys:integer key... [LIMIT limit:integer]",
     ),
     "SINTERSTORE": Text(
-        "Intersect multiple sets and store the resulting set in a key",
+        "Write the result of SINTER to a key and return its size",
         since="1.0.0",
-        complexity="O(N*M) worst case where N is the cardinality of the smallest set and M is the "
-        "number of sets.",
+        complexity=_INTERSECTION,
         syntax="destination:key key#1...",
     ),
     "SISMEMBER": Text(
-        "Determine if a given value is a member of a set",
+        "Return 1 if a set contains the member, otherwise 0",
         since="1.0.0",
         syntax="key member",
     ),
     "SMEMBERS": Text(
-        "Get all the members in a set",
+        "Read a whole set",
         since="1.0.0",
-        complexity="O(N) where N is the set cardinality.",
+        complexity="O(N) for a set of N members",
         syntax="key",
     ),
     "SMISMEMBER": Text(
-        "Returns the membership associated with the given elements for a set",
+        "Return 1 or 0 for each given member, according to whether a set contains it",
         since="6.2.0",
-        complexity="O(N) where N is the number of elements being checked for membership",
+        complexity="O(M) for M members",
         syntax="key member...",
     ),
     "SMOVE": Text(
-        "Move a member from one set to another",
+        "Transfer a member between two sets atomically",
         since="1.0.0",
         syntax="source:key destination:key#1 member",
     ),
     "SPOP": Text(
-        "Remove and return one or multiple random members from a set",
+        "Take randomly chosen members out of a set",
         since="1.0.0",
-        complexity="Without the count argument O(1), otherwise O(N) where N is the value of the "
-        "passed count.",
+        complexity="O(M) for M members taken",
         syntax="key [count:integer@3.2.0]",
-        history=(("3.2.0", "Added the `count` argument."),),
+        history=(("3.2.0", "`count` takes several members in one call."),),
     ),
     "SRANDMEMBER": Text(
-        "Get one or multiple random members from a set",
+        "Pick members of a set at random; a negative count allows repeats",
         since="1.0.0",
-        complexity="Without the count argument O(1), otherwise O(N) where N is the absolute value "
-        "of the passed count.",
+        complexity="O(M) for M members picked",
         syntax="key [count:integer@2.6.0]",
-        history=(("2.6.0", "Added the optional `count` argument."),),
+        history=(("2.6.0", "`count` picks several members in one call."),),
     ),
     "SREM": Text(
-        "Remove one or more members from a set",
+        "Delete members from a set and return how many of them existed",
         since="1.0.0",
-        complexity="O(N) where N is the number of members to be removed.",
+        complexity="O(M) for M members",
         syntax="key member...",
-        history=(("2.4.0", "Accepts multiple `member` arguments."),),
+        history=(("2.4.0", "Several members can be deleted in one call."),),
     ),
     "SSCAN": Text(
-        "Incrementally iterate Set elements",
+        "Return the next batch of a set's members, and the cursor to continue from",
         since="2.8.0",
-        complexity="O(1) for every call. O(N) for a complete iteration, including enough command "
-        "calls for the cursor to return back to 0. N is the number of elements inside the "
-        "collection..",
+        complexity="O(COUNT) per call; a small set of integers is returned in one call",
         syntax="key cursor:integer [MATCH pattern] [COUNT count:integer]",
     ),
     "SUNION": Text(
-        "Add multiple sets",
+        "Return the members that are in at least one of the sets",
         since="1.0.0",
-        complexity="O(N) where N is the total number of elements in all given sets.",
+        complexity=_UNION,
         syntax="key...",
     ),
     "SUNIONSTORE": Text(
-        "Add multiple sets and store the resulting set in a key",
+        "Write the result of SUNION to a key and return its size",
         since="1.0.0",
-        complexity="O(N) where N is the total number of elements in all given sets.",
+        complexity=_UNION,
         syntax="destination:key key#1...",
     ),
 }

@@ -1,274 +1,265 @@
-"""Commands on sorted sets."""
+"""Documentation of the sorted set commands."""
 
 from typing import Final
 
-from respkv.commands.texts.text import Text
+from respkv.commands.texts.text import FRACTIONAL_TIMEOUT, Text
+
+_MANY: Final = "O(K + M) for K keys and M members taken"
+_SEARCH: Final = "O(log N) for a sorted set of N members"
+_READ: Final = "O(log N + M) to return M members of N"
+_DELETE: Final = "O(log N + M) to delete M members of N"
+_DIFFERENCE: Final = (
+    "O(K*N + M log M) for K inputs, the first of N members, and M members in the result"
+)
+_INTERSECTION: Final = (
+    "O(K*N + M log M) for K inputs, the smallest of N members, and M members in the result"
+)
+_UNION: Final = "O(N + M log M) for N members in all inputs together, and M members in the result"
 
 TEXTS: Final = {
     "BZMPOP": Text(
-        "Remove and return members with scores in a sorted set or block until one is available",
+        "Run ZMPOP, blocking while all of the sorted sets are empty",
         since="7.0.0",
-        complexity="O(K) + O(M*log(N)) where K is the number of provided keys, N being the number "
-        "of elements in the sorted set, and M being the number of elements popped.",
+        complexity=_MANY,
         syntax="timeout:double numkeys:integer key... where(MIN | MAX) [COUNT count:integer]",
     ),
     "BZPOPMAX": Text(
-        "Remove and return the member with the highest score from one or more sorted sets, or "
-        "block until one is available",
+        "Take the highest-scoring member of the first non-empty sorted set, blocking while all "
+        "are empty",
         since="5.0.0",
-        complexity="O(log(N)) with N being the number of elements in the sorted set.",
+        complexity="O(K) for K keys",
         syntax="key... timeout:double",
-        history=(("6.0.0", "`timeout` is interpreted as a double instead of an integer."),),
+        history=(("6.0.0", FRACTIONAL_TIMEOUT),),
     ),
     "BZPOPMIN": Text(
-        "Remove and return the member with the lowest score from one or more sorted sets, or "
-        "block until one is available",
+        "Take the lowest-scoring member of the first non-empty sorted set, blocking while all are "
+        "empty",
         since="5.0.0",
-        complexity="O(log(N)) with N being the number of elements in the sorted set.",
+        complexity="O(K) for K keys",
         syntax="key... timeout:double",
-        history=(("6.0.0", "`timeout` is interpreted as a double instead of an integer."),),
+        history=(("6.0.0", FRACTIONAL_TIMEOUT),),
     ),
     "ZADD": Text(
-        "Add one or more members to a sorted set, or update its score if it already exists",
+        "Insert members into a sorted set, or change their scores",
         since="1.2.0",
-        complexity="O(log(N)) for each item added, where N is the number of elements in the "
-        "sorted set.",
+        complexity="O(M log N) to write M members of N",
         syntax="key [condition(NX | XX)@3.0.2] [comparison(GT | LT)@6.2.0] [CH=change@3.0.2] "
         "[INCR=increment@3.0.2] score_member(score:double member)...",
         history=(
-            ("2.4.0", "Accepts multiple elements."),
-            ("3.0.2", "Added the `XX`, `NX`, `CH` and `INCR` options."),
-            ("6.2.0", "Added the `GT` and `LT` options."),
+            ("2.4.0", "Several members can be written in one call."),
+            (
+                "3.0.2",
+                "`NX` only adds, `XX` only updates, `CH` also counts updated members, and `INCR` "
+                "adds to the score.",
+            ),
+            ("6.2.0", "`GT` and `LT` update a score only if it would rise or fall, respectively."),
         ),
     ),
     "ZCARD": Text(
-        "Get the number of members in a sorted set",
+        "Count a sorted set's members",
         since="1.2.0",
         syntax="key",
     ),
     "ZCOUNT": Text(
-        "Count the members in a sorted set with scores within the given values",
+        "Count the members whose scores lie between two bounds",
         since="2.0.0",
-        complexity="O(log(N)) with N being the number of elements in the sorted set.",
+        complexity=_SEARCH,
         syntax="key min:double max:double",
     ),
     "ZDIFF": Text(
-        "Subtract multiple sorted sets",
+        "Return the members of the first sorted set that are in none of the others",
         since="6.2.0",
-        complexity="O(L + (N-K)log(N)) worst case where L is the total number of elements in all "
-        "the sets, N is the size of the first set, and K is the size of the result set.",
+        complexity=_DIFFERENCE,
         syntax="numkeys:integer key... [WITHSCORES]",
     ),
     "ZDIFFSTORE": Text(
-        "Subtract multiple sorted sets and store the resulting sorted set in a new key",
+        "Write the result of ZDIFF to a key and return its size",
         since="6.2.0",
-        complexity="O(L + (N-K)log(N)) worst case where L is the total number of elements in all "
-        "the sets, N is the size of the first set, and K is the size of the result set.",
+        complexity=_DIFFERENCE,
         syntax="destination:key numkeys:integer key#1...",
     ),
     "ZINCRBY": Text(
-        "Increment the score of a member in a sorted set",
+        "Add a number to a member's score, which counts as 0 if the member is missing",
         since="1.2.0",
-        complexity="O(log(N)) where N is the number of elements in the sorted set.",
+        complexity=_SEARCH,
         syntax="key increment:integer member",
     ),
     "ZINTER": Text(
-        "Intersect multiple sorted sets",
+        "Return the members that all of the sorted sets have in common, combining their scores",
         since="6.2.0",
-        complexity="O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K "
-        "being the number of input sorted sets and M being the number of elements in the "
-        "resulting sorted set.",
+        complexity=_INTERSECTION,
         syntax="numkeys:integer key... [WEIGHTS weight:integer...] "
         "[AGGREGATE aggregate(SUM | MIN | MAX)] [WITHSCORES]",
     ),
     "ZINTERCARD": Text(
-        "Intersect multiple sorted sets and return the cardinality of the result",
+        "Count the members that all of the sorted sets have in common, up to an optional limit",
         since="7.0.0",
-        complexity="O(N*K) worst case with N being the smallest input sorted set, K being the "
-        "number of input sorted sets.",
+        complexity="O(K*N) for K inputs, the smallest of N members",
         syntax="numkeys:integer key... [LIMIT limit:integer]",
     ),
     "ZINTERSTORE": Text(
-        "Intersect multiple sorted sets and store the resulting sorted set in a new key",
+        "Write the result of ZINTER to a key and return its size",
         since="2.0.0",
-        complexity="O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K "
-        "being the number of input sorted sets and M being the number of elements in the "
-        "resulting sorted set.",
+        complexity=_INTERSECTION,
         syntax="destination:key numkeys:integer key#1... [WEIGHTS weight:integer...] "
         "[AGGREGATE aggregate(SUM | MIN | MAX)]",
     ),
     "ZLEXCOUNT": Text(
-        "Count the number of members in a sorted set between a given lexicographical range",
+        "Count the members between two bounds in byte order; all scores should be equal",
         since="2.8.9",
-        complexity="O(log(N)) with N being the number of elements in the sorted set.",
+        complexity=_SEARCH,
         syntax="key min max",
     ),
     "ZMPOP": Text(
-        "Remove and return members with scores in a sorted set",
+        "Take the lowest- or highest-scoring members of the first non-empty sorted set",
         since="7.0.0",
-        complexity="O(K) + O(M*log(N)) where K is the number of provided keys, N being the number "
-        "of elements in the sorted set, and M being the number of elements popped.",
+        complexity=_MANY,
         syntax="numkeys:integer key... where(MIN | MAX) [COUNT count:integer]",
     ),
     "ZMSCORE": Text(
-        "Get the score associated with the given members in a sorted set",
+        "Read the scores of several members, with null for each missing one",
         since="6.2.0",
-        complexity="O(N) where N is the number of members being requested.",
+        complexity="O(M) for M members",
         syntax="key member...",
     ),
     "ZPOPMAX": Text(
-        "Remove and return members with the highest scores in a sorted set",
+        "Take the highest-scoring members out of a sorted set",
         since="5.0.0",
-        complexity="O(log(N)*M) with N being the number of elements in the sorted set, and M "
-        "being the number of elements popped.",
+        complexity="O(M) for M members taken",
         syntax="key [count:integer]",
     ),
     "ZPOPMIN": Text(
-        "Remove and return members with the lowest scores in a sorted set",
+        "Take the lowest-scoring members out of a sorted set",
         since="5.0.0",
-        complexity="O(log(N)*M) with N being the number of elements in the sorted set, and M "
-        "being the number of elements popped.",
+        complexity="O(M) for M members taken",
         syntax="key [count:integer]",
     ),
     "ZRANDMEMBER": Text(
-        "Get one or multiple random elements from a sorted set",
+        "Pick members of a sorted set at random; a negative count allows repeats",
         since="6.2.0",
-        complexity="O(N) where N is the number of elements returned",
+        complexity="O(M) for M members picked",
         syntax="key [options(count:integer [WITHSCORES])]",
     ),
     "ZRANGE": Text(
-        "Return a range of members in a sorted set",
+        "Read the members between two ranks, scores or byte-order bounds, in either direction",
         since="1.2.0",
-        complexity="O(log(N)+M) with N being the number of elements in the sorted set and M the "
-        "number of elements returned.",
+        complexity=_READ,
         syntax="key start stop [sortby(BYSCORE | BYLEX)@6.2.0] [REV@6.2.0] "
         "[LIMIT offset_count(offset:integer count:integer)@6.2.0] [WITHSCORES]",
-        history=(("6.2.0", "Added the `REV`, `BYSCORE`, `BYLEX` and `LIMIT` options."),),
+        history=(
+            (
+                "6.2.0",
+                "`BYSCORE` and `BYLEX` choose the kind of bounds, `REV` the direction, and "
+                "`LIMIT` a part of the range.",
+            ),
+        ),
     ),
     "ZRANGEBYLEX": Text(
-        "Return a range of members in a sorted set, by lexicographical range",
+        "Read the members between two bounds in ascending byte order; all scores should be equal",
         since="2.8.9",
-        complexity="O(log(N)+M) with N being the number of elements in the sorted set and M the "
-        "number of elements being returned. If M is constant (e.g. always asking for the first 10 "
-        "elements with LIMIT), you can consider it O(log(N)).",
+        complexity=_READ,
         syntax="key min max [LIMIT offset_count(offset:integer count:integer)]",
-        deprecated=("6.2.0", "`ZRANGE` with the `BYLEX` argument"),
+        deprecated=("6.2.0", "`ZRANGE ... BYLEX`"),
     ),
     "ZRANGEBYSCORE": Text(
-        "Return a range of members in a sorted set, by score",
+        "Read the members between two scores, lowest first",
         since="1.0.5",
-        complexity="O(log(N)+M) with N being the number of elements in the sorted set and M the "
-        "number of elements being returned. If M is constant (e.g. always asking for the first 10 "
-        "elements with LIMIT), you can consider it O(log(N)).",
+        complexity=_READ,
         syntax="key min:double max:double [WITHSCORES@2.0.0] "
         "[LIMIT offset_count(offset:integer count:integer)]",
-        history=(("2.0.0", "Added the `WITHSCORES` modifier."),),
-        deprecated=("6.2.0", "`ZRANGE` with the `BYSCORE` argument"),
+        history=(("2.0.0", "`WITHSCORES` returns each member's score too."),),
+        deprecated=("6.2.0", "`ZRANGE ... BYSCORE`"),
     ),
     "ZRANGESTORE": Text(
-        "Store a range of members from sorted set into another key",
+        "Write the result of ZRANGE to a key and return its size",
         since="6.2.0",
-        complexity="O(log(N)+M) with N being the number of elements in the sorted set and M the "
-        "number of elements stored into the destination key.",
+        complexity="O(log N + M log M) to store M members of N",
         syntax="dst:key src:key#1 min max [sortby(BYSCORE | BYLEX)] [REV] "
         "[LIMIT offset_count(offset:integer count:integer)]",
     ),
     "ZRANK": Text(
-        "Determine the index of a member in a sorted set",
+        "Return a member's position, counting from 0 at the lowest score",
         since="2.0.0",
-        complexity="O(log(N))",
+        complexity=_SEARCH,
         syntax="key member",
     ),
     "ZREM": Text(
-        "Remove one or more members from a sorted set",
+        "Delete members from a sorted set and return how many of them existed",
         since="1.2.0",
-        complexity="O(M*log(N)) with N being the number of elements in the sorted set and M the "
-        "number of elements to be removed.",
+        complexity="O(M log N) to delete M members of N",
         syntax="key member...",
-        history=(("2.4.0", "Accepts multiple elements."),),
+        history=(("2.4.0", "Several members can be deleted in one call."),),
     ),
     "ZREMRANGEBYLEX": Text(
-        "Remove all members in a sorted set between the given lexicographical range",
+        "Delete the members between two bounds in byte order; all scores should be equal",
         since="2.8.9",
-        complexity="O(log(N)+M) with N being the number of elements in the sorted set and M the "
-        "number of elements removed by the operation.",
+        complexity=_DELETE,
         syntax="key min max",
     ),
     "ZREMRANGEBYRANK": Text(
-        "Remove all members in a sorted set within the given indexes",
+        "Delete the members between two ranks, inclusive",
         since="2.0.0",
-        complexity="O(log(N)+M) with N being the number of elements in the sorted set and M the "
-        "number of elements removed by the operation.",
+        complexity=_DELETE,
         syntax="key start:integer stop:integer",
     ),
     "ZREMRANGEBYSCORE": Text(
-        "Remove all members in a sorted set within the given scores",
+        "Delete the members whose scores lie between two bounds",
         since="1.2.0",
-        complexity="O(log(N)+M) with N being the number of elements in the sorted set and M the "
-        "number of elements removed by the operation.",
+        complexity=_DELETE,
         syntax="key min:double max:double",
     ),
     "ZREVRANGE": Text(
-        "Return a range of members in a sorted set, by index, with scores ordered from high to low",
+        "Read the members between two ranks, counting from the highest score",
         since="1.2.0",
-        complexity="O(log(N)+M) with N being the number of elements in the sorted set and M the "
-        "number of elements returned.",
+        complexity=_READ,
         syntax="key start:integer stop:integer [WITHSCORES]",
-        deprecated=("6.2.0", "`ZRANGE` with the `REV` argument"),
+        deprecated=("6.2.0", "`ZRANGE ... REV`"),
     ),
     "ZREVRANGEBYLEX": Text(
-        "Return a range of members in a sorted set, by lexicographical range, ordered from higher "
-        "to lower strings.",
+        "Read the members between two bounds in descending byte order; all scores should be equal",
         since="2.8.9",
-        complexity="O(log(N)+M) with N being the number of elements in the sorted set and M the "
-        "number of elements being returned. If M is constant (e.g. always asking for the first 10 "
-        "elements with LIMIT), you can consider it O(log(N)).",
+        complexity=_READ,
         syntax="key max min [LIMIT offset_count(offset:integer count:integer)]",
-        deprecated=("6.2.0", "`ZRANGE` with the `REV` and `BYLEX` arguments"),
+        deprecated=("6.2.0", "`ZRANGE ... BYLEX REV`"),
     ),
     "ZREVRANGEBYSCORE": Text(
-        "Return a range of members in a sorted set, by score, with scores ordered from high to low",
+        "Read the members between two scores, highest first",
         since="2.2.0",
-        complexity="O(log(N)+M) with N being the number of elements in the sorted set and M the "
-        "number of elements being returned. If M is constant (e.g. always asking for the first 10 "
-        "elements with LIMIT), you can consider it O(log(N)).",
+        complexity=_READ,
         syntax="key max:double min:double [WITHSCORES] "
         "[LIMIT offset_count(offset:integer count:integer)]",
-        history=(("2.1.6", "`min` and `max` can be exclusive."),),
-        deprecated=("6.2.0", "`ZRANGE` with the `REV` and `BYSCORE` arguments"),
+        history=(("2.1.6", "A bound that starts with `(` is excluded from the range."),),
+        deprecated=("6.2.0", "`ZRANGE ... BYSCORE REV`"),
     ),
     "ZREVRANK": Text(
-        "Determine the index of a member in a sorted set, with scores ordered from high to low",
+        "Return a member's position, counting from 0 at the highest score",
         since="2.0.0",
-        complexity="O(log(N))",
+        complexity=_SEARCH,
         syntax="key member",
     ),
     "ZSCAN": Text(
-        "Incrementally iterate sorted sets elements and associated scores",
+        "Return the next batch of a sorted set's members and scores, and the cursor to continue "
+        "from",
         since="2.8.0",
-        complexity="O(1) for every call. O(N) for a complete iteration, including enough command "
-        "calls for the cursor to return back to 0. N is the number of elements inside the "
-        "collection..",
+        complexity="O(COUNT) per call; a small sorted set is returned in one call",
         syntax="key cursor:integer [MATCH pattern] [COUNT count:integer]",
     ),
     "ZSCORE": Text(
-        "Get the score associated with the given member in a sorted set",
+        "Read one member's score",
         since="1.2.0",
         syntax="key member",
     ),
     "ZUNION": Text(
-        "Add multiple sorted sets",
+        "Return the members that are in at least one of the sorted sets, combining their scores",
         since="6.2.0",
-        complexity="O(N)+O(M*log(M)) with N being the sum of the sizes of the input sorted sets, "
-        "and M being the number of elements in the resulting sorted set.",
+        complexity=_UNION,
         syntax="numkeys:integer key... [WEIGHTS weight:integer...] "
         "[AGGREGATE aggregate(SUM | MIN | MAX)] [WITHSCORES]",
     ),
     "ZUNIONSTORE": Text(
-        "Add multiple sorted sets and store the resulting sorted set in a new key",
+        "Write the result of ZUNION to a key and return its size",
         since="2.0.0",
-        complexity="O(N)+O(M log(M)) with N being the sum of the sizes of the input sorted sets, "
-        "and M being the number of elements in the resulting sorted set.",
+        complexity=_UNION,
         syntax="destination:key numkeys:integer key#1... [WEIGHTS weight:integer...] "
         "[AGGREGATE aggregate(SUM | MIN | MAX)]",
     ),

@@ -1,210 +1,210 @@
-"""Commands on streams."""
+"""Documentation of the stream commands."""
 
 from typing import Final
 
-from respkv.commands.texts.text import Text
+from respkv.commands.texts.text import BY_SUBCOMMAND, HELP_SUMMARY, Text
+
+_RANGE: Final = "O(log N + M) to return M entries of N"
+_EXCLUSIVE: Final = "A bound that starts with `(` is excluded from the range."
+_READ_COUNT: Final = "`ENTRIESREAD` sets the count from which the group's lag is computed."
 
 TEXTS: Final = {
     "XACK": Text(
-        "Marks a pending message as correctly processed, effectively removing it from the pending "
-        "entries list of the consumer group. Return value of the command is the number of "
-        "messages successfully acknowledged, that is, the IDs we were actually able to resolve in "
-        "the PEL.",
+        "Acknowledge entries, so that they are no longer pending in a consumer group",
         since="5.0.0",
-        complexity="O(1) for each message ID processed.",
+        complexity="O(M log P) for M IDs and P pending entries",
         syntax="key group id...",
     ),
     "XADD": Text(
-        "Appends a new entry to a stream",
+        "Write an entry at the end of a stream, optionally trim the stream, and return the "
+        "entry's ID",
         since="5.0.0",
-        complexity="O(1) when adding a new entry, O(N) when trimming where N being the number of "
-        "entries evicted.",
+        complexity="O(1), plus O(M) if M entries are trimmed",
         syntax="key [NOMKSTREAM@6.2.0] [trim(strategy(MAXLEN | MINID@6.2.0) [operator(==equal | "
         "~=approximately)] threshold [LIMIT count:integer@6.2.0])] id_or_auto(*=auto_id | id) "
         "field_value(field value)...",
         history=(
             (
                 "6.2.0",
-                "Added the `NOMKSTREAM` option, `MINID` trimming strategy and the `LIMIT` option.",
+                "`NOMKSTREAM` leaves a missing stream uncreated, `MINID` trims by ID, and `LIMIT` "
+                "caps the trimming.",
             ),
-            ("7.0.0", "Added support for the `<ms>-*` explicit ID form."),
+            ("7.0.0", "An ID of the form `<ms>-*` gets the next free sequence number."),
         ),
-        notes=("UPDATE instead of INSERT because of the optional trimming feature",),
+        notes=("Trimming can delete existing entries, so the access counts as an update",),
     ),
     "XAUTOCLAIM": Text(
-        "Changes (or acquires) ownership of messages in a consumer group, as if the messages were "
-        "delivered to the specified consumer.",
+        "Scan a group's pending entries, and reassign those idle for long enough to a consumer",
         since="6.2.0",
-        complexity="O(1) if COUNT is small.",
+        complexity="O(COUNT * (log N + log P)) for N entries in the stream and P pending",
         syntax="key group consumer min-idle-time start [COUNT count:integer] [JUSTID]",
         history=(
             (
                 "7.0.0",
-                "Added an element to the reply array, containing deleted entries the command "
-                "cleared from the PEL",
+                "The reply also lists the pending IDs that were dropped because their entries no "
+                "longer exist.",
             ),
         ),
     ),
     "XCLAIM": Text(
-        "Changes (or acquires) ownership of a message in a consumer group, as if the message was "
-        "delivered to the specified consumer.",
+        "Reassign the named pending entries to a consumer, if they have been idle for long enough",
         since="5.0.0",
-        complexity="O(log N) with N being the number of messages in the PEL of the consumer group.",
+        complexity="O(M * (log N + log P)) for M IDs, N entries in the stream and P pending",
         syntax="key group consumer min-idle-time id... [IDLE ms:integer] "
         "[TIME unix-time-milliseconds:unix-time] [RETRYCOUNT count:integer] [FORCE] [JUSTID] "
         "[LASTID id]",
     ),
     "XDEL": Text(
-        "Removes the specified entries from the stream. Returns the number of items actually "
-        "deleted, that may be different from the number of IDs passed in case certain IDs do not "
-        "exist.",
+        "Delete stream entries by ID and return how many of them existed",
         since="5.0.0",
-        complexity="O(1) for each single item to delete in the stream, regardless of the stream "
-        "size.",
+        complexity="O(M log N) to delete M entries of N",
         syntax="key id...",
     ),
     "XGROUP": Text(
-        "A container for consumer groups commands",
+        "Manage a stream's consumer groups and their consumers",
         since="5.0.0",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
     ),
     "XGROUP|CREATE": Text(
-        "Create a consumer group.",
+        "Add a consumer group that reads the entries after an ID",
         since="5.0.0",
         syntax="key groupname id(id | $=new_id) [MKSTREAM] [ENTRIESREAD entries_read:integer]",
-        history=(("7.0.0", "Added the `entries_read` named argument."),),
+        history=(("7.0.0", _READ_COUNT),),
     ),
     "XGROUP|CREATECONSUMER": Text(
-        "Create a consumer in a consumer group.",
+        "Add a consumer to a group before its first read",
         since="6.2.0",
         syntax="key groupname consumername",
     ),
     "XGROUP|DELCONSUMER": Text(
-        "Delete a consumer from a consumer group.",
+        "Remove a consumer and its pending entries, and return how many were pending",
         since="5.0.0",
+        complexity="O(M log P) for M of the group's P pending entries; O(P) if M is 1,000 or more",
         syntax="key groupname consumername",
     ),
     "XGROUP|DESTROY": Text(
-        "Destroy a consumer group.",
+        "Remove a group with its consumers and pending entries",
         since="5.0.0",
-        complexity="O(N) where N is the number of entries in the group's pending entries list "
-        "(PEL).",
+        complexity="O(1); the memory is freed incrementally afterwards",
         syntax="key groupname",
     ),
     "XGROUP|HELP": Text(
-        "Show helpful text about the different subcommands",
+        HELP_SUMMARY,
         since="5.0.0",
     ),
     "XGROUP|SETID": Text(
-        "Set a consumer group to an arbitrary last delivered ID value.",
+        "Move a group's read position to an ID",
         since="5.0.0",
         syntax="key groupname id(id | $=new_id) [ENTRIESREAD entries_read:integer]",
-        history=(("7.0.0", "Added the optional `entries_read` argument."),),
+        history=(("7.0.0", _READ_COUNT),),
     ),
     "XINFO": Text(
-        "A container for stream introspection commands",
+        "Describe a stream, its groups or their consumers",
         since="5.0.0",
-        complexity="Depends on subcommand.",
+        complexity=BY_SUBCOMMAND,
     ),
     "XINFO|CONSUMERS": Text(
-        "List the consumers in a consumer group",
+        "Return each consumer's name, pending count and idle time",
         since="5.0.0",
+        complexity="O(C log C) for C consumers",
         syntax="key groupname",
     ),
     "XINFO|GROUPS": Text(
-        "List the consumer groups of a stream",
+        "Return each group's read position, lag, and consumer and pending counts",
         since="5.0.0",
+        complexity="O(G log G) for G groups",
         syntax="key",
-        history=(("7.0.0", "Added the `entries-read` and `lag` fields"),),
+        history=(("7.0.0", "Each group reports `entries-read` and `lag`."),),
     ),
     "XINFO|HELP": Text(
-        "Show helpful text about the different subcommands",
+        HELP_SUMMARY,
         since="5.0.0",
     ),
     "XINFO|STREAM": Text(
-        "Get information about a stream",
+        "Return a stream's length, IDs, and first and last entry; with FULL, its entries and "
+        "groups",
         since="5.0.0",
+        complexity="O(log N) for N entries; FULL grows with the entries, groups and consumers "
+        "returned",
         syntax="key [FULL full([COUNT count:integer])]",
         history=(
-            ("6.0.0", "Added the `FULL` modifier."),
+            ("6.0.0", "`FULL` returns entries, groups and consumers."),
             (
                 "7.0.0",
-                "Added the `max-deleted-entry-id`, `entries-added`, `recorded-first-entry-id`, "
-                "`entries-read` and `lag` fields",
+                "The stream reports `max-deleted-entry-id`, `entries-added` and "
+                "`recorded-first-entry-id`, and each group `entries-read` and `lag`.",
             ),
         ),
     ),
     "XLEN": Text(
-        "Return the number of entries in a stream",
+        "Count a stream's entries",
         since="5.0.0",
         syntax="key",
     ),
     "XPENDING": Text(
-        "Return information and entries from a stream consumer group pending entries list, that "
-        "are messages fetched but never acknowledged.",
+        "Summarize or list the entries that a group has delivered and that are not yet "
+        "acknowledged",
         since="5.0.0",
-        complexity="O(N) with N being the number of elements returned, so asking for a small "
-        "fixed number of entries per call is O(1). O(M), where M is the total number of entries "
-        "scanned when used with the IDLE filter. When the command returns just the summary and "
-        "the list of consumers is small, it runs in O(1) time; otherwise, an additional O(N) time "
-        "for iterating every consumer.",
+        complexity="O(C log C) to summarize C consumers; O(log P + M) to examine M of P pending "
+        "entries",
         syntax="key group [filters([IDLE min-idle-time:integer@6.2.0] start end count:integer "
         "[consumer])]",
-        history=(("6.2.0", "Added the `IDLE` option and exclusive range intervals."),),
+        history=(
+            ("6.2.0", "`IDLE` filters by idle time, and a bound that starts with `(` is excluded."),
+        ),
     ),
     "XRANGE": Text(
-        "Return a range of elements in a stream, with IDs matching the specified IDs interval",
+        "Read the stream entries between two IDs, oldest first",
         since="5.0.0",
-        complexity="O(N) with N being the number of elements being returned. If N is constant "
-        "(e.g. always asking for the first 10 elements with COUNT), you can consider it O(1).",
+        complexity=_RANGE,
         syntax="key start end [COUNT count:integer]",
-        history=(("6.2.0", "Added exclusive ranges."),),
+        history=(("6.2.0", _EXCLUSIVE),),
     ),
     "XREAD": Text(
-        "Return never seen elements in multiple streams, with IDs greater than the ones reported "
-        "by the caller for each stream. Can block.",
+        "Read the entries after a given ID from each stream, optionally blocking until there are "
+        "some",
         since="5.0.0",
-        complexity="For each stream mentioned: O(N) with N being the number of elements being "
-        "returned, it means that XREAD-ing with a fixed COUNT is O(1). Note that when the BLOCK "
-        "option is used, XADD will pay O(M) time in order to serve the M clients blocked on the "
-        "stream getting new data.",
+        complexity="O(log N + M) per stream, to return M entries of N",
         syntax="[COUNT count:integer] [BLOCK milliseconds:integer] STREAMS streams(key... id...)",
     ),
     "XREADGROUP": Text(
-        "Return new entries from a stream using a consumer group, or access the history of the "
-        "pending entries for a given consumer. Can block.",
+        "Deliver a group's unread entries to a consumer, optionally blocking, or reread its "
+        "pending ones",
         since="5.0.0",
-        complexity="For each stream mentioned: O(M) with M being the number of elements returned. "
-        "If M is constant (e.g. always asking for the first 10 elements with COUNT), you can "
-        "consider it O(1). On the other side when XREADGROUP blocks, XADD will pay the O(N) time "
-        "in order to serve the N clients blocked on the stream getting new data.",
+        complexity="O(log N + M) per stream to deliver M new entries of N; O(M log N) to reread M "
+        "pending ones",
         syntax="GROUP group_consumer(group consumer) [COUNT count:integer] "
         "[BLOCK milliseconds:integer] [NOACK] STREAMS streams(key... id...)",
     ),
     "XREVRANGE": Text(
-        "Return a range of elements in a stream, with IDs matching the specified IDs interval, in "
-        "reverse order (from greater to smaller IDs) compared to XRANGE",
+        "Read the stream entries between two IDs, newest first",
         since="5.0.0",
-        complexity="O(N) with N being the number of elements returned. If N is constant (e.g. "
-        "always asking for the first 10 elements with COUNT), you can consider it O(1).",
+        complexity=_RANGE,
         syntax="key end start [COUNT count:integer]",
-        history=(("6.2.0", "Added exclusive ranges."),),
+        history=(("6.2.0", _EXCLUSIVE),),
     ),
     "XSETID": Text(
-        "An internal command for replicating stream values",
+        "Overwrite a stream's last generated ID, and optionally its counters",
         since="5.0.0",
         syntax="key last-id [ENTRIESADDED entries_added:integer@7.0.0] "
         "[MAXDELETEDID max_deleted_entry_id@7.0.0]",
-        history=(("7.0.0", "Added the `entries_added` and `max_deleted_entry_id` arguments."),),
+        history=(
+            (
+                "7.0.0",
+                "`ENTRIESADDED` and `MAXDELETEDID` set the values from which group lag is "
+                "computed.",
+            ),
+        ),
     ),
     "XTRIM": Text(
-        "Trims the stream to (approximately if '~' is passed) a certain size",
+        "Delete a stream's oldest entries, by length or by ID; `~` deletes only whole nodes of up "
+        "to 100 entries",
         since="5.0.0",
-        complexity="O(N), with N being the number of evicted entries. Constant times are very "
-        "small however, since entries are organized in macro nodes containing multiple entries "
-        "that can be released with a single deallocation.",
+        complexity="O(M) for M entries deleted",
         syntax="key trim(strategy(MAXLEN | MINID@6.2.0) [operator(==equal | "
         "~=approximately)] threshold [LIMIT count:integer@6.2.0])",
-        history=(("6.2.0", "Added the `MINID` trimming strategy and the `LIMIT` option."),),
+        history=(
+            ("6.2.0", "`MINID` trims by ID, and `LIMIT` caps the number of entries deleted."),
+        ),
     ),
 }

@@ -1,147 +1,150 @@
-"""Commands on strings."""
+"""Documentation of the string commands."""
 
 from typing import Final
 
 from respkv.commands.texts.text import Text
 
+_IN_PLACE: Final = (
+    "Amortized O(M) for M bytes written; the first in-place write copies a string of up to 1 MiB"
+)
+
 TEXTS: Final = {
     "APPEND": Text(
-        "Append a value to a key",
+        "Extend a string at its end, creating it if needed, and return the new length",
         since="2.0.0",
-        complexity="O(1). The amortized time complexity is O(1) assuming the appended value is "
-        "small and the already present value is of any size, since the dynamic string library "
-        "used by Redis will double the free space available on every reallocation.",
+        complexity=_IN_PLACE,
         syntax="key value",
     ),
     "DECR": Text(
-        "Decrement the integer value of a key by one",
+        "Subtract 1 from an integer string, which counts as 0 if missing",
         since="1.0.0",
         syntax="key",
     ),
     "DECRBY": Text(
-        "Decrement the integer value of a key by the given number",
+        "Subtract an integer from an integer string, which counts as 0 if missing",
         since="1.0.0",
         syntax="key decrement:integer",
     ),
     "GET": Text(
-        "Get the value of a key",
+        "Read a string, or return null if the key is missing",
         since="1.0.0",
         syntax="key",
     ),
     "GETDEL": Text(
-        "Get the value of a key and delete the key",
+        "Read a string and remove its key in one step",
         since="6.2.0",
         syntax="key",
     ),
     "GETEX": Text(
-        "Get the value of a key and optionally set its expiration",
+        "Read a string, and optionally change or cancel its expiry",
         since="6.2.0",
         syntax="key [expiration(EX seconds:integer | PX milliseconds:integer | "
         "EXAT unix-time-seconds:unix-time | PXAT unix-time-milliseconds:unix-time | PERSIST)]",
-        notes=("RW and UPDATE because it changes the TTL",),
+        notes=("The options change the key's expiry time, so the access counts as an update",),
     ),
     "GETRANGE": Text(
-        "Get a substring of the string stored at a key",
+        "Read the bytes of a string between two offsets, inclusive",
         since="2.4.0",
-        complexity="O(N) where N is the length of the returned string. The complexity is "
-        "ultimately determined by the returned length, but because creating a substring from an "
-        "existing string is very cheap, it can be considered O(1) for small strings.",
+        complexity="O(M) for M bytes returned",
         syntax="key start:integer end:integer",
     ),
     "GETSET": Text(
-        "Set the string value of a key and return its old value",
+        "Replace a string and return the previous one",
         since="1.0.0",
         syntax="key value",
-        deprecated=("6.2.0", "`SET` with the `!GET` argument"),
+        deprecated=("6.2.0", "`SET ... GET`"),
     ),
     "INCR": Text(
-        "Increment the integer value of a key by one",
+        "Add 1 to an integer string, which counts as 0 if missing",
         since="1.0.0",
         syntax="key",
     ),
     "INCRBY": Text(
-        "Increment the integer value of a key by the given amount",
+        "Add an integer to an integer string, which counts as 0 if missing",
         since="1.0.0",
         syntax="key increment:integer",
     ),
     "INCRBYFLOAT": Text(
-        "Increment the float value of a key by the given amount",
+        "Add a floating-point number to a numeric string, which counts as 0 if missing",
         since="2.6.0",
         syntax="key increment:double",
     ),
     "LCS": Text(
-        "Find longest common substring",
+        "Compute the longest common subsequence of two strings, its length or its positions",
         since="7.0.0",
-        complexity="O(N*M) where N and M are the lengths of s1 and s2, respectively",
+        complexity="O(N*M) bit operations for strings of N and M bytes",
         syntax="key1:key key2:key [LEN] [IDX] [MINMATCHLEN len:integer] [WITHMATCHLEN]",
     ),
     "MGET": Text(
-        "Get the values of all the given keys",
+        "Read several strings, with null for each key that is missing or of another type",
         since="1.0.0",
-        complexity="O(N) where N is the number of keys to retrieve.",
+        complexity="O(N) for N keys",
         syntax="key...",
     ),
     "MSET": Text(
-        "Set multiple keys to multiple values",
+        "Write several strings atomically",
         since="1.0.1",
-        complexity="O(N) where N is the number of keys to set.",
+        complexity="O(N) for N keys",
         syntax="key_value(key value)...",
     ),
     "MSETNX": Text(
-        "Set multiple keys to multiple values, only if none of the keys exist",
+        "Write several strings atomically, or nothing if any of the keys exists",
         since="1.0.1",
-        complexity="O(N) where N is the number of keys to set.",
+        complexity="O(N) for N keys",
         syntax="key_value(key value)...",
     ),
     "PSETEX": Text(
-        "Set the value and expiration in milliseconds of a key",
+        "Write a string that expires after a number of milliseconds",
         since="2.6.0",
         syntax="key milliseconds:integer value",
     ),
     "SET": Text(
-        "Set the string value of a key",
+        "Write a string over any previous value, optionally with a condition or an expiry time",
         since="1.0.0",
         syntax="key value [condition(NX | XX)@2.6.12] [GET@6.2.0] "
         "[expiration(EX seconds:integer@2.6.12 | PX milliseconds:integer@2.6.12 | "
         "EXAT unix-time-seconds:unix-time@6.2.0 | PXAT unix-time-milliseconds:unix-time@6.2.0 | "
         "KEEPTTL@6.0.0)]",
         history=(
-            ("2.6.12", "Added the `EX`, `PX`, `NX` and `XX` options."),
-            ("6.0.0", "Added the `KEEPTTL` option."),
-            ("6.2.0", "Added the `GET`, `EXAT` and `PXAT` option."),
-            ("7.0.0", "Allowed the `NX` and `GET` options to be used together."),
+            (
+                "2.6.12",
+                "`EX` and `PX` set a time to live; `NX` and `XX` require the key to be missing or "
+                "present.",
+            ),
+            ("6.0.0", "`KEEPTTL` preserves the key's expiry time."),
+            (
+                "6.2.0",
+                "`GET` returns the previous value; `EXAT` and `PXAT` set an absolute expiry time.",
+            ),
+            ("7.0.0", "`GET` can be combined with `NX`."),
         ),
-        notes=("RW and ACCESS due to the optional `GET` argument",),
+        notes=("With `GET`, the previous value is read as well",),
     ),
     "SETEX": Text(
-        "Set the value and expiration of a key",
+        "Write a string that expires after a number of seconds",
         since="2.0.0",
         syntax="key seconds:integer value",
     ),
     "SETNX": Text(
-        "Set the value of a key, only if the key does not exist",
+        "Write a string unless the key already exists",
         since="1.0.0",
         syntax="key value",
     ),
     "SETRANGE": Text(
-        "Overwrite part of a string at key starting at the specified offset",
+        "Write bytes into a string at an offset, padding any gap with zero bytes",
         since="2.2.0",
-        complexity="O(1), not counting the time taken to copy the new string in place. Usually, "
-        "this string is very small so the amortized complexity is O(1). Otherwise, complexity is "
-        "O(M) with M being the length of the value argument.",
+        complexity=_IN_PLACE,
         syntax="key offset:integer value",
     ),
     "STRLEN": Text(
-        "Get the length of the value stored in a key",
+        "Return a string's size in bytes",
         since="2.2.0",
         syntax="key",
     ),
     "SUBSTR": Text(
-        "Get a substring of the string stored at a key",
+        "Read part of a string exactly as GETRANGE does",
         since="1.0.0",
-        complexity="O(N) where N is the length of the returned string. The complexity is "
-        "ultimately determined by the returned length, but because creating a substring from an "
-        "existing string is very cheap, it can be considered O(1) for small strings.",
+        complexity="O(M) for M bytes returned",
         syntax="key start:integer end:integer",
         deprecated=("2.0.0", "`GETRANGE`"),
     ),

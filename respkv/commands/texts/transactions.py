@@ -1,4 +1,4 @@
-"""Commands around transactions."""
+"""Documentation of the transaction commands."""
 
 from typing import Final
 
@@ -6,27 +6,28 @@ from respkv.commands.texts.text import Text
 
 TEXTS: Final = {
     "DISCARD": Text(
-        "Discard all commands issued after MULTI",
+        "Abandon the open transaction and stop watching keys",
         since="2.0.0",
-        complexity="O(N), when N is the number of queued commands",
+        complexity="O(N) for N queued commands",
     ),
     "EXEC": Text(
-        "Execute all commands issued after MULTI",
+        "Run the queued commands atomically, or return null if a watched key has changed",
         since="1.2.0",
-        complexity="Depends on commands in the transaction",
+        complexity="The combined cost of the queued commands",
     ),
     "MULTI": Text(
-        "Mark the start of a transaction block",
+        "Open a transaction: queue the following commands until EXEC or DISCARD",
         since="1.2.0",
     ),
     "UNWATCH": Text(
-        "Forget about all watched keys",
+        "Cancel every WATCH of this connection",
         since="2.2.0",
+        complexity="O(N) for N watched keys",
     ),
     "WATCH": Text(
-        "Watch the given keys to determine execution of the MULTI/EXEC block",
+        "Make the next EXEC abort if any of these keys changes first",
         since="2.2.0",
-        complexity="O(1) for every key.",
+        complexity="O(N) for N keys",
         syntax="key...",
     ),
 }

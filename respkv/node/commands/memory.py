@@ -10,7 +10,6 @@ from respkv.system import system
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
-SMALL_BYTES: Final = 5 << 20  # with less, Redis' doctor has nothing to say
 _SPECIAL: Final = (
     "nondeterministic_output",
     "request_policy:all_shards",
@@ -20,18 +19,18 @@ _SPECIAL: Final = (
 
 @command(name="MEMORY|DOCTOR", arity=2, flags=CONNECTION, group="server", tips=_SPECIAL)
 def memory_doctor(session: Connection, argv: Argv) -> Reply:
-    """Report no problem: there is no allocator of our own to examine."""
-    if session.node.memory.used_bytes() < SMALL_BYTES:
-        return Verbatim(
-            b"Hi Sam, this instance is empty or is using very little memory, my issues detector "
-            b"can't be used in these conditions. Please, leave for your mission on Earth and fill "
-            b"it with some data. The new Sam and I will be back to our programming as soon as I "
-            b"finished rebooting.\n"
-        )
-    return Verbatim(
-        b"Hi Sam, I can't find any memory issue in your instance. I can only account for what "
-        b"occurs on this base.\n"
-    )
+    """Summarize the node's memory use, and what happens when the data reaches `maxmemory`."""
+    node = session.node
+    used = node.memory.used_bytes()
+    limit = node.config["maxmemory"]
+    lines = [
+        f"Data: about {used} bytes, with a peak of {node.memory.peak_bytes} bytes.",
+        f"Process: {system.resident_bytes()} bytes resident, including Python and buffers.",
+        f"Limit: maxmemory is {limit} bytes of data, with policy {node.config['maxmemory-policy']}."
+        if limit
+        else "Limit: none. Set maxmemory to bound the size of the data.",
+    ]
+    return Verbatim("\n".join([*lines, ""]).encode())
 
 
 @command(name="MEMORY|STATS", arity=2, flags=CONNECTION, group="server", tips=_SPECIAL)
@@ -77,8 +76,8 @@ def memory_stats(session: Connection, argv: Argv) -> Reply:
 
 @command(name="MEMORY|MALLOC-STATS", arity=2, flags=CONNECTION, group="server", tips=_SPECIAL)
 def memory_malloc_stats(session: Connection, argv: Argv) -> Reply:
-    """What Redis says when it was built without jemalloc."""
-    return Verbatim(b"Stats not supported for the current allocator")
+    """Return a notice in place of statistics: respkv has no allocator of its own."""
+    return Verbatim(b"respkv uses Python's allocator and has no statistics for it.")
 
 
 @command(name="MEMORY|PURGE", arity=2, flags=CONNECTION, group="server",

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from respkv import __version__
 from respkv.commands.help import declare_help
 from respkv.commands.table import (
     ADMIN,
@@ -88,8 +89,8 @@ command(name="REPLCONF", arity=-1, flags=_ADMIN | LOADING | STALE | ALLOW_BUSY, 
 
 @command(arity=-1, flags=CONNECTION | READONLY | FAST, group="server")
 def lolwut(session: Connection, argv: Argv) -> Reply:
-    """The version of Redis whose commands these are."""
-    return Verbatim(f"Redis ver. {REDIS_VERSION}\n".encode())
+    """Return both versions. Clients look for the words "Redis ver.", so those stay."""
+    return Verbatim(f"respkv {__version__}, compatible with Redis ver. {REDIS_VERSION}\n".encode())
 
 
 container("MODULE", flags=CONNECTION, group="server")

@@ -1,0 +1,48 @@
+"""Masks the prose in replies, so that tests compare only its structure with redis-server.
+
+respkv documents its commands in its own words. Field names, versions, flags, arguments and the
+syntax lines of HELP are protocol, and stay in the masked reply.
+"""
+
+import re
+from typing import Final
+
+_BULK: Final = rb"\$\d+\r\n[^\r]*\r\n"
+_MASK: Final = b"$5\r\nPROSE\r\n"
+_FIELD: Final = re.compile(
+    rb"(\$\d+\r\n(?:summary|complexity|replaced_by|notes)\r\n)\$\d+\r\n([^\r]+)\r\n"
+)
+_HISTORY: Final = re.compile(rb"\$7\r\nhistory\r\n[*~]\d+\r\n(?:\*2\r\n%b%b)+" % (_BULK, _BULK))
+_CHANGE: Final = re.compile(rb"(\*2\r\n%b)\$\d+\r\n([^\r]+)\r\n" % _BULK)
+_HELP: Final = re.compile(rb"\*\d+\r\n(\+[A-Z]+ <subcommand> .*?\+HELP\r\n\+ [^\r]*\r\n)", re.S)
+_DESCRIPTION: Final = re.compile(rb"(?:\+ {4,6}\S[^\r]*\r\n)+")  # deeper: a wrapped syntax line
+_LOLWUT: Final = re.compile(rb"^([$=])\d+\r\n(txt:)?[^\r\n]*(Redis ver\. [\d.]+\n\r\n)$")
+
+
+def without_prose(reply: bytes) -> bytes:
+    """Return a valid RESP reply in which each piece of documentation is a placeholder."""
+    reply = _FIELD.sub(rb"\1" + _MASK, reply)
+    reply = _HISTORY.sub(lambda history: _CHANGE.sub(rb"\1" + _MASK, history[0]), reply)
+    reply = _HELP.sub(_masked_help, reply)
+    return _LOLWUT.sub(_masked_lolwut, reply)
+
+
+def _masked_help(reply: re.Match[bytes]) -> bytes:
+    lines = _DESCRIPTION.sub(b"+    PROSE\r\n", reply[1])
+    return b"*%d\r\n%b" % (lines.count(b"\r\n"), lines)
+
+
+def _masked_lolwut(reply: re.Match[bytes]) -> bytes:
+    kind, encoding, version = reply.groups(b"")
+    return b"%b%d\r\n%b%b" % (kind, len(encoding + version) - 2, encoding, version)
+
+
+def prose_of(reply: bytes) -> list[str]:
+    """Return the documentation that `without_prose` masks in a COMMAND or HELP reply."""
+    found = [text for _, text in _FIELD.findall(reply)]
+    for history in _HISTORY.findall(reply):
+        found += [text for _, text in _CHANGE.findall(history)]
+    for lines in _HELP.findall(reply):
+        for description in _DESCRIPTION.findall(lines):
+            found.append(b" ".join([line.lstrip(b"+ ") for line in description.splitlines()]))
+    return [text.decode() for text in found]
