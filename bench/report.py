@@ -1,4 +1,4 @@
-"""What was measured, against what was asked: a table, JSON and plots."""
+"""Reports measurements and their targets as a table, as JSON and as plots."""
 
 import json
 import statistics
@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.driver import Run
+from respkv import __version__
 
 REDIS, VALKEY, ETCD = PEERS = "redis-server", "valkey-server", "etcd"
 PURE, COMPILED = "respkv", "respkv compiled"
@@ -16,7 +17,7 @@ GROUPS_A_ROW = 6  # of bars in a plot
 
 
 class Asked:
-    """A bound on a figure: absolute, or as a multiple of another's in the same run."""
+    """A target for a figure: absolute, or a multiple of another build's value in the same run."""
 
     def __init__(self, sign: str, bound: float, of: str = "") -> None:
         self.sign = sign  # "≥" or "≤"
@@ -24,7 +25,7 @@ class Asked:
         self.of = of  # a build, FASTEST, or nothing
 
     def judge(self, value: float, reference: float | None) -> str:
-        """Return whether `value` keeps the bound, as reports say it."""
+        """Return the report's verdict on whether `value` meets the target."""
         bound = self.bound
         if self.of:
             if reference is None:
@@ -59,16 +60,16 @@ class Figure:
         self.commands: dict[str, str] = {}  # how server and driver were started
 
     def add(self, build: str, value: float) -> None:
-        """Take one round's value."""
+        """Record one round's value."""
         self.rounds.setdefault(build, []).append(value)
 
     def add_run(self, build: str, run: Run, value: str) -> None:
-        """Take one of a run's values, and the CPU it took."""
+        """Record one of a run's values, and the run's CPU usage."""
         self.add(build, getattr(run, value))
         self.add_cpu(build, run)
 
     def add_cpu(self, build: str, run: Run) -> None:
-        """Take the CPU that a run took."""
+        """Record a run's CPU usage."""
         self.server_cpu_us.setdefault(build, []).append(run.server_cpu_us)
         self.driver_cpu.setdefault(build, []).append(run.driver_cpu_share)
 
@@ -84,7 +85,7 @@ class Figure:
         return best(medians, key=medians.__getitem__, default="")
 
     def verdict(self, build: str) -> str:
-        """Return what was asked of the build and whether it holds."""
+        """Return the build's targets, and whether each is met."""
         value = self.median(build)
         if value is None:
             return ""
@@ -96,7 +97,7 @@ class Figure:
 
 
 def shown(value: float | None) -> str:
-    """Return a value with as many digits as mean something."""
+    """Format a value with its significant digits."""
     if value is None:
         return "-"
     if value >= 1000:
@@ -133,7 +134,7 @@ def _row(figure: Figure, peers: list[str], builds: list[str]) -> str:
 
 
 def cpu_table(figures: list[Figure]) -> list[str]:
-    """Return what server and driver spent, so that a driver at its limit shows."""
+    """Return the CPU usage of server and load generator, which reveals a saturated generator."""
     lines = [
         "| what | build | server µs a request | driver's share of a core |",
         "|---|---|--:|--:|",
@@ -156,10 +157,10 @@ def command_lines(figures: list[Figure]) -> list[str]:
 
 
 def as_json(figures: list[Figure], about: dict[str, Any]) -> str:
-    """Return everything that was measured."""
+    """Return all rounds of all figures, with the version of respkv that was measured."""
     return json.dumps(
         {
-            "about": about,
+            "about": {"version": __version__, **about},
             "figures": [
                 {
                     "name": figure.name,

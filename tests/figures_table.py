@@ -1,96 +1,265 @@
-"""The measured figures of all reports in bench/results, with the command and the machine of each.
+"""Generates the tables and plots of docs/performance.md and README.md from bench/results.
 
 python -m tests.figures_table           prints the tables
-python -m tests.figures_table --write   puts them into docs/performance.md
+python -m tests.figures_table --write   writes the tables into their pages, and redraws the plots
+
+A row gives a figure of a stored run a label for readers. The last table that quotes a run ends with
+the run's version, commit and command.
 """
 
+import argparse
+import functools
+import json
 import re
+import statistics
 import sys
+from html import escape
 from pathlib import Path
-from typing import Final
+from typing import Any, Final, NamedTuple
 
-from bench.report import BUILDS, COMPILED, PURE
-from tests.generated import ROOT, print_or_write
+from bench.report import COMPILED, ETCD, PURE, REDIS, VALKEY
+from tests.generated import ROOT, replace_between
 
 PAGE: Final = ROOT / "docs" / "performance.md"
+README: Final = ROOT / "README.md"
+PLOTS: Final = ROOT / "docs" / "performance"
 RESULTS: Final = ROOT / "bench" / "results"
-BEGIN: Final = "<!-- figures begin: python -m tests.figures_table --write -->"
-END: Final = "<!-- figures end -->"
-REPORTS: Final = {  # folder -> what it is about
-    ".": "One node",
-    "pauses": "Pauses of one node",
-    "interpreted": "The interpreted build",
-    "cluster": "Three nodes",
-    "large": "Many keys, huge commands, idle nodes",
-    "types": "Data types, one node",
-    "scripts": "Lua scripts",
-    "elements": "Memory of an element",
-    "faults": "Faults under load, three nodes",
-    "restarts": "Restarts under load, three nodes",
-    "one-server": "Three nodes that look like one server",
-    "growing": "Nodes that join and leave",
-    "twenty-nodes": "Twenty nodes on one machine",
-    "production": "TLS, records of slow commands, and functions",
-    "fixtures": "Fixtures and simulate",
+END: Final = "<!-- end -->"
+RESPKV_COLORS: Final = ("#1f62d0", "#12968c")
+PEER_COLORS: Final = ("#6b7280", "#9ca3af", "#cbd0d8")
+
+
+@functools.cache
+def _results(run: str) -> dict[str, Any]:
+    results: dict[str, Any] = json.loads((RESULTS / run / "results.json").read_text())
+    return results
+
+
+class Cell(NamedTuple):
+    """One stored measurement. `run` is its folder in bench/results."""
+
+    run: str
+    figure: str
+    build: str = COMPILED
+
+    def median(self) -> float:
+        """Return the median over the rounds; raise KeyError if the run lacks the measurement."""
+        figures = {figure["name"]: figure for figure in _results(self.run)["figures"]}
+        return float(statistics.median(figures[self.figure]["rounds"][self.build]))
+
+
+class Table(NamedTuple):
+    """A generated table: its column headings, and the cells of each row by label."""
+
+    page: Path
+    columns: tuple[str, ...]
+    rows: dict[str, list[Cell]]
+    plot_title: str = ""  # if set, the table is also drawn; all rows must have the same unit
+
+
+def _compared(run: str, figure: str) -> list[Cell]:
+    return [Cell(run, figure, build) for build in (COMPILED, REDIS, VALKEY)]
+
+
+def _modes(figure: str) -> list[Cell]:
+    """Return a three-node figure in replicated mode and in cluster mode."""
+    replicated = figure.replace("3 nodes", "3 nodes, one server")
+    return [Cell("cluster", replicated), Cell("cluster", figure)]
+
+
+def _three_nodes(figure: str) -> list[Cell]:
+    return [*_modes(figure), *(Cell("cluster", figure, peer) for peer in (REDIS, VALKEY, ETCD))]
+
+
+def _element(kind: str) -> list[Cell]:
+    return _compared("elements", f"memory of an element: {kind}, 1,000,000")
+
+
+def _failover(fault: str) -> list[Cell]:
+    return [Cell("faults", f"{fault}: writes of the leader's keys resume after")]
+
+
+_COMPARED: Final = ("respkv", REDIS, VALKEY)
+TABLES: Final = {
+    "headline": Table(
+        README,
+        ("requests per second, `appendfsync always`", *_COMPARED),
+        {
+            "standalone: SET, 50 clients, pipeline of 16": _compared(".", "SET -P 16, always"),
+            "standalone: GET, 50 clients, pipeline of 16": _compared(".", "GET -P 16, always"),
+            "replicated, 3 nodes: SET, 128 clients": _compared(
+                "cluster", "SET, 3 nodes, one server, 128 clients"
+            ),
+            "cluster, 3 nodes: SET, 128 clients": _compared("cluster", "SET, 3 nodes, 128 clients"),
+        },
+    ),
+    "standalone": Table(
+        PAGE,
+        ("requests/s", *_COMPARED),
+        {
+            "SET, no pipeline": _compared(".", "SET -P 1, always"),
+            "GET, no pipeline": _compared(".", "GET -P 1, always"),
+            "SET, pipeline of 16": _compared(".", "SET -P 16, always"),
+            "GET, pipeline of 16": _compared(".", "GET -P 16, always"),
+        },
+        "Standalone, 50 clients, appendfsync always: requests per second",
+    ),
+    "latency": Table(
+        PAGE,
+        ("latency and startup", *_COMPARED),
+        {
+            "SET median, 1 client, `always`, ms": _compared(".", "SET p50, one client, always"),
+            "SET p99, 1,000 clients, `everysec`, ms": _compared(".", "SET p99, 1,000 connections"),
+            "start of an empty server, ms": _compared(".", "a new server's first answer after"),
+            "log replay, commands/s": _compared(".", "recovery from the log"),
+            "snapshot loading, keys/s": _compared(".", "loading a snapshot"),
+        },
+    ),
+    "three-nodes": Table(
+        PAGE,
+        ("SETs/s", "respkv replicated", "respkv cluster", REDIS, VALKEY, ETCD),
+        {
+            clients: _three_nodes(f"SET, 3 nodes, {clients}")
+            for clients in ("1 client", "32 clients", "128 clients")
+        },
+        "Three nodes, fsync on a majority: SETs per second",
+    ),
+    "modes": Table(
+        PAGE,
+        ("respkv only", "replicated", "cluster"),
+        {
+            "SETs/s, 32 clients, pipeline of 16": _modes("SET, 3 nodes, 32 clients -P 16"),
+            "linearizable GETs/s, 128 clients": _modes("linearizable GET, 3 nodes, 128 clients"),
+            "CPU of all nodes per SET, 128 clients, µs": _modes(
+                "CPU of all nodes, SET, 3 nodes, 128 clients"
+            ),
+        },
+    ),
+    "failover": Table(
+        PAGE,
+        ("fault", "time until writes resume, ms"),
+        {
+            "leader killed (`kill -9`)": _failover("kill -9"),
+            "leader frozen (SIGSTOP)": _failover("SIGSTOP"),
+            "leader cut off from its peers": _failover("silent link cut"),
+        },
+    ),
+    "memory": Table(
+        PAGE,
+        ("bytes per element", *_COMPARED),
+        {
+            "key with a 14-byte string": _element("key with a string"),
+            "hash field": _element("hash"),
+            "set member (string)": _element("set of strings"),
+            "set member (integer)": _element("set of integers"),
+            "sorted set member": _element("sorted set"),
+            "list item": _element("list"),
+            "stream entry": _element("stream"),
+        },
+    ),
+    "other": Table(
+        PAGE,
+        ("measurement", "respkv"),
+        {
+            "SET rate over TLS relative to TCP, no pipeline, `everysec`": [
+                Cell("production", "rate of SET at -P 1 by TLS")
+            ],
+            "start of the fixture `respkv_server`, ms": [Cell("fixtures", "respkv_server ready")],
+            "start of the fixture `respkv_cluster`, ms": [Cell("fixtures", "respkv_cluster ready")],
+        },
+    ),
 }
-NO: Final = " NO"
 
 
-def _typed(command: str) -> str:
-    """Return the command as somebody types it, without the directories of one run."""
-    command = re.sub(r" --(environments|out) \S+", "", command)
-    return re.sub(r"--builds (.* compiled)", r'--builds "\1"', command)
+def begin(name: str) -> str:
+    """Return the marker line in front of a table."""
+    return f"<!-- figures: {name} -->"
 
 
-def _cells(line: str) -> list[str]:
-    return [cell.strip() for cell in line.strip().strip("|").split("|")]
+def _number(value: float) -> str:
+    return f"{value:,.0f}" if value >= 100 else f"{value:.1f}" if value >= 10 else f"{value:.2f}"
 
 
-def _row(heads: list[str], cells: list[str], builds: list[str]) -> str:
-    """Return what one figure was for each build, and what was asked of respkv and not reached."""
-    values = dict(zip(heads, cells, strict=True))
-    measured = [head for head in heads if head in (PURE, COMPILED)]
-    asked = [cell for head, cell in zip(heads, cells, strict=True) if head == "asked"]
-    missed = [
-        f"{build}: {wanted.removesuffix(NO)}"
-        for build, verdicts in zip(measured, asked, strict=True)
-        for wanted in verdicts.split(", ")
-        if wanted.endswith(NO)
-    ]
-    shown = [values["what"], values["unit"], *(values[build] for build in builds)]
-    return f"| {' | '.join([*shown, '; '.join(missed)])} |"
+def _source(run: str) -> str:
+    """Return a line with the version, commit and command of a run, and a link to its report."""
+    about = _results(run)["about"]
+    command = re.sub(r" --(environments|out) \S+", "", about["command"])
+    command = re.sub(r"--builds (.* compiled)", r'--builds "\1"', command)
+    report = Path("..", "bench", "results", run, "report.md").as_posix()
+    return f"- [Version {about['version']}, commit {about['commit']}]({report}): `{command}`"
 
 
-def _table(folder: str, title: str) -> list[str]:
-    """Return a report's section: where it comes from, then a row for each figure."""
-    report = RESULTS / folder / "report.md"
-    about, _, rest = report.read_text().partition("\n\n")
-    facts = dict(line.split(": ", 1) for line in about.splitlines())
-    first, _, *rows = rest.partition("\n\n")[0].splitlines()
-    heads = _cells(first)
-    builds = [head for head in heads if head in BUILDS]
-    link = Path("..", report.relative_to(ROOT)).as_posix()
-    return [
-        f"### {title}",
-        "",
-        f"`{_typed(facts['command'])}`, {facts['date']}, {facts['machine']}: [report]({link}).",
-        "",
-        f"| what | unit | {' | '.join(builds)} | asked and not reached |",
-        f"|---|---|{'--:|' * len(builds)}---|",
-        *(_row(heads, _cells(row), builds) for row in rows),
-        "",
-    ]
+def _runs(table: Table) -> list[str]:
+    return list(dict.fromkeys(cell.run for cells in table.rows.values() for cell in cells))
 
 
-def tables() -> str:
-    """Return the sections of all reports, in Markdown."""
-    lines = [line for folder, title in REPORTS.items() for line in _table(folder, title)]
-    return "\n".join(lines).strip()
+def markdown(name: str) -> str:
+    """Return a table with its plot and its sources. A page cites each run once."""
+    table = TABLES[name]
+    lines = [f"| {' | '.join(table.columns)} |", f"|---|{'--:|' * (len(table.columns) - 1)}"]
+    for label, cells in table.rows.items():
+        lines.append(f"| {label} | {' | '.join(_number(cell.median()) for cell in cells)} |")
+    if table.page == README:
+        versions = sorted({_results(run)["about"]["version"] for run in _runs(table)})
+        return "\n".join([f"Version {' and '.join(versions)}:", "", *lines])
+    if table.plot_title:
+        lines += ["", f"![bar chart of the table]({PLOTS.name}/{name}.svg)"]
+    later = list(TABLES.values())[list(TABLES).index(name) + 1 :]
+    cited_later = {run for other in later for run in _runs(other)}
+    sources = [_source(run) for run in _runs(table) if run not in cited_later]
+    return "\n".join([*lines, "", *sources]).strip()
+
+
+def svg(table: Table) -> str:
+    """Return a table as a horizontal bar chart, with a group of bars for each row."""
+    left, longest_bar, step = 150, 430, 18  # pixels
+    names = table.columns[1:]
+    colors = [*RESPKV_COLORS[: sum(name.startswith(PURE) for name in names)], *PEER_COLORS]
+    largest = max(cell.median() for cells in table.rows.values() for cell in cells)
+    shapes = [f'<text x="10" y="22" font-size="14">{escape(table.plot_title)}</text>']
+    y = 32
+    for label, cells in table.rows.items():
+        y += step
+        shapes.append(f'<text x="10" y="{y}" font-weight="bold">{escape(label)}</text>')
+        for name, color, cell in zip(names, colors, cells, strict=False):
+            y += step
+            width = round(longest_bar * cell.median() / largest)
+            shapes += [
+                f'<text x="{left - 8}" y="{y}" text-anchor="end">{escape(name)}</text>',
+                f'<rect x="{left}" y="{y - 11}" width="{width}" height="14" fill="{color}"/>',
+                f'<text x="{left + width + 6}" y="{y}">{_number(cell.median())}</text>',
+            ]
+        y += step // 3
+    return "\n".join(
+        [
+            f'<svg xmlns="http://www.w3.org/2000/svg" width="660" height="{y + 10}" '
+            'font-family="sans-serif" font-size="12">',
+            '<rect width="100%" height="100%" fill="white"/>',
+            *shapes,
+            "</svg>\n",
+        ]
+    )
+
+
+def plots() -> dict[Path, str]:
+    """Return the content of each plot by its path."""
+    return {PLOTS / f"{name}.svg": svg(table) for name, table in TABLES.items() if table.plot_title}
 
 
 def main() -> int:
-    """Print the tables, or write them into their page."""
-    return print_or_write(__doc__, PAGE, BEGIN, tables, END)
+    """Print the tables, or write tables and plots; return 1 if a page lacks a marker."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--write", action="store_true")
+    if not parser.parse_args().write:
+        print("\n\n".join(map(markdown, TABLES)))
+        return 0
+    PLOTS.mkdir(exist_ok=True)
+    for path, content in plots().items():
+        path.write_text(content)
+    return max(
+        replace_between(table.page, begin(name), markdown(name), END)
+        for name, table in TABLES.items()
+    )
 
 
 if __name__ == "__main__":

@@ -1,6 +1,9 @@
-"""What `python -m bench` says of its figures."""
+"""The reports of `python -m bench`."""
 
-from bench.report import COMPILED, ETCD, FASTEST, REDIS, VALKEY, Asked, Figure, table
+import json
+
+import respkv
+from bench.report import COMPILED, ETCD, FASTEST, REDIS, VALKEY, Asked, Figure, as_json, table
 
 
 def figure(unit: str, asked: Asked, **medians: float) -> Figure:
@@ -11,7 +14,7 @@ def figure(unit: str, asked: Asked, **medians: float) -> Figure:
     return made
 
 
-def test_the_fastest_peer_comes_first_and_is_what_counts() -> None:
+def test_the_fastest_peer_comes_first_and_is_the_reference() -> None:
     rate = figure("requests/s", Asked("≥", 1, FASTEST), redis=100, valkey=200, compiled=150)
     wait = figure("ms", Asked("≤", 2, FASTEST), redis=20, valkey=10, compiled=15)
     heads, _, rates, waits = table([rate, wait])
@@ -22,12 +25,17 @@ def test_the_fastest_peer_comes_first_and_is_what_counts() -> None:
     assert waits.endswith("| 10.0 | 20.0 | 15.0 | 1.50 | ≤ 2 × the fastest peer yes |")
 
 
-def test_a_goal_beside_one_peer_is_that_peer_s() -> None:
+def test_a_target_relative_to_one_peer_uses_that_peer() -> None:
     rate = figure("requests/s", Asked("≥", 3, ETCD), redis=500, etcd=100, compiled=301)
     assert rate.verdict(COMPILED) == "≥ 3 × etcd yes"
 
 
-def test_a_bound_does_not_hold_by_a_peer_that_was_not_measured() -> None:
+def test_a_target_is_not_met_if_its_peer_was_not_measured() -> None:
     rate = Figure("rate", "requests/s", {COMPILED: [Asked("≥", 3, ETCD)]})
     rate.add(COMPILED, 1)
     assert rate.verdict(COMPILED) == "≥ 3 × etcd not compared"
+
+
+def test_stored_results_name_the_version() -> None:
+    about = json.loads(as_json([], {"commit": "abc"}))["about"]
+    assert about == {"version": respkv.__version__, "commit": "abc"}

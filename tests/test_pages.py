@@ -1,25 +1,26 @@
-"""README.md and the pages in docs: links lead somewhere, tables and figures are those of today."""
+"""Checks the README and the manual: links resolve, and generated tables and plots are current."""
 
 import re
 from pathlib import Path
-from types import ModuleType
 
 import pytest
 
+from respkv.config.options import OPTIONS
 from tests import figures_table, options_table
 from tests.generated import ROOT, between
 
 README = ROOT / "README.md"
-PAGES = [README, ROOT / "CHANGELOG.md", *sorted((ROOT / "docs").glob("*.md"))]
+MANUAL = sorted((ROOT / "docs").glob("*.md"))
+PAGES = [README, ROOT / "CHANGELOG.md", figures_table.RESULTS / "README.md", *MANUAL]
 
 
 def anchors(page: Path) -> set[str]:
-    """Return what the headings of a page are called in links."""
+    """Return the link anchors of a page's headings."""
     headings = re.findall(r"^#+ (.+)$", page.read_text(), re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(ROOT).as_posix())
 def test_links_lead_to_files_and_headings(page: Path) -> None:
     for link in re.findall(r"\]\(([^)\s]+)\)", page.read_text()):
         path, _, anchor = link.partition("#")
@@ -28,16 +29,34 @@ def test_links_lead_to_files_and_headings(page: Path) -> None:
         assert not anchor or anchor in anchors(target), link
 
 
-def test_the_readme_quotes_the_reports_that_it_names() -> None:
-    rows = [line for line in README.read_text().splitlines() if "[report](" in line]
-    assert rows
-    for row in rows:
-        report = re.findall(r"\[report\]\((.+?)\)", row)[0]
-        for figure in re.findall(r"[\d,]*\d(?:\.\d+)?(?=/s| MB| ms)", row):
-            assert f"| {figure} |" in (ROOT / report).read_text(), row
+def test_the_readme_links_to_every_page() -> None:
+    table = README.read_text().partition("## Documentation")[2]
+    assert [page.name for page in MANUAL if f"(docs/{page.name})" not in table] == []
 
 
-@pytest.mark.parametrize("source", [options_table, figures_table], ids=["options", "figures"])
-def test_tables_are_what_their_command_writes(source: ModuleType) -> None:
-    written = between(source.PAGE, source.BEGIN, source.END)
-    assert written == source.tables(), f"python -m {source.__name__} --write"
+def test_the_readme_and_the_performance_page_stay_short() -> None:
+    assert len(README.read_text().splitlines()) <= 110
+    assert len(figures_table.PAGE.read_bytes()) <= 8000
+
+
+def test_the_option_tables_are_current() -> None:
+    written = between(options_table.PAGE, options_table.BEGIN, options_table.END)
+    assert written == options_table.tables(), "python -m tests.options_table --write"
+
+
+def test_every_documented_option_names_its_values() -> None:
+    documented = [option for option in OPTIONS.values() if option.text]
+    missing = [option.name for option in documented if not options_table.values_of(option)]
+    assert not missing, "add them to KINDS in tests/options_table.py"
+
+
+@pytest.mark.parametrize("name", figures_table.TABLES)
+def test_the_tables_of_figures_are_current(name: str) -> None:
+    page = figures_table.TABLES[name].page
+    written = between(page, figures_table.begin(name), figures_table.END)
+    assert written == figures_table.markdown(name), "python -m tests.figures_table --write"
+
+
+def test_the_plots_are_current() -> None:
+    for path, content in figures_table.plots().items():
+        assert path.read_text() == content, "python -m tests.figures_table --write"
