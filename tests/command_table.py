@@ -1,9 +1,9 @@
-"""Every command of Redis 7.0 and its state here, from declarations, tests and a real redis-server.
+"""Generates the table of supported commands from declarations, tests and a real redis-server.
 
 python -m tests.command_table           prints the table
-python -m tests.command_table --write   puts it into docs/commands.md
+python -m tests.command_table --write   writes it into docs/commands.md
 
-A command is *compared* when a differential test sends it to redis-server and to us.
+A command is *compared* when a differential test sends it to both redis-server and respkv.
 """
 
 import re
@@ -27,6 +27,15 @@ GROUPS: Final = (
     "generic string list hash set sorted-set bitmap hyperloglog geo stream pubsub transactions "
     "scripting connection server cluster"
 ).split()
+# Declared only so that clients get an error that explains the alternative.
+REFUSED: Final = frozenset(
+    (
+        "FAILOVER PSYNC REPLCONF REPLICAOF SLAVEOF SYNC MODULE|LOAD MODULE|LOADEX MODULE|UNLOAD "
+        "SCRIPT|DEBUG CLUSTER|ADDSLOTS CLUSTER|ADDSLOTSRANGE CLUSTER|BUMPEPOCH CLUSTER|DELSLOTS "
+        "CLUSTER|DELSLOTSRANGE CLUSTER|FLUSHSLOTS CLUSTER|REPLICATE CLUSTER|RESET "
+        "CLUSTER|SAVECONFIG CLUSTER|SET-CONFIG-EPOCH CLUSTER|SETSLOT"
+    ).split()
+)
 
 
 def commands_of_redis(reference: Reference) -> dict[str, list[str]]:
@@ -44,14 +53,14 @@ def commands_of_redis(reference: Reference) -> dict[str, list[str]]:
 
 
 def is_declared(name: str) -> bool:
-    """Return whether clients have the command or subcommand here."""
+    """Return whether respkv declares the command or subcommand."""
     parent, _, child = name.encode().partition(b"|")
     command = lookup(parent)
     return command is not None and (not child or child in command.subcommands)
 
 
 def compared_names() -> set[str]:
-    """Return the words, and pairs of neighbours, of all tests that ask a redis-server."""
+    """Return all words, and pairs of adjacent words, in the tests that use redis-server."""
     found: set[str] = set()
     for folder in TESTS:
         for path in (*folder.glob("test_*.py"), *folder.glob("*_scripts.txt")):
@@ -69,20 +78,22 @@ def table(reference: Reference) -> str:
     """Return the table in Markdown: a row for each group."""
     compared = compared_names()
     rows = []
-    there = whole = 0
+    supported_count = total = 0
     for group, names in commands_of_redis(reference).items():
-        ours = [name for name in sorted(names) if is_declared(name)]
-        missing = [name for name in sorted(names) if not is_declared(name)]
-        there, whole = there + len(ours), whole + len(names)
-        shown = [name if name in compared else f"{name}\\*" for name in ours]
-        cells = [" ".join(cell).replace("|", "&nbsp;") for cell in (shown, missing)]
+        supported = [name for name in sorted(names) if is_declared(name) and name not in REFUSED]
+        unsupported = sorted(set(names) - set(supported))
+        supported_count += len(supported)
+        total += len(names)
+        shown = [name if name in compared else f"{name}\\*" for name in supported]
+        cells = [" ".join(cell).replace("|", "&nbsp;") for cell in (shown, unsupported)]
         rows.append(f"| {group} | {cells[0]} | {cells[1]} |")
     return "\n".join(
         [
-            f"{there} of the {whole} commands and subcommands of redis-server 7.0.15 are here; \\*",
-            "marks those that no test compares with redis-server.",
+            f"respkv supports {supported_count} of the {total} commands and subcommands of "
+            "redis-server 7.0.15.",
+            "An asterisk marks those that no test compares with redis-server.",
             "",
-            "| group | here | not yet |",
+            "| group | supported | [unsupported](#unsupported-commands) |",
             "|---|---|---|",
             *rows,
         ]
@@ -90,7 +101,7 @@ def table(reference: Reference) -> str:
 
 
 def compared() -> str:
-    """Return the table, with what redis-server has."""
+    """Start redis-server, and return the table for its commands."""
     with tempfile.TemporaryDirectory() as directory:
         reference = Reference(Path(directory))
         text = table(reference)

@@ -1,4 +1,4 @@
-"""Parts of pages that commands write; tests compare them with what the commands would write."""
+"""Reads and writes the generated sections of pages, which lie between two marker lines."""
 
 import argparse
 import sys
@@ -10,14 +10,14 @@ ROOT: Final = Path(__file__).resolve().parent.parent
 
 
 def between(page: Path, begin: str, end: str) -> str:
-    """Return what stands between two lines of a page."""
+    """Return the text between two marker lines of a page."""
     return page.read_text().partition(begin)[2].partition(end)[0].strip()
 
 
 def print_or_write(
     description: str | None, page: Path, begin: str, made: Callable[[], str], end: str
 ) -> int:
-    """Print a text, or with --write put it into its page; 1 when that has no place for it."""
+    """Print a section, or with --write store it in its page; return the exit status."""
     parser = argparse.ArgumentParser(description=description)
     parser.add_argument("--write", action="store_true")
     if parser.parse_args().write:
@@ -27,7 +27,7 @@ def print_or_write(
 
 
 def replace_between(page: Path, begin: str, text: str, end: str) -> int:
-    """Put a text between two lines of a page; return 1 when it does not have them."""
+    """Replace the text between two marker lines; return 1 if the page lacks them."""
     before, has_begin, rest = page.read_text().partition(begin)
     _, has_end, after = rest.partition(end)
     if not has_begin or not has_end:

@@ -1,7 +1,7 @@
-"""Every option with its values, default and meaning, from its declaration.
+"""Generates the option tables of the manual from the option declarations.
 
 python -m tests.options_table           prints the tables
-python -m tests.options_table --write   puts them into docs/configuration.md
+python -m tests.options_table --write   writes them into docs/configuration.md
 """
 
 import sys
@@ -17,35 +17,53 @@ from tests.generated import ROOT, print_or_write
 PAGE: Final = ROOT / "docs" / "configuration.md"
 BEGIN: Final = "<!-- options begin: python -m tests.options_table --write -->"
 END: Final = "<!-- options end -->"
-KINDS: Final = {  # the unit of a number, or what a text holds; sizes are bytes
+KINDS: Final = {  # the unit of a number, or the format of a string; sizes are bytes
     "bind": "addresses",
     "busy-reply-threshold": "ms",
     "client-listener": "port, host:port; for each listener",
     "client-output-buffer-limit": "class, bytes, bytes, seconds; for each class",
     "cluster-announce-hostname": "name",
     "cluster-announce-ip": "address",
+    "cluster-election-timeout-ms": "ms",
     "cluster-hold-ms": "ms",
+    "cluster-join": "host:port of one or more nodes",
     "cluster-peers": "host:port of each node",
-    "cluster-secret": "text",
-    "cluster-zone": "text",
-    "dir": "path",
+    "cluster-secret": "string",
+    "cluster-zone": "string",
+    "latency-monitor-threshold": "ms",
+    "latency-tracking-info-percentiles": "percentiles, 0 to 100",
     "lfu-decay-time": "minutes",
-    "logfile": "path",
     "maxclients": "connections",
-    "pidfile": "path",
-    "requirepass": "text",
+    "notify-keyspace-events": "event class letters",
+    "requirepass": "string",
     "save": "seconds, changes; for each point",
+    "sentinel-master-name": "name",
+    "slowlog-log-slower-than": "microseconds from -1",
     "tcp-backlog": "connections",
     "tcp-keepalive": "seconds",
     "timeout": "seconds",
+    "tls-ciphers": "OpenSSL cipher list",
+    "tls-ciphersuites": "cipher suite names",
+    "tls-client-key-file-pass": "string",
+    "tls-key-file-pass": "string",
+    "tls-protocols": "protocol names",
     "tracking-table-max-keys": "keys",
     "unixsocket": "path",
     "unixsocketperm": "octal",
 }
+PATH_SUFFIXES: Final = ("file", "dir")
+# CONFIG knows these parameters, but the server refuses the values that would have an effect in Redis.
+REFUSED_VALUES: Final = {
+    "min-replicas-to-write": (
+        "a value above the number of followers that hold every acknowledged write anyway: half of "
+        "`cluster-replication-factor`, rounded down, in cluster mode, and 0 in the other modes"
+    ),
+    "replicaof": "any value except `no one`: nodes replicate with Raft (`cluster-peers`)",
+}
 
 
 def _complaint(option: Option, text: str) -> str:
-    """Return why an option does not take a text, "" if it does."""
+    """Return the option's error message for a value, or "" if the value is valid."""
     try:
         option.parse(text)
     except ValueError as error:
@@ -54,7 +72,7 @@ def _complaint(option: Option, text: str) -> str:
 
 
 def values_of(option: Option) -> str:
-    """Return the unit and range, or the words, that an option takes."""
+    """Return the unit and range, or the keywords, that an option accepts; "" if unknown."""
     words = _complaint(option, "no such word")
     if "one of the following: " in words:
         return words.partition("one of the following: ")[2]
@@ -62,7 +80,7 @@ def values_of(option: Option) -> str:
         return "yes, no"
     if words == "argument must be a memory value":
         return "bytes"
-    kind = KINDS.get(option.name, "")
+    kind = KINDS.get(option.name, "path" if option.name.endswith(PATH_SUFFIXES) else "")
     limits = _complaint(option, "-1").partition(" between ")[2].split()
     if "integer" not in words or not limits:
         return kind
@@ -71,7 +89,7 @@ def values_of(option: Option) -> str:
 
 
 def _settings(option: Option) -> str:
-    """Return two cells: the default, and whether CONFIG SET takes it."""
+    """Return two cells: the default, and whether CONFIG SET can change the option."""
     return f"{option.default or 'none'} | {'yes' if option.mutable else 'no'}"
 
 
@@ -80,17 +98,17 @@ def _names(names: list[str]) -> str:
 
 
 def tables() -> str:
-    """Return what the page says of each option, in Markdown."""
+    """Return the generated part of the page, in Markdown."""
     rows = [
         f"| `{option.name}` | {values_of(option).strip()} | {_settings(option)} "
         f"| {option.text.replace('*', chr(92) + '*')} |"
         for option in OPTIONS.values()
         if option.text
     ]
-    kept = [
+    ignored = [
         f"| `{name}` | {_settings(option)} |"
         for name, option in sorted(OPTIONS.items())
-        if not option.text
+        if not option.text and name not in REFUSED_VALUES
     ]
     return "\n".join(
         [
@@ -98,33 +116,41 @@ def tables() -> str:
             "|---|---|---|---|---|",
             *rows,
             "",
-            "### Older names",
+            "### Aliases",
             "",
-            "| older name | option |",
+            "| alias | option |",
             "|---|---|",
             *(f"| `{old}` | `{name}` |" for old, name in ALIASES.items()),
             "",
-            "### Parameters of Redis 7.0 without a meaning here",
+            "### Ignored Redis 7.0 parameters",
             "",
-            "They are checked as Redis checks them, and CONFIG GET returns what was set. The log says",
-            "once which of them are set and mean nothing.",
+            "These are validated as in Redis, and CONFIG GET returns their values, but they have no effect.",
+            "The server logs once which of them are set.",
             "",
             "| parameter | default | CONFIG SET |",
             "|---|---|---|",
-            *kept,
+            *ignored,
             "",
-            "### Directives of other versions of Redis, and of Valkey, without a meaning here",
+            "### Ignored directives of Valkey and other Redis versions",
             "",
-            "A configuration file may have them. CONFIG does not know them, and the log tells of those",
-            "that are set to something else than their default.",
+            "A configuration file may contain these, but CONFIG does not know them. The server logs those",
+            "that differ from their defaults.",
             "",
             f"{_names(sorted(ELSEWHERE))}.",
             "",
             "### Refused directives",
             "",
-            "| directive | answer |",
+            "The server does not start with these directives.",
+            "",
+            "| directive | error message |",
             "|---|---|",
             *(f"| `{name}` | {answer} |" for name, answer in REFUSED.items()),
+            "",
+            "These parameters are refused with some values, at startup and by CONFIG SET.",
+            "",
+            "| parameter | refused values |",
+            "|---|---|",
+            *(f"| `{name}` | {values} |" for name, values in REFUSED_VALUES.items()),
         ]
     )
 

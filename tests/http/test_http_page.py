@@ -1,4 +1,4 @@
-"""Every curl line of docs/http.md, as it stands."""
+"""Runs every curl example of docs/http.md verbatim."""
 
 import re
 import subprocess

@@ -1,24 +1,24 @@
-"""Every curl line of docs/monitoring.md, as it stands."""
+"""Runs every curl example of docs/monitoring.md and docs/dashboard.md verbatim."""
 
 import re
 import subprocess
-from pathlib import Path
 
 import pytest
 
 from respkv.admin.dev_state import control_path
 from tests.cli.dev import DevCluster
 from tests.http.serving import HttpServer
+from tests.pages import DOCS
 
 pytestmark = pytest.mark.system
 
-PAGE = Path(__file__).parents[2] / "docs" / "monitoring.md"
-REFUSED = ("/cluster/nodes",)  # nothing is lost here, and OLD_NODE_ID is nobody's
+PAGES = ("monitoring.md", "dashboard.md")  # in this order: the last examples kill a node
 
 
-def test_the_curl_lines_of_the_page_work() -> None:
-    lines = re.findall(r"^curl .*", PAGE.read_text(), re.MULTILINE)
-    assert len(lines) > 13
+def test_the_curl_lines_of_the_pages_work() -> None:
+    text = "".join((DOCS / page).read_text() for page in PAGES)
+    lines = re.findall(r"^curl .*", text, re.MULTILINE)
+    assert len(lines) > 16
     with (
         DevCluster("--ephemeral") as cluster,
         HttpServer(cluster.port, "--dev-control", control_path(cluster.port)) as http,
@@ -31,7 +31,4 @@ def test_the_curl_lines_of_the_page_work() -> None:
             )  # fmt: skip
             answer, _, status = done.stdout.rpartition("\n")
             assert answer, line
-            if any(path in line for path in REFUSED):
-                assert status in ("400", "404"), (line, answer)
-            else:
-                assert status == "200", (line, answer)
+            assert status == "200", (line, answer)
