@@ -122,7 +122,7 @@ TABLES: Final = {
             clients: _three_nodes(f"SET, 3 nodes, {clients}")
             for clients in ("1 client", "32 clients", "128 clients")
         },
-        "Three nodes, fsync on a majority: SETs per second",
+        "Three nodes, appendfsync always: SETs per second",
     ),
     "modes": Table(
         PAGE,
