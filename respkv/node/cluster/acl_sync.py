@@ -1,4 +1,4 @@
-"""What nodes ask each other about the users."""
+"""ACL synchronization between nodes: RPCs that fetch the users or make peers reload them."""
 
 from collections.abc import Callable
 from typing import Final
@@ -12,32 +12,38 @@ from respkv.node.node import Node
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
 
-USERS: Final = b"USERS"  # has another node go by all changes of users
-USERS_WANTED: Final = b"USERS-WANTED"  # the answer has them, as of now
+USERS: Final = b"USERS"  # makes a peer load all committed ACL changes
+USERS_WANTED: Final = b"USERS-WANTED"  # the reply is a dump of the current users
 
 
 class UsersOfPeers:
-    """One node's part of it; `has_joined`: it was not there when the cluster formed."""
+    """Announces ACL changes to peers, and fetches the ACL for a node that has no replica yet.
+
+    `has_joined` is true for a node that joined after bootstrap.
+    """
 
     def __init__(self, node: Node, view: ClusterView, calls: NodeCalls, has_joined: bool) -> None:
         self._node = node
         self._view = view
         self._calls = calls
         calls.verbs[USERS] = lambda _, argv, answered: node.users.refresh(lambda: answered(OK))
-        calls.verbs[USERS_WANTED] = self._answer
-        node.tell_of_users = self._tell
+        calls.verbs[USERS_WANTED] = self._handle_users_request
+        node.tell_of_users = self._notify_peers
         node.users.confirm = self._confirm
         if has_joined:
             node.users.doubt_if_new()
 
-    def _tell(self, then: Callable[[], None]) -> None:
+    def _notify_peers(self, then: Callable[[], None]) -> None:
         others = self._view.others_reached() if self._view.semantics >= SEMANTICS else []
         self._calls.ask(others, [USERS], lambda _: then())
 
     def _confirm(self, done: Callable[[bool], None]) -> None:
-        """Ask a copy here, or else a leader: a new node waits long for its first copy."""
+        """Confirm that the ACL is current, through a local replica or else through a remote leader.
+
+        A new node may wait a long time for its first replica.
+        """
         node, view = self._node, self._view
-        if view.semantics < SEMANTICS:  # the data has no users, and others may know no such call
+        if view.semantics < SEMANTICS:  # the log holds no users, and peers may not know this RPC
             done(not node.loading)
             return
         if any([replica.applied_index for replica in node.replicas()]):
@@ -58,7 +64,7 @@ class UsersOfPeers:
 
         self._calls.ask([min(leaders)], [USERS_WANTED], answered)
 
-    def _answer(self, _: int, argv: Argv, answered: Answered) -> None:
+    def _handle_users_request(self, _: int, argv: Argv, answered: Answered) -> None:
         def confirmed(are_current: bool) -> None:
             users = self._node.users.newest() if are_current else None
             answered(LeadersChanged() if users is None else users.dump())

@@ -1,4 +1,4 @@
-"""Forms the cluster: carries the questions of cluster/forming to the peers' client ports."""
+"""Network I/O for bootstrap: sends bootstrap and join requests to the peers' client ports."""
 
 import asyncio
 import contextlib
@@ -19,59 +19,63 @@ logger = logging.getLogger("respkv")
 
 RETRY_SECONDS: Final = 0.05
 WAITING_SECONDS: Final = 1.0  # before the log names the nodes that have not answered
-NEWCOMER_RETRY_SECONDS: Final = 0.5
-ANSWER_SECONDS: Final = 2.0
+JOIN_RETRY_SECONDS: Final = 0.5
+REPLY_TIMEOUT_SECONDS: Final = 2.0
 REPLY_BYTES_MAX: Final = 1 << 20
 
 
-async def form(forming: FormingNode, tls: PeerTls) -> None:
-    """Ask the peers until this node is a confirmed member; without peers, form a cluster alone."""
-    shown: set[str] = set()
+async def form(bootstrapper: FormingNode, tls: PeerTls) -> None:
+    """Poll the peers until this node is a confirmed member; without peers, bootstrap alone."""
+    logged: set[str] = set()
     names = NameResolver()
-    late = time.monotonic() + WAITING_SECONDS
-    if not forming.peers and not forming.kept.is_confirmed:
-        forming.form_alone()
-    while not forming.kept.is_confirmed:
-        complaints = await _round(forming, names, tls)
-        prefix = "" if forming.is_newcomer else "the cluster does not form: "
-        if forming.missing and not forming.is_newcomer and time.monotonic() > late:
-            missing = ", ".join(forming.missing)
-            complaints.append(f"it waits for {missing}: no answer yet")
-        for complaint in complaints:
-            if complaint not in shown:
-                shown.add(complaint)
-                logger.warning("%s%s", prefix, complaint)
-        if not forming.kept.is_confirmed:
-            newcomer = forming.is_newcomer
-            await asyncio.sleep(NEWCOMER_RETRY_SECONDS if newcomer else RETRY_SECONDS)
+    warn_at = time.monotonic() + WAITING_SECONDS
+    if not bootstrapper.peers and not bootstrapper.kept.is_confirmed:
+        bootstrapper.form_alone()
+    while not bootstrapper.kept.is_confirmed:
+        problems = await _round(bootstrapper, names, tls)
+        prefix = "" if bootstrapper.is_newcomer else "cluster bootstrap is blocked: "
+        if bootstrapper.missing and not bootstrapper.is_newcomer and time.monotonic() > warn_at:
+            missing = ", ".join(bootstrapper.missing)
+            problems.append(f"waiting for {missing}: no answer yet")
+        for problem in problems:
+            if problem not in logged:
+                logged.add(problem)
+                logger.warning("%s%s", prefix, problem)
+        if not bootstrapper.kept.is_confirmed:
+            is_joining = bootstrapper.is_newcomer
+            await asyncio.sleep(JOIN_RETRY_SECONDS if is_joining else RETRY_SECONDS)
 
 
-async def _round(forming: FormingNode, names: NameResolver, tls: PeerTls) -> list[str]:
-    questions = forming.round()
-    question = next(questions)
+async def _round(bootstrapper: FormingNode, names: NameResolver, tls: PeerTls) -> list[str]:
+    requests = bootstrapper.round()
+    request = next(requests)
     while True:
-        asked = encode_command(forming.command(question))
-        answers = await asyncio.gather(*(_ask(peer, names, asked, tls) for peer in forming.peers))
+        encoded = encode_command(bootstrapper.command(request))
+        answers = await asyncio.gather(
+            *(_call_peer(peer, names, encoded, tls) for peer in bootstrapper.peers)
+        )
         try:
-            question = questions.send(answers)
+            request = requests.send(answers)
         except StopIteration as end:
-            complaints: list[str] = end.value
-            return complaints
+            problems: list[str] = end.value
+            return problems
 
 
-async def _ask(peer: tuple[str, int], names: NameResolver, asked: bytes, tls: PeerTls) -> Answer:
+async def _call_peer(
+    peer: tuple[str, int], names: NameResolver, encoded: bytes, tls: PeerTls
+) -> Answer:
     try:
-        reader, writer = await asyncio.wait_for(_connect(peer, names, tls), ANSWER_SECONDS)
+        reader, writer = await asyncio.wait_for(_connect(peer, names, tls), REPLY_TIMEOUT_SECONDS)
         try:
-            send_request(writer, asked)
+            send_request(writer, encoded)
             reply = read_reply(reader, ReplyReader(REPLY_BYTES_MAX))
-            return _understood(await asyncio.wait_for(reply, ANSWER_SECONDS))
+            return _parse_reply(await asyncio.wait_for(reply, REPLY_TIMEOUT_SECONDS))
         finally:
             writer.close()
     except (OSError, UnicodeError, TimeoutError, EOFError):
-        return None  # not there yet
+        return None  # the peer is not up yet
     except ValueError:
-        return b""  # no reply of a respkv
+        return b""  # the peer is not a respkv node
 
 
 async def _connect(
@@ -86,7 +90,7 @@ async def _connect(
     return await asyncio.open_connection(last, port, ssl=context)
 
 
-def _understood(reply: Any) -> Answer:
+def _parse_reply(reply: Any) -> Answer:
     if isinstance(reply, ReplyError):
         return b"-" + str(reply).encode()
     if isinstance(reply, list) and all(isinstance(field, bytes) for field in reply):

@@ -17,8 +17,8 @@ from respkv.wire.run import Argv
 # jump forward. The last two are 0 until the node knows an agreed time.
 CLOCK: Final = b"CLOCK"
 ALARM: Final = "clock_skew"
-ASK_INTERVAL_MS: Final = 1_000
-ASK_AGAIN_MS: Final = 200  # while there is no reading of a node that is connected
+POLL_INTERVAL_MS: Final = 1_000
+RETRY_INTERVAL_MS: Final = 200  # while there is no reading from a connected node
 READING_LIFETIME_MS: Final = 3_000
 JUMP_LIFETIME_MS: Final = 5_000  # by then every leader has logged a jump of cluster time
 ALARM_DELAY_MS: Final = 2_000  # clocks that are set together are read up to an interval apart
@@ -58,22 +58,22 @@ class ClockMonitor:
         self._before_jump_ms = 0  # cluster time before its last jump forward, as an origin
         self._jump_ends_ms = 0
         self._skewed_since_ms: int | None = None
-        calls.verbs[CLOCK] = self._answer
+        calls.verbs[CLOCK] = self._handle_request
         self._time.await_agreement()
 
     def tick(self) -> None:
-        """Ask the nodes that are due, and check this node's wall clock again."""
+        """Poll the peers that are due, and check this node's wall clock again."""
         if self._view.semantics < CLOCK_OFFSET_SEMANTICS:
             return
         now_ms = self._clock.monotonic_ms()
         for number in self._view.others_reached():
-            interval_ms = ASK_INTERVAL_MS if number in self._readings else ASK_AGAIN_MS
+            interval_ms = POLL_INTERVAL_MS if number in self._readings else RETRY_INTERVAL_MS
             if number not in self._asked_ms or now_ms - self._asked_ms[number] >= interval_ms:
                 self._asked_ms[number] = now_ms
                 self._calls.ask([number], [CLOCK], partial(self._handle_replies, now_ms))
         self._compare()
 
-    def _answer(self, _: int, argv: Argv, answered: Answered) -> None:
+    def _handle_request(self, _: int, argv: Argv, answered: Answered) -> None:
         cluster_ms = before_jump_ms = self._time.now_ms() if self._time.is_agreed else 0
         now_ms = self._clock.monotonic_ms()
         if now_ms < self._jump_ends_ms:
@@ -183,7 +183,7 @@ class ClockMonitor:
 
 
 def _difference(reading: Reading, reference: Reading) -> str:
-    """Return a text such as "30.0 days ahead"."""
+    """Describe a clock difference, such as "30.0 days ahead"."""
     seconds = (reading.wall_ms - reference.wall_ms) / 1000
     direction = "ahead" if seconds > 0 else "behind"
     for unit, size in ("days", 86_400), ("hours", 3_600), ("minutes", 60):

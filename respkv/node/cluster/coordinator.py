@@ -1,4 +1,4 @@
-"""Cluster mode of a node: forms, opens its partitions, talks to peers, keeps the view up to date."""
+"""Coordinates a member node: bootstrap, partitions, peer links and topology updates."""
 
 import asyncio
 import contextlib
@@ -67,7 +67,10 @@ NO_REPLICA = (
 
 
 class Cluster:
-    """What `node.cluster` is on a node with others; see `ClusterService` for what commands ask."""
+    """Wires up the components of a node with peers, in replicated or cluster mode.
+
+    This is `node.cluster`. Command handlers use it through the `ClusterService` protocol.
+    """
 
     network: PeerNetwork
     comparing: Comparing
@@ -81,30 +84,31 @@ class Cluster:
     def __init__(
         self, node: Node, fs: FileSystem, directory: str, adopt: Callable[[Replica], None]
     ) -> None:
-        """`adopt` is called with each replica before it takes part."""
+        """`adopt` is called with each replica before the replica starts."""
         self.node = node
         self.membership = Membership(fs, directory)
         self.forming = FormingNode(self.membership, node.config, node.users.authentication)
-        self.replacing: Replacing | None = None  # until this node takes part
+        self.replacing: Replacing | None = None  # None until `start`
         self.handing_over: HandingOver
         self._fs = fs
         self._directory = directory
         self._adopt = adopt
-        self._first_voters: dict[int, list[int]] = {}  # of each partition, as it began
-        self._told: dict[str, Any] = {"places": {}, "deleted": {}}  # of this node's copies
-        self._seen_at: dict[str, str] = {}  # by node id: the host that it last connected from
-        self._forgetting: set[asyncio.Task[None]] = set()
+        self._first_voters: dict[int, list[int]] = {}  # each partition's initial voters
+        # The replica report last announced to peers; its keys are part of the peer protocol.
+        self._replica_report: dict[str, Any] = {"places": {}, "deleted": {}}
+        self._seen_at: dict[str, str] = {}  # by node id: the host that the peer last connected from
+        self._disconnect_tasks: set[asyncio.Task[None]] = set()
         self._has_network = False
-        self._one_server: OneServer | None = None  # where the nodes look like that
+        self._broadcaster: OneServer | None = None  # only in replicated mode
         if not node.in_cluster_mode:
             node.client_ids = client_ids(self.membership.node_id)
-        view = ClusterView(1, 1, 1)  # until the genesis is known
+        view = ClusterView(1, 1, 1)  # a placeholder until the initial cluster is known
         view.nodes[1] = NodeInfo(self.membership.node_id, "", node.config["port"])
-        self._take_view(view)
+        self._set_view(view)
         node.replicas = lambda: list(self.partitions.replicas.values())
         node.keepers = lambda: list(self.partitions.keepers.values())
 
-    def _take_view(self, view: ClusterView) -> None:
+    def _set_view(self, view: ClusterView) -> None:
         self.view = view
         self.partitions = Partitions(
             self.node, view, self.membership.starts, self._fs, self._directory, self._adopt
@@ -113,56 +117,59 @@ class Cluster:
     # --- starting ----------------------------------------------------------------------------
 
     async def form(self) -> None:
-        """Wait until every member keeps the genesis, then learn from it."""
+        """Wait until every member has persisted the initial cluster, then load the topology."""
         await form(self.forming, self.node.certificates.links)
-        genesis = self.take_roster()
+        initial_cluster = self.take_roster()
         logger.info(
-            "cluster %s: node %s of %d, %d partitions, %d copies of each",
-            genesis.cluster_id,
+            "cluster %s: node %s of %d, %d partitions, replication factor %d",
+            initial_cluster.cluster_id,
             self.membership.node_id,
             len(self.register.members),
-            genesis.partitions,
+            initial_cluster.partitions,
             self.register.copies,
         )
 
     def take_roster(self) -> Genesis:
-        """Learn who the members are, and who holds which partition."""
-        genesis, node_id = self.membership.genesis, self.membership.node_id
-        if genesis is None:
+        """Load the members and the partition placement; create the components that use them."""
+        initial_cluster, node_id = self.membership.genesis, self.membership.node_id
+        if initial_cluster is None:
             raise InvariantViolation("a confirmed membership without a genesis")
-        self.roster = Roster(genesis, self.membership.replacements)
+        self.roster = Roster(initial_cluster, self.membership.replacements)
         if self.membership.register:
-            register = Register.decode(self.membership.register)
+            topology = Register.decode(self.membership.register)
         else:
-            register = first_register(genesis, self.roster, [])
-        own_number = register.number_of(node_id)
+            topology = first_register(initial_cluster, self.roster, [])
+        own_number = topology.number_of(node_id)
         if not own_number:
             raise ForeignDirectory(
-                f"{self._directory} is that of node {node_id}, which was replaced or removed: give "
-                "this node an empty directory, and it can join anew"
+                f"{self._directory} belongs to node {node_id}, which was replaced or removed: "
+                "start this node with an empty directory to join the cluster again"
             )
-        self.register = register
-        check_options(self.node, self.membership, register, self._directory)
-        if genesis.databases:
-            self.node.config.set("databases", str(genesis.databases), "the cluster")
-        view = ClusterView(own_number, genesis.partitions, genesis.replication_factor)
-        for number, each in register.members.items():
+        self.register = topology
+        check_options(self.node, self.membership, topology, self._directory)
+        if initial_cluster.databases:
+            self.node.config.set("databases", str(initial_cluster.databases), "the cluster")
+        view = ClusterView(
+            own_number, initial_cluster.partitions, initial_cluster.replication_factor
+        )
+        for number, each in topology.members.items():
             view.nodes[number] = node_info(each.member)
-        self._first_voters = dict(enumerate(map(list, genesis.placement()[0])))
-        self._first_voters[METADATA] = register.founders
-        view.voters, view.preferred = register.placement()
+        self._first_voters = dict(enumerate(map(list, initial_cluster.placement()[0])))
+        self._first_voters[METADATA] = topology.founders
+        view.voters, view.preferred = topology.placement()
         for partition, voters in enumerate(view.voters):
             view.show(partition, view.preferred[partition])
             if own_number not in voters:
-                view.set_leader(partition, view.preferred[partition], 0)  # it knows who leads
-        self._take_view(view)
+                # The preferred leader knows which node leads.
+                view.set_leader(partition, view.preferred[partition], 0)
+        self._set_view(view)
         self._guard = RollbackGuard(
             self.node, self.membership, self.partitions, self._fs, self._directory, self._tell_peers
         )
-        self.network = self._new_network(genesis, self._introduction())
+        self.network = self._new_network(initial_cluster, self._introduction())
         self.partitions.network = self.network
         self.network.gate = self.node.gate
-        self.network.on_introduction = self._take_introduction
+        self.network.on_introduction = self._handle_introduction
         self.network.on_announcement = self._take_announcement
         self.network.on_publication = self.node.pubsub.deliver
         self.node.pubsub.to_other_nodes = self._publish
@@ -176,21 +183,21 @@ class Cluster:
             own_number, partitions.groups, partitions.keepers, self._tell_peers
         )
         self.moving = Moving(partitions, self.node.runtime, self.membership, self._first_voters)
-        return genesis
+        return initial_cluster
 
     def members(self) -> dict[int, Member]:
-        """Return the members of now by their numbers."""
+        """Return the current members by node number."""
         return {number: each.member for number, each in self.register.members.items()}
 
     def _publish(self, channel: bytes, message: bytes) -> None:
-        """Send a message to the subscribers at all other nodes, as far as they are reached."""
+        """Send a pub/sub message to all reachable peers."""
         self.network.publish(channel, message)
         self.node.runtime.request_end_of_turn()
 
     def _introduction(self) -> bytes:
-        """Return what peers are told of this node, and put the same into the view."""
+        """Build this node's handshake introduction, and put its addresses into the view."""
         own = announced_node(self.membership.node_id, self.node.config)
-        said = {
+        peer_info = {
             "host": own.host,
             "port": own.port,
             "bus_port": own.bus_port,
@@ -205,21 +212,21 @@ class Cluster:
             "requirepass": bool(self.node.config["requirepass"]),
             **TOLD,
         }
-        set_addresses(self.view.own, self.members()[self.view.own_number], said)
-        return json.dumps(said).encode()
+        set_addresses(self.view.own, self.members()[self.view.own_number], peer_info)
+        return json.dumps(peer_info).encode()
 
     def announce_changes(self) -> None:
-        """Tell clients and peers of announced options that CONFIG SET has changed."""
+        """Advertise to clients and peers the announced options that CONFIG SET has changed."""
         if self._has_network:
             self.network.introduce(self._introduction())
             with contextlib.suppress(OSError):  # a full disk
                 self.membership.keep_requirepass(bool(self.node.config["requirepass"]))
 
-    def _new_network(self, genesis: Genesis, introduction: bytes) -> PeerNetwork:
+    def _new_network(self, initial_cluster: Genesis, introduction: bytes) -> PeerNetwork:
         return PeerNetwork(
             self.view.own_number,
             self.membership.node_id,
-            genesis.cluster_id,
+            initial_cluster.cluster_id,
             self.node.config["cluster-secret"].encode(),
             self.partitions.take_message,
             self.partitions.peer_state,
@@ -235,24 +242,24 @@ class Cluster:
         self._follow_register()
 
     def listen(self) -> None:
-        """Take connections of peers where the options say, once they are known.
+        """Listen on the cluster bus port; do nothing before bootstrap has finished.
 
         Raises:
-            OSError: it cannot listen there.
+            OSError: the address cannot be bound.
         """
         if self._has_network:
             config = self.node.config
             if not config["bind"]:
-                raise OSError("other nodes need an address of this one: name one with --bind")
+                raise OSError("no address to accept peer connections on: set one with --bind")
             port = bus_port(config)
             if port > PORT_MAX:
-                raise OSError(f"there is no port {port} for other nodes: choose a lower one")
+                raise OSError(f"cluster bus port {port} is out of range: choose a lower port")
             self.network.listen(config["bind"].split()[0], port)
 
     def _follow_register(self) -> None:
-        """Show, dial and accept the nodes that are members now, and no others."""
+        """Make the view, the peer links and the accepted node ids match the current members."""
         if self.register.version or self.register.gone:
-            self._tell_peers()  # those that are no members any more, too
+            self._tell_peers()  # reaches removed members too, before their links close
         members = self.members()
         for number in [number for number in self.view.nodes if number not in members]:
             del self.view.nodes[number]
@@ -275,106 +282,108 @@ class Cluster:
                 self.view.voters[partition] = voters[partition]
 
     def _tell_peers(self) -> None:
-        """Tell the peers of the register, of the members' addresses, of this node's copies and
-        snapshots, and of the semantics in use.
+        """Announce the topology, member addresses, replica and snapshot states, and semantics.
 
-        Two nodes that move at once learn each other's new addresses from a third one.
+        Two nodes that move at once learn each other's new addresses from a third one. The keys of
+        the announcement are part of the peer protocol.
         """
-        told = {
+        announcement = {
             "replacements": encode_replacements(self.roster.replacements),
             "version": self.register.version,
             "register": self.membership.register,
-            "copies": self._told,
+            "copies": self._replica_report,
             "peers": self.membership.peers,
             "node": self.view.own_number,
             "snapshots": self.comparing.told(),
             "semantics": self.view.semantics,
             REPORT: self._guard.report(),
         }
-        self.network.announce(json.dumps(told).encode())
+        self.network.announce(json.dumps(announcement).encode())
 
     def _forget_peer(self, number: int) -> None:
         task = asyncio.get_running_loop().create_task(self.network.forget_peer(number))
-        self._forgetting.add(task)
-        task.add_done_callback(self._forgetting.discard)
+        self._disconnect_tasks.add(task)
+        task.add_done_callback(self._disconnect_tasks.discard)
 
     def _dial(self, number: int) -> None:
-        """Keep a link to a node at the address that it announces, and put that into the view."""
+        """Maintain a link to a peer at its announced address, and update the view."""
         member = self.register.members[number].member
-        said = self.membership.peers.get(member.node_id, {})
-        set_addresses(self.view.nodes[number], member, said, self._seen_at.get(member.node_id, ""))
+        peer_info = self.membership.peers.get(member.node_id, {})
+        set_addresses(
+            self.view.nodes[number], member, peer_info, self._seen_at.get(member.node_id, "")
+        )
         # The host as cluster-peers names it: the announced one may be for clients only.
         host = member.peer_host or member.host
-        bus_port = said.get("bus_port") or member.bus_port
-        others = said.get("host", ""), self._seen_at.get(member.node_id, "")
-        wants_tls = said.get("tls_links", False)
+        bus_port = peer_info.get("bus_port") or member.bus_port
+        others = peer_info.get("host", ""), self._seen_at.get(member.node_id, "")
+        wants_tls = peer_info.get("tls_links", False)
         self.network.set_peer(number, member.node_id, host, bus_port, *others, wants_tls=wants_tls)
 
-    def _learn_list(self, replacements: list[Replacement], founders: list[int]) -> bool:
-        """Take over replacements that partition 0 has decided, and the metadata group's founders.
+    def _apply_replacements(self, replacements: list[Replacement], founders: list[int]) -> bool:
+        """Apply replacements that partition 0 has committed, and the metadata group's founders.
 
-        Return False if the disk is full, so that they have to be learnt again.
+        Return False if the disk is full; the caller must then retry.
         """
-        genesis = self.membership.genesis
-        if self.register.version or genesis is None:
+        initial_cluster = self.membership.genesis
+        if self.register.version or initial_cluster is None:
             return True
-        roster = Roster(genesis, self.roster.replacements)
-        if not (roster.merge(replacements) or founders):
+        member_list = Roster(initial_cluster, self.roster.replacements)
+        if not (member_list.merge(replacements) or founders):
             return True
         try:
-            self.membership.keep_replacements(roster.replacements)
+            self.membership.keep_replacements(member_list.replacements)
         except OSError:
             return False
         self.roster.merge(replacements)
-        return self._take_register(first_register(genesis, self.roster, founders))
+        return self._apply_topology(first_register(initial_cluster, self.roster, founders))
 
-    def learn_register(self, register: Register) -> None:
-        """Take over a newer version of the register."""
-        if register.version > self.register.version:
-            self._take_register(register)
+    def learn_register(self, topology: Register) -> None:
+        """Apply a topology if its version is newer than the current one."""
+        if topology.version > self.register.version:
+            self._apply_topology(topology)
 
-    def _take_register(self, register: Register) -> bool:
-        """Act by a register, once it is kept; return False if the disk is full."""
-        if register.version:
+    def _apply_topology(self, topology: Register) -> bool:
+        """Persist a topology and apply it; return False if the disk is full."""
+        if topology.version:
             try:
-                self.membership.keep_register(register.encode())
+                self.membership.keep_register(topology.encode())
             except OSError:
                 return False
-        if not register.number_of(self.membership.node_id):
-            logger.warning("this node was removed from its cluster, so it ends")
+        if not topology.number_of(self.membership.node_id):
+            logger.warning("this node was removed from its cluster; shutting down")
             self.node.stop()
             return True
-        for old_id in register.gone.keys() - self.register.gone.keys():
-            new_id = register.gone[old_id]
-            what = f"node {new_id} is in the place of" if new_id else "there is no longer node"
-            logger.info("%s %s", what, old_id)
-        self.register = register
-        self._first_voters[METADATA] = register.founders
+        for old_id in topology.gone.keys() - self.register.gone.keys():
+            new_id = topology.gone[old_id]
+            outcome = f"replaced by node {new_id}" if new_id else "removed"
+            logger.info("node %s was %s", old_id, outcome)
+        self.register = topology
+        self._first_voters[METADATA] = topology.founders
         if self.replacing is not None:
-            self.metadata.register = register
+            self.metadata.register = topology
         self._follow_register()
         return True
 
-    def begin_with(self, replica: Replica, keeper: SnapshotKeeper) -> None:
-        """Make a server that runs alone the first node of several; its data and clients stay."""
+    def begin_with(self, replica: Replica, snapshot_manager: SnapshotKeeper) -> None:
+        """Make a standalone server the first node in replicated mode; data and clients stay."""
         self.forming.form_alone()
         self.take_roster()
-        self.partitions.take_over(replica, keeper)
+        self.partitions.take_over(replica, snapshot_manager)
         self.join()
         self.start()
 
     def recovering(self) -> Steps[None]:
-        """Open the partitions that this node has copies of, a snapshot's chunk each step."""
+        """Open this node's replicas, loading one snapshot chunk per step."""
         recovered = self.node.runtime.wal.recovered
         remove_strays(self._fs, self._directory, recovered)
-        for partition, place in self.register.places.items():
-            if place.holds(self.view.own_number) or partition in recovered:
+        for partition, placement in self.register.places.items():
+            if placement.holds(self.view.own_number) or partition in recovered:
                 yield from self.moving.recovering(partition)
         if not (self.node.in_cluster_mode or self.partitions.replicas):
             raise ForeignDirectory(NO_REPLICA.format(node_id=self.membership.node_id))
 
     def start(self) -> ClusterRouter | Replica:
-        """Take part: stand for elections, or wait to hear who leads. Return what serves clients."""
+        """Start Raft on all replicas; return the router or the replica that serves clients."""
         partitions, node = self.partitions, self.node
         self._guard.start()
         partitions.start()
@@ -389,117 +398,124 @@ class Cluster:
             self.register, partitions, calls, node.config, self.learn_register, self.newcomers
         )
         self.replacing = Replacing(
-            partitions, self.roster, self.moving, self.metadata, self._learn_list, self.newcomers
+            partitions,
+            self.roster,
+            self.moving,
+            self.metadata,
+            self._apply_replacements,
+            self.newcomers,
         )
         if partitions.router is not None:
             return partitions.router
-        self._one_server = OneServer(node, partitions, calls, self._publish, self.membership.starts)
-        self.network.on_publication = self._one_server.take_publication
+        self._broadcaster = OneServer(
+            node, partitions, calls, self._publish, self.membership.starts
+        )
+        self.network.on_publication = self._broadcaster.take_publication
         return partitions.replicas[0]
 
     def newcomers(self) -> list[Member]:
-        """Return the nodes that wait to join."""
+        """Return the nodes that are waiting to join."""
         return self.forming.newcomers.waiting(self.node.runtime.monotonic_ms())
 
     # --- running -----------------------------------------------------------------------------
 
     def tick(self, disk_is_stalled: bool) -> None:
-        """One heartbeat interval has passed."""
+        """Advance all cluster components by one heartbeat interval."""
         self.partitions.tick()
         self._guard.tick()
         check_password(self.node, self.membership, self.register)
-        if self._one_server is not None:
-            self._one_server.tick()
+        if self._broadcaster is not None:
+            self._broadcaster.tick()
         if self.replacing is not None:
             self._clocks.tick()
             self.replacing.tick()
             self.moving.tick(self.register)
-            self._tell_of_copies()
-            self.metadata.tick(self._told)
+            self._report_replicas()
+            self.metadata.tick(self._replica_report)
             self.handing_over.tick(disk_is_stalled)
             self.health.tick()
 
-    def _tell_of_copies(self) -> None:
-        """Tell what the register does not know yet of the copies here."""
+    def _report_replicas(self) -> None:
+        """Announce changes of the local replicas that the topology does not reflect yet."""
         if self.register.version:
-            told = self.moving.told(self.register)
-            if told != self._told:
-                self._told = told
+            report = self.moving.told(self.register)
+            if report != self._replica_report:
+                self._replica_report = report
                 self._tell_peers()
 
     def end_turn(self) -> None:
-        """Answer what waited for something that this turn may have brought."""
+        """Complete the requests whose conditions this turn has satisfied."""
         self.partitions.end_turn()
 
     async def drain(self) -> None:
         """Read what peers sent while this process was suspended, before the next tick counts."""
         await self.network.drain()
 
-    def _take_introduction(
+    def _handle_introduction(
         self, node_id: str, introduction: bytes, connected: bytes, host: str
     ) -> None:
-        """Take a peer's introduction; refuse it if its directory is a copy."""
-        said = self._guard.admit(node_id, introduction, connected)
+        """Handle a peer's introduction; refuse a peer that runs on a copied data directory."""
+        peer_info = self._guard.admit(node_id, introduction, connected)
         self._seen_at[node_id] = host
-        self._note_peer(node_id, said)
+        self._update_peer(node_id, peer_info)
 
-    def _note_peer(self, node_id: str, said: dict[str, Any]) -> None:
-        """Dial a peer at the address that it announces, and tell the others if that is new."""
-        is_news = said != self.membership.peers.get(node_id)
-        with contextlib.suppress(OSError):  # a full disk: the file only guards against copies
-            self.membership.keep_peer(node_id, said)
+    def _update_peer(self, node_id: str, peer_info: dict[str, Any]) -> None:
+        """Store and dial a peer's announced address; gossip it to the others if it is new."""
+        has_changed = peer_info != self.membership.peers.get(node_id)
+        with contextlib.suppress(OSError):  # a full disk: the file only detects copied directories
+            self.membership.keep_peer(node_id, peer_info)
         number = self.register.number_of(node_id)
         self._dial(number)
-        if is_news:
-            doubt = listeners_doubt(self.view.own, self.view.nodes[number])
-            if doubt:
-                logger.warning("%s", doubt)
+        if has_changed:
+            warning = listeners_doubt(self.view.own, self.view.nodes[number])
+            if warning:
+                logger.warning("%s", warning)
             self._tell_peers()
 
     def _take_announcement(self, body: bytes) -> None:
         try:
-            told = json.loads(body)
-            self._guard.handle_report(told.get("node", 0), told.get(REPORT))
-            if told.get("version", 0) > self.register.version:
-                self.learn_register(Register.decode(told["register"]))
+            announcement = json.loads(body)
+            self._guard.handle_report(announcement.get("node", 0), announcement.get(REPORT))
+            if announcement.get("version", 0) > self.register.version:
+                self.learn_register(Register.decode(announcement["register"]))
             else:
-                self._learn_list(decode_replacements(told["replacements"]), [])
-            for node_id, said in told.get("peers", {}).items():
-                if self._is_later(node_id, said["starts"]):
-                    self._note_peer(node_id, said)
-            if "copies" in told and self.replacing is not None:
-                self.metadata.take_told(told["node"], told["copies"])
-            self.comparing.take(told.get("node", 0), told.get("snapshots", {}))
-            self.upgrading.learn(told.get("semantics", 0))
+                self._apply_replacements(decode_replacements(announcement["replacements"]), [])
+            for node_id, peer_info in announcement.get("peers", {}).items():
+                if self._has_restarted(node_id, peer_info["starts"]):
+                    self._update_peer(node_id, peer_info)
+            if "copies" in announcement and self.replacing is not None:
+                self.metadata.take_told(announcement["node"], announcement["copies"])
+            self.comparing.take(announcement.get("node", 0), announcement.get("snapshots", {}))
+            self.upgrading.learn(announcement.get("semantics", 0))
         except (ValueError, KeyError, TypeError, AttributeError) as error:
-            logger.error("a peer's announcement is ignored: %s", error)
+            logger.error("ignoring a malformed peer announcement: %s", error)
 
-    def _is_later(self, node_id: str, starts: int) -> bool:
-        """Return whether another member has been restarted since this node learnt its address."""
+    def _has_restarted(self, node_id: str, starts: int) -> bool:
+        """Return whether another member has restarted since this node learned its address."""
         known = self.membership.peers.get(node_id, {}).get("starts", 0)
         is_member = self.register.number_of(node_id) not in (0, self.view.own_number)
         return is_member and starts > known
 
     async def close(self) -> None:
-        """End the connections with the peers."""
+        """Close the peer connections."""
         if self._has_network:
             await self.network.close()
 
-    # --- what commands ask -------------------------------------------------------------------
+    # --- ClusterService ----------------------------------------------------------------------
 
     @property
     def messages_sent(self) -> int:
-        """Messages to other nodes since the start."""
+        """The number of messages sent to peers since startup."""
         return self.network.counters.messages_sent if self._has_network else 0
 
     @property
     def messages_received(self) -> int:
-        """Messages of other nodes since the start."""
+        """The number of messages received from peers since startup."""
         return self.network.counters.messages_received if self._has_network else 0
 
     @property
     def publications(self) -> Publications:
-        """How many messages of PUBLISH went to and came from other nodes since the start."""
+        """The numbers of pub/sub messages sent to peers, received and dropped since startup."""
         if not self._has_network:
             return Publications(0, 0, 0)
         counters = self.network.counters
@@ -510,41 +526,41 @@ class Cluster:
         )
 
     def transfer(self, partition: int, to: int, forced: bool) -> None:
-        """Begin to make node `to` the leader; see `ClusterService`."""
+        """Start a leadership transfer to node `to`; see `ClusterService`."""
         self.partitions.transfer(partition, to, forced)
 
     def keyspace(self, partition: int) -> Keyspace | None:
-        """Return this node's copy of a partition; None when it has none."""
+        """Return the keyspace of the local replica of a partition, or None if there is none."""
         return self.partitions.keyspace(partition)
 
     def followers(self) -> list[Follower]:
-        """Return the nodes that follow a partition led here, by their numbers."""
+        """Return the nodes that follow a partition led by this node, ordered by node number."""
         return self.partitions.followers()
 
     def replication_offset(self, number: int) -> int:
-        """Return how many entries are known here of the partitions that a node leads."""
+        """Return the replication offset of the partitions that a node leads, as known locally."""
         return self.partitions.replication_offset(number)
 
     def ring_id(self, number: int) -> str:
-        """Return the node id that a node's place on the ring comes from."""
+        """Return the node id that determines a node's position on the hash ring."""
         if not self._has_network:
             return self.membership.node_id
         return self.register.members[number].ring_id
 
     def heard_ms(self, number: int) -> int:
-        """Return when another node last sent anything, Unix milliseconds; 0: never."""
+        """Return the Unix time in milliseconds of a peer's last message, or 0 if there was none."""
         heard = self.network.heard.get(number) if self._has_network else None
         if heard is None:
             return 0
         return self.node.runtime.now_ms() - int((time.monotonic() - heard) * 1000)
 
     def sentinel_port(self, number: int) -> int:
-        """Return where a node answers Sentinel's clients; 0: nowhere."""
-        said = self.membership.peers.get(self.view.nodes[number].node_id, {})
-        return int(said.get("sentinel_port", 0))
+        """Return a peer's Sentinel port, or 0 if it has none."""
+        peer_info = self.membership.peers.get(self.view.nodes[number].node_id, {})
+        return int(peer_info.get("sentinel_port", 0))
 
     def links(self) -> list[Link]:
-        """Return the connections with other nodes that are open."""
+        """Return the open peer connections."""
         if not self._has_network:
             return []
         return [Link(*connection) for connection in self.network.connections()]

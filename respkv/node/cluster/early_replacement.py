@@ -1,8 +1,9 @@
-"""Before there is a metadata group, partition 0 decides who replaces a node whose data is lost.
+"""Node replacement in a cluster that has no metadata group yet: partition 0 decides.
 
-On `RESPKV.REPLACE`, the leader of partition 0 commits a configuration that names the old node and
-its successor. All nodes learn of it and refuse the old node id from then on. Once all members know
-of the metadata group, the same leader commits a last list, which names the group's first voters.
+On `RESPKV.REPLACE`, the leader of partition 0 commits a Raft configuration that names the node
+whose data is lost and its successor. All nodes learn of it and refuse the old node id from then on.
+Once all members support the metadata group, the same leader commits a final replacement list, which
+names the group's founders (its initial voters).
 """
 
 from collections.abc import Callable
@@ -25,99 +26,108 @@ from respkv.node.cluster.rebalancer import Moving
 from respkv.node.multiraft.partitions import Partitions
 from respkv.replica.replica import Replica
 
-DECIDED_BY: Final = 0  # the partition whose log records which node replaces which
-METADATA_SEMANTICS: Final = 4  # from these on there is a metadata group
+DECIDING_PARTITION: Final = 0  # the partition whose log records which node replaces which
+METADATA_SEMANTICS: Final = 4  # the first semantics with a metadata group
 
 
 class Replacing:
-    """One node's part in replacements."""
+    """Commits replacements in partition 0, and later founds the metadata group."""
 
     def __init__(
         self,
         partitions: Partitions,
-        roster: Roster,
-        moving: Moving,
+        member_list: Roster,
+        rebalancer: Moving,
         metadata: Metadata,
         learn: Callable[[list[Replacement], list[int]], bool],
-        newcomers: Callable[[], list[Member]],
+        joining_nodes: Callable[[], list[Member]],
     ) -> None:
-        """`learn` takes decided replacements, and the metadata group's founders, if the disk has room.
+        """`learn` applies committed replacements and the founders; it fails if the disk is full.
 
-        `newcomers` returns the nodes that wait to join.
+        `joining_nodes` returns the nodes that are waiting to join.
         """
         self._partitions = partitions
-        self._roster = roster
-        self._moving = moving
+        self._member_list = member_list
+        self._rebalancer = rebalancer
         self._metadata = metadata
-        self._learn_list = learn
-        self._newcomers = newcomers
-        self._seen: dict[int, Configuration] = {}  # by partition: committed, and learnt from
+        self._apply_replacements = learn
+        self._joining_nodes = joining_nodes
+        self._seen: dict[int, Configuration] = {}  # by partition: the last committed one applied
 
     def tick(self) -> None:
-        """Learn what is committed; have the metadata group founded once all nodes know of it."""
+        """Apply committed replacements; found the metadata group once all nodes support it."""
         if self._metadata.register.version:
             return
         for partition, replica in self._partitions.replicas.items():
             self._learn(partition, replica)
-        register = self._metadata.register
-        deciding = self._partitions.replicas.get(DECIDED_BY)
+        topology = self._metadata.register
+        deciding = self._partitions.replicas.get(DECIDING_PARTITION)
         if (
             deciding is not None
             and deciding.serving
             and deciding.raft.semantics >= METADATA_SEMANTICS
-            and not register.version
+            and not topology.version
         ):
-            self._commit_list(deciding, self._roster.replacements, founders_of(register))
+            self._propose_replacements(
+                deciding, self._member_list.replacements, founders_of(topology)
+            )
 
     def _learn(self, partition: int, replica: Replica) -> None:
         raft = replica.raft
         configuration = raft.configuration
         if self._seen.get(partition) is configuration or not raft.configuration_is_committed:
             return
-        text = configuration.replacements
-        if self._learn_list(decode_replacements(text), decode_founders(text)):
+        encoded = configuration.replacements
+        if self._apply_replacements(decode_replacements(encoded), decode_founders(encoded)):
             self._seen[partition] = configuration
 
-    def _commit_list(
+    def _propose_replacements(
         self, replica: Replica, replacements: list[Replacement], founders: list[int]
     ) -> bool:
-        now = replica.raft.configuration
-        text = encode_replacements(replacements, founders)
-        configuration = Configuration(now.voters, now.learners, text)
-        return self._moving.propose(DECIDED_BY, replica, configuration)
+        current = replica.raft.configuration
+        encoded = encode_replacements(replacements, founders)
+        configuration = Configuration(current.voters, current.learners, encoded)
+        return self._rebalancer.propose(DECIDING_PARTITION, replica, configuration)
 
-    def decide(self, old_id: str, new_id: str, asked_at: Entrance) -> dict[str, str]:
-        """Give a member's place to a newcomer; a repeated call tells how far that is.
+    def decide(self, old_id: str, new_id: str, client_endpoint: Entrance) -> dict[str, str]:
+        """Replace a member with a joining node; a repeated call reports the progress.
 
-        An empty `new_id` is the newcomer at the old node's address.
+        An empty `new_id` selects the joining node at the old node's address.
 
         Raises:
-            CommandError: the nodes do not fit, another node decides, or a change is under way.
+            CommandError: the nodes are unsuitable, another node leads partition 0, or another
+                membership change is in progress.
         """
-        partitions, roster = self._partitions, self._roster
-        replica = partitions.replicas.get(DECIDED_BY)
+        partitions, member_list = self._partitions, self._member_list
+        replica = partitions.replicas.get(DECIDING_PARTITION)
         if replica is not None:
-            self._learn(DECIDED_BY, replica)
-        successor = roster.successor_of(old_id)
+            self._learn(DECIDING_PARTITION, replica)
+        successor = member_list.successor_of(old_id)
         if successor is not None:
             if new_id not in ("", successor.node_id):
                 raise refusal(f"node {old_id} was replaced by node {successor.node_id}")
             return {"state": "decided", "new": successor.node_id}
-        number = roster.number_of(old_id)
+        number = member_list.number_of(old_id)
         if not number:
             raise refusal(f"no node of this cluster has the id {old_id}")
         if replica is None or not replica.serving:
             raise redirect(
-                partitions.view, partitions.view.partition_of_slot.index(DECIDED_BY), asked_at
+                partitions.view,
+                partitions.view.partition_of_slot.index(DECIDING_PARTITION),
+                client_endpoint,
             )
         link = partitions.network.links.get(number)
         if link is None or link.up:
             raise refusal(
-                f"node {old_id} is connected; stop it first. This is for a node whose data is lost "
-                "for ever: it is refused from then on"
+                f"node {old_id} is connected; stop it first. Replace only a node whose data is "
+                "permanently lost: the cluster refuses the old node afterwards"
             )
-        waiting = [each for each in self._newcomers() if not roster.number_ever(each.node_id)]
-        member = newcomer_for(roster.members()[number], new_id, waiting)
-        if not self._commit_list(replica, [*roster.replacements, Replacement(old_id, member)], []):
-            raise CommandError(b"TRYAGAIN another change of the members is under way")
+        waiting = [
+            each for each in self._joining_nodes() if not member_list.number_ever(each.node_id)
+        ]
+        member = newcomer_for(member_list.members()[number], new_id, waiting)
+        if not self._propose_replacements(
+            replica, [*member_list.replacements, Replacement(old_id, member)], []
+        ):
+            raise CommandError(b"TRYAGAIN another membership change is in progress")
         return {"state": "proposed", "new": member.node_id}

@@ -25,7 +25,8 @@ from respkv.wire.reply import OK, Reply
 # is time for several split votes.
 TIMEOUTS_WITHOUT_QUORUM: Final = 1
 TIMEOUTS_WITH_QUORUM: Final = 5
-EVICTION_TICKS: Final = 10  # while cut off, clients that have subscribed since are closed so often
+# While cut off: the interval for closing clients that have subscribed since.
+EVICTION_TICKS: Final = 10
 REPLAY_POLL_SECONDS: Final = 0.005
 REPLAY_STALLED_MS: Final = 1_500
 
@@ -47,13 +48,13 @@ class HealthMonitor:
         self._was_blocked = False  # by an alarm
         self._has_seen_leader = False
         self._behind = set(partitions.replicas)  # not yet shown to have caught up
-        self._reads: dict[int, Asker] = {}  # by partition: the open read that is to show it
+        self._reads: dict[int, Asker] = {}  # by partition: the linearizable read in flight
         self._ticked_ms = node.runtime.monotonic_ms()
         node.readiness.cluster_fields = self._info_fields
         self._update_readiness()
 
     def tick(self) -> None:
-        """One heartbeat interval has passed."""
+        """Update availability, alarms and readiness; called once per heartbeat interval."""
         self._calls.abandon_all_but(self._view.others_reached())
         now_ms = self._node.runtime.monotonic_ms()
         has_stalled = now_ms - self._ticked_ms > 2 * self._timeout_ms
@@ -100,24 +101,24 @@ class HealthMonitor:
     # --- leaders and quorums -----------------------------------------------------------------
 
     def _voter_sets(self, partition: int) -> list[list[int]]:
-        """Return the sets of voters of which a partition needs a majority each."""
+        """Return a partition's voter sets (two in joint consensus); each needs a majority."""
         replica = self._partitions.replicas.get(partition)
         if replica is not None and replica.raft.voters:
             return replica.raft.electorates
         return [list(self._view.voters[partition])]
 
-    def _reaches_quorum(self, partition: int, reached: set[int]) -> bool:
+    def _reaches_quorum(self, partition: int, reachable: set[int]) -> bool:
         sets = self._voter_sets(partition)
-        return all([2 * len(reached.intersection(voters)) > len(voters) for voters in sets])
+        return all([2 * len(reachable.intersection(voters)) > len(voters) for voters in sets])
 
     def _find_unavailable(self) -> set[int]:
         view = self._view
-        reached = {view.own_number, *view.others_reached()}
-        reaches_all = len(reached) == len(view.nodes)
+        reachable = {view.own_number, *view.others_reached()}
+        reaches_all = len(reachable) == len(view.nodes)
         unavailable = set()
         for partition in range(view.partitions):
-            has_quorum = reaches_all or self._reaches_quorum(partition, reached)
-            # A leader that steps down does not tell the nodes without a replica.
+            has_quorum = reaches_all or self._reaches_quorum(partition, reachable)
+            # A leader that steps down does not notify the nodes without a replica.
             is_informed = has_quorum or partition in self._partitions.replicas
             if view.live_leader(partition) and is_informed:
                 self._leaderless_ticks[partition] = 0
@@ -154,7 +155,7 @@ class HealthMonitor:
         if self._cut_off_ticks:
             alarms.set(
                 CUT_OFF_ALARM,
-                f"it has no quorum, and reaches {len(view.others_reached())} of "
+                f"no quorum: the node reaches {len(view.others_reached())} of "
                 f"{len(view.nodes) - 1} other nodes; start them, or repair the network between them",
             )
         else:
@@ -162,7 +163,7 @@ class HealthMonitor:
         if self._unavailable and not self._cut_off_ticks:
             alarms.set(
                 LEADERLESS_ALARM,
-                f"it knows no leader for {len(self._unavailable)} of {view.partitions} partitions; "
+                f"no known leader for {len(self._unavailable)} of {view.partitions} partitions; "
                 "start the nodes that hold their replicas, or repair the network between them",
             )
         else:

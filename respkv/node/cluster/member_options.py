@@ -13,7 +13,7 @@ Address = tuple[str, int]
 
 NO_PASSWORD: Final = (
     "requirepass is not set, but other nodes of this cluster had a password when this node last "
-    "heard from them. It stops, since it would serve the same data to anybody. Start it with "
+    "saw them. This node stops rather than serve the same data without one. Start it with "
     "--requirepass or RESPKV_REQUIREPASS. To remove the password, start all nodes with one, and run "
     "CONFIG SET requirepass '' on each"
 )
@@ -36,10 +36,11 @@ def check_options(node: Node, membership: Membership, topology: Register, direct
         if configured and not _overlaps(configured, stored, membership, config):
             raise ForeignDirectory(
                 f"{directory} belongs to node {membership.node_id} of a cluster at "
-                f"{_shown(stored)}, but the options name only {_shown(configured)}. This node stops "
-                "before it connects to that cluster. If the directory is a copy, start with an "
-                "empty --dir. If this is the original node and addresses have changed, keep one of "
-                "the old addresses in cluster-peers or cluster-join for one start"
+                f"{_format_addresses(stored)}, but the options name only "
+                f"{_format_addresses(configured)}. This node stops before it connects to that "
+                "cluster. If the directory is a copy, start with an empty --dir. If this is the "
+                "original node and addresses have changed, keep one of the old addresses in "
+                "cluster-peers or cluster-join for one start"
             )
         stricter = _stricter_peers(node, membership, topology)
         if stricter and (membership.has_requirepass or len(stricter) == len(topology.members) - 1):
@@ -50,7 +51,7 @@ def check_options(node: Node, membership: Membership, topology: Register, direct
 def check_password(node: Node, membership: Membership, topology: Register) -> None:
     """Keep an alarm raised while a running node has no password and other members have one.
 
-    The node goes on serving, because a password is introduced at one node after the other.
+    The node continues to serve, because a password is rolled out one node at a time.
     """
     if _stricter_peers(node, membership, topology):
         node.alarms.set("no_password", NO_PASSWORD_ALARM)
@@ -64,8 +65,8 @@ def _stricter_peers(node: Node, membership: Membership, topology: Register) -> l
         return []
     return [
         node_id
-        for node_id, said in membership.peers.items()
-        if said.get("requirepass") and topology.number_of(node_id)
+        for node_id, peer_info in membership.peers.items()
+        if peer_info.get("requirepass") and topology.number_of(node_id)
     ]
 
 
@@ -74,9 +75,9 @@ def _stored_addresses(membership: Membership, topology: Register) -> list[Addres
     addresses = set(membership.configured)
     for each in topology.members.values():
         member = each.member
-        said = membership.peers.get(member.node_id, {})
-        hosts = member.peer_host, member.host, said.get("host"), said.get("hostname")
-        ports = member.port, said.get("port"), said.get("tls_port")
+        peer_info = membership.peers.get(member.node_id, {})
+        hosts = member.peer_host, member.host, peer_info.get("host"), peer_info.get("hostname")
+        ports = member.port, peer_info.get("port"), peer_info.get("tls_port")
         addresses.update((host, port) for host in hosts if host for port in ports if port)
     return sorted(addresses)
 
@@ -88,18 +89,18 @@ def _overlaps(
         return True
     if membership.configured:
         return False
-    # Releases before 0.3.0 did not store the options. The members' addresses cannot stand in for a
-    # load balancer in cluster-join, nor for the ports in cluster-peers if others are announced.
+    # Releases before 0.3.0 did not store the options. The members' addresses are no substitute for
+    # a load balancer in cluster-join, nor for the ports in cluster-peers if others are announced.
     if config["cluster-announce-port"] or config["cluster-announce-tls-port"]:
         return bool(config["cluster-join"] or dict(configured).keys() & dict(stored).keys())
     return bool(config["cluster-join"])
 
 
 def _canonical(address: Address) -> Address:
-    """Names are not resolved: where a copy runs, they may lead anywhere."""
+    """Normalize an address without DNS: for a copied directory, a name may point anywhere."""
     host = address[0].lower()
     return "127.0.0.1" if host == "localhost" else host, address[1]
 
 
-def _shown(addresses: list[Address]) -> str:
+def _format_addresses(addresses: list[Address]) -> str:
     return " ".join(f"{host}:{port}" for host, port in addresses)

@@ -1,7 +1,8 @@
-"""One node's part in the metadata group, which decides who the members are and where copies lie.
+"""The metadata group: the Raft group that decides membership and replica placement.
 
-The group's leader makes each new version of the register (`cluster/topology.py`) from what operators
-order and what nodes tell. All nodes hear of it, from the group's log or from each other.
+The group's leader builds each new version of the topology (`cluster/topology.py`) from admin
+requests and from the nodes' replica reports. Nodes learn a version from the group's log or by
+gossip.
 """
 
 import json
@@ -23,95 +24,105 @@ from respkv.wire.run import Argv
 
 logger = logging.getLogger("respkv")
 
-ORDER: Final = b"ORDER"  # what nodes ask the group's leader
-ORDER_SECONDS: Final = 5.0
-NEWCOMER_TICKS: Final = 20  # in which the leader may hear of a node that is to be added
+ADMIN_REQUEST: Final = b"ORDER"  # the RPC that forwards an admin request to the group's leader
+ADMIN_REQUEST_TIMEOUT_SECONDS: Final = 5.0
+JOINING_NODE_TICKS: Final = 20  # how long the leader waits to learn of a node that is to be added
 
-WORDS: Final = {  # of each order, behind its name
+ARGUMENT_COUNTS: Final = {  # by subcommand
     "ADD": 1, "REPLACE": 2, "REMOVE": 1, "DRAIN": 1, "COPIES": 1, "MOVE": 2, "REBALANCE": 0,
     "CANCEL": 0,
 }  # fmt: skip
 
-NO_LEADER: Final = b"TRYAGAIN no leader of the metadata group is known, or it has just changed"
-NOT_KNOWN: Final = (
-    b"TRYAGAIN the leader of the metadata group has changed, and it is not known whether this was "
-    b"decided"
+NO_LEADER: Final = b"TRYAGAIN the metadata group has no known leader, or its leader just changed"
+OUTCOME_UNKNOWN: Final = (
+    b"TRYAGAIN the metadata group's leader changed; the request may or may not have been committed"
 )
 
 
-class _NotHeardOf(CommandError):
-    """No such node waits to join; it may have asked others only."""
+class _UnknownJoiningNode(CommandError):
+    """The named node is not known to be waiting to join; it may have contacted only other nodes."""
 
 
-class _Order:
-    """What an operator wants, and how to answer; `newcomers` are those that the asked node knows."""
+class _AdminRequest:
+    """An operator's request and its reply callback.
 
-    def __init__(self, argv: Argv, newcomers: list[Member], answered: Answered) -> None:
-        self.verb, *self.words = [to_text(word) for word in argv]
-        self.newcomers = newcomers
+    `joining_nodes` are those known to the node that received the request from the operator.
+    """
+
+    def __init__(self, argv: Argv, joining_nodes: list[Member], answered: Answered) -> None:
+        self.subcommand, *self.args = [to_text(word) for word in argv]
+        self.joining_nodes = joining_nodes
         self.answered = answered
-        self.patience = NEWCOMER_TICKS
-        self.done: dict[str, Any] = {}
+        self.attempts_left = JOINING_NODE_TICKS
+        self.result: dict[str, Any] = {}
 
 
 class Metadata:
-    """`register` is the newest version that this node has heard of."""
+    """Forwards admin requests to the group's leader, and proposes topologies while it leads.
+
+    `topology` is the newest version that this node knows.
+    """
 
     def __init__(
         self,
-        register: Register,
+        topology: Register,
         partitions: Partitions,
         calls: NodeCalls,
         config: Config,
         learn: Callable[[Register], None],
-        newcomers: Callable[[], list[Member]],
+        joining_nodes: Callable[[], list[Member]],
     ) -> None:
-        """`learn` takes a newer register; `newcomers` returns the nodes that wait to join."""
-        self.register = register
+        """`learn` applies a newer topology; `joining_nodes` returns the nodes waiting to join."""
+        self.register = topology
         self._partitions = partitions
         self._view: ClusterView = partitions.view
         self._calls = calls
         self._config = config
         self._learn = learn
-        self._newcomers = newcomers
-        self._told: dict[int, dict[str, Any]] = {}  # by node: what it has told last
-        self._judged_version = -1  # by then nothing of that was news
-        self._orders: list[_Order] = []
-        self._proposed: list[_Order] = []  # those in the version that is being decided
-        self._proposed_text = ""
-        calls.verbs[ORDER] = lambda _, argv, answered: self._take_order(argv[1:], answered)
+        self._joining_nodes = joining_nodes
+        self._reports: dict[int, dict[str, Any]] = {}  # each node's latest replica report
+        self._checked_version = -1  # a topology version that the reports do not change
+        self._requests: list[_AdminRequest] = []
+        self._proposed: list[_AdminRequest] = []  # the requests in the proposal that is in flight
+        self._proposed_topology = ""
+        calls.verbs[ADMIN_REQUEST] = lambda _, argv, answered: self._handle_request(
+            argv[1:], answered
+        )
 
-    def tick(self, told: dict[str, Any]) -> None:
-        """Learn what is decided, and decide on what has come; `told`: what this node tells."""
-        if told is not self._told.get(self._view.own_number):
-            self.take_told(self._view.own_number, told)
+    def tick(self, report: dict[str, Any]) -> None:
+        """Apply the committed topology; as leader, propose the next one if anything has changed.
+
+        `report` is this node's own replica report.
+        """
+        if report is not self._reports.get(self._view.own_number):
+            self.take_told(self._view.own_number, report)
         replica = self._partitions.groups.get(METADATA)
         if replica is None:
             return
         if register_version(replica.keyspace) > self.register.version:
             self._learn(Register.decode(register_text(replica.keyspace)))
         if self._proposed and replica.is_settled:
-            self._answer(register_text(replica.keyspace) == self._proposed_text)
+            self._answer_proposed(register_text(replica.keyspace) == self._proposed_topology)
         if replica.serving and replica.is_settled:
-            if self._has_news():
-                self._decide(replica)
-        elif self._orders and not replica.leads:
-            orders, self._orders = self._orders, []
-            for order in orders:
-                order.answered(CommandError(NO_LEADER))
+            if self._has_work():
+                self._propose_changes(replica)
+        elif self._requests and not replica.leads:
+            requests, self._requests = self._requests, []
+            for request in requests:
+                request.answered(CommandError(NO_LEADER))
 
-    def take_told(self, number: int, told: dict[str, Any]) -> None:
-        """Take what a node tells of its copies."""
-        self._told[number] = told
-        self._judged_version = -1
+    def take_told(self, number: int, report: dict[str, Any]) -> None:
+        """Store a node's replica report; see `Rebalancer.report`."""
+        self._reports[number] = report
+        self._checked_version = -1
 
-    # --- orders ------------------------------------------------------------------------------
+    # --- admin requests ----------------------------------------------------------------------
 
     def order(self, argv: Argv, answered: Answered) -> None:
-        """Have the group's leader carry out an order; its answer is JSON."""
-        verb = to_text(argv[0])
-        if WORDS.get(verb) != len(argv) - 1:
-            answered(refusal(f"there is no order {verb} with {len(argv) - 1} words"))
+        """Send an admin request to the group's leader; `answered` gets JSON or an error."""
+        subcommand = to_text(argv[0])
+        if ARGUMENT_COUNTS.get(subcommand) != len(argv) - 1:
+            answered(refusal(f"unknown subcommand or wrong number of arguments for {subcommand}"))
             return
         leader = self._partitions.metadata_leader
         if leader not in self._view.nodes:
@@ -119,184 +130,190 @@ class Metadata:
             return
         self._calls.ask(
             [leader],
-            [ORDER, _encode(self._newcomers()), *argv],
-            lambda replies: answered(replies.get(leader, CommandError(NOT_KNOWN))),
-            ORDER_SECONDS,
+            [ADMIN_REQUEST, _encode(self._joining_nodes()), *argv],
+            lambda replies: answered(replies.get(leader, CommandError(OUTCOME_UNKNOWN))),
+            ADMIN_REQUEST_TIMEOUT_SECONDS,
         )
 
-    def _take_order(self, argv: Argv, answered: Answered) -> None:
+    def _handle_request(self, argv: Argv, answered: Answered) -> None:
         replica = self._partitions.groups.get(METADATA)
         if replica is None or not replica.leads:
             answered(CommandError(NO_LEADER))
         else:
-            self._orders.append(_Order(argv[1:], _decode(argv[0]), answered))
+            self._requests.append(_AdminRequest(argv[1:], _decode(argv[0]), answered))
 
-    def _answer(self, is_decided: bool) -> None:
+    def _answer_proposed(self, is_decided: bool) -> None:
         proposed, self._proposed = self._proposed, []
-        for order in proposed:
-            done = json.dumps(order.done).encode()
-            order.answered(done if is_decided else CommandError(NOT_KNOWN))
+        for request in proposed:
+            result = json.dumps(request.result).encode()
+            request.answered(result if is_decided else CommandError(OUTCOME_UNKNOWN))
 
     # --- deciding ----------------------------------------------------------------------------
 
-    def _has_news(self) -> bool:
+    def _has_work(self) -> bool:
         return bool(
-            self._orders
-            or self._judged_version != self.register.version
+            self._requests
+            or self._checked_version != self.register.version
             or (self._config["cluster-auto-join"] and self._waiting([]))
         )
 
-    def _decide(self, replica: Replica) -> None:
+    def _propose_changes(self, replica: Replica) -> None:
         before = self.register.encode()
-        following = Register.decode(before)
-        for number, told in self._told.items():
-            _take_told(following, number, told)
-        following.settle()
+        proposal = Register.decode(before)
+        for number, report in self._reports.items():
+            _apply_report(proposal, number, report)
+        proposal.settle()
         if self._config["cluster-auto-join"]:
             for member in self._waiting([]):
-                following.add(member)
-        orders, self._orders = self._orders, []
-        for order in orders:
+                proposal.add(member)
+        requests, self._requests = self._requests, []
+        for request in requests:
             try:
-                before_it = following.encode()
-                order.done = self._carry_out(following, order)
-                self._refuse_without_majority(following)
+                checkpoint = proposal.encode()
+                request.result = self._execute(proposal, request)
+                self._refuse_without_majority(proposal)
             except CommandError as error:
-                following = Register.decode(before_it)
-                order.patience -= 1
-                if isinstance(error, _NotHeardOf) and order.patience:
-                    self._orders.append(order)
+                proposal = Register.decode(checkpoint)
+                request.attempts_left -= 1
+                if isinstance(error, _UnknownJoiningNode) and request.attempts_left:
+                    self._requests.append(request)
                 else:
-                    order.answered(error)
+                    request.answered(error)
             else:
-                self._proposed.append(order)
-        if following.encode() == before:
-            self._judged_version = self.register.version
-            self._answer(True)
+                self._proposed.append(request)
+        if proposal.encode() == before:
+            self._checked_version = self.register.version
+            self._answer_proposed(True)
             return
-        following.choose_leaders()
-        following.version += 1
-        self._proposed_text = following.encode()
-        replica.keep_register(following.version, self._proposed_text)
+        proposal.choose_leaders()
+        proposal.version += 1
+        self._proposed_topology = proposal.encode()
+        replica.keep_register(proposal.version, self._proposed_topology)
 
-    def _carry_out(self, register: Register, order: _Order) -> dict[str, Any]:
-        verb, words = order.verb, order.words
-        if verb == "ADD":
-            return self._add(register, words[0], order.newcomers)
-        if verb == "REPLACE":
-            return self._replace(register, words[0], words[1], order.newcomers)
-        if verb == "REMOVE" and words[0] in register.gone:
-            return register.plan()  # it has been asked before
-        if verb == "REMOVE":
-            number = self._member(register, *words)
+    def _execute(self, topology: Register, request: _AdminRequest) -> dict[str, Any]:
+        subcommand, args = request.subcommand, request.args
+        if subcommand == "ADD":
+            return self._add(topology, args[0], request.joining_nodes)
+        if subcommand == "REPLACE":
+            return self._replace(topology, args[0], args[1], request.joining_nodes)
+        if subcommand == "REMOVE" and args[0] in topology.gone:
+            return topology.plan()  # a repeated request
+        if subcommand == "REMOVE":
+            number = self._member(topology, *args)
             is_lost = not self._is_up(number)
             if is_lost:
-                self._check_majorities(register, number)
-            register.remove(number, is_lost)
-        elif verb == "DRAIN":
-            if register.on_every_node:
+                self._check_majorities(topology, number)
+            topology.remove(number, is_lost)
+        elif subcommand == "DRAIN":
+            if topology.on_every_node:
                 raise refusal(
-                    "every node has a copy of everything here: use respkv cluster remove instead"
+                    "replicated mode cannot drain a node: use respkv cluster remove instead"
                 )
-            register.drain(self._member(register, *words))
-        elif verb == "COPIES":
-            register.set_copies(_number(words[0]))
-        elif verb == "MOVE":
-            left = register.move(_number(words[0]), self._member(register, words[1]))
-            whose = register.members[left].member.node_id if left in register.members else ""
-            return {"from": whose, **register.plan()}
-        elif verb == "REBALANCE":
-            register.rebalance()
-        elif verb == "CANCEL":
-            register.cancel()
-        return register.plan()
+            topology.drain(self._member(topology, *args))
+        elif subcommand == "COPIES":
+            topology.set_copies(_number(args[0]))
+        elif subcommand == "MOVE":
+            left = topology.move(_number(args[0]), self._member(topology, args[1]))
+            source_id = topology.members[left].member.node_id if left in topology.members else ""
+            return {"from": source_id, **topology.plan()}
+        elif subcommand == "REBALANCE":
+            topology.rebalance()
+        elif subcommand == "CANCEL":
+            topology.cancel()
+        return topology.plan()
 
-    def _add(self, register: Register, named: str, newcomers: list[Member]) -> dict[str, Any]:
-        waiting = self._waiting(newcomers)
-        known = [each.member for each in register.members.values()]
-        chosen = [each for each in [*waiting, *known] if named in (each.node_id, _address(each))]
+    def _add(
+        self, topology: Register, id_or_address: str, joining_nodes: list[Member]
+    ) -> dict[str, Any]:
+        waiting = self._waiting(joining_nodes)
+        known = [each.member for each in topology.members.values()]
+        chosen = [
+            each for each in [*waiting, *known] if id_or_address in (each.node_id, _address(each))
+        ]
         if not chosen:
             shown = ", ".join(f"{each.node_id} at {_address(each)}" for each in waiting)
-            text = f"ERR no node {named} waits to join (waiting: {shown or 'none'})"
-            raise _NotHeardOf(to_bytes(text))
+            message = f"ERR no node {id_or_address} is waiting to join (waiting: {shown or 'none'})"
+            raise _UnknownJoiningNode(to_bytes(message))
         member = chosen[0]
-        register.add(member)
-        return {"new": member.node_id, **register.plan()}
+        topology.add(member)
+        return {"new": member.node_id, **topology.plan()}
 
     def _replace(
-        self, register: Register, old_id: str, new_id: str, newcomers: list[Member]
+        self, topology: Register, old_id: str, new_id: str, joining_nodes: list[Member]
     ) -> dict[str, Any]:
-        successor = register.gone.get(old_id)
+        successor = topology.gone.get(old_id)
         if successor is not None:
             if new_id not in ("", successor):
-                raise refusal(f"node {old_id} was replaced by node {successor or 'none: removed'}")
+                outcome = f"replaced by node {successor}" if successor else "removed"
+                raise refusal(f"node {old_id} was {outcome}")
             return {"state": "decided", "new": successor}
-        old = self._member(register, old_id)
+        old = self._member(topology, old_id)
         if self._is_up(old):
             raise refusal(
-                f"node {old_id} is connected; stop it first. This is for a node whose data is lost "
-                "for ever: it is refused from then on"
+                f"node {old_id} is connected; stop it first. Replace only a node whose data is "
+                "permanently lost: the cluster refuses the old node afterwards"
             )
-        self._check_majorities(register, old)
-        member = newcomer_for(register.members[old].member, new_id, self._waiting(newcomers))
-        register.replace(old, member)
+        self._check_majorities(topology, old)
+        member = newcomer_for(topology.members[old].member, new_id, self._waiting(joining_nodes))
+        topology.replace(old, member)
         return {"state": "decided", "new": member.node_id}
 
-    def _waiting(self, newcomers: list[Member]) -> list[Member]:
-        """Return the nodes that wait to join, each once: those known here, and these."""
-        register = self.register
-        known = {member.node_id: member for member in [*newcomers, *self._newcomers()]}
+    def _waiting(self, joining_nodes: list[Member]) -> list[Member]:
+        """Return the nodes waiting to join, known locally or in `joining_nodes`, each once."""
+        topology = self.register
+        known = {member.node_id: member for member in [*joining_nodes, *self._joining_nodes()]}
         return [
             member
             for node_id, member in known.items()
-            if not register.number_of(node_id) and node_id not in register.gone
+            if not topology.number_of(node_id) and node_id not in topology.gone
         ]
 
-    def _member(self, register: Register, named: str) -> int:
-        for number, each in register.members.items():
-            if named in (each.member.node_id, _address(each.member)):
+    def _member(self, topology: Register, id_or_address: str) -> int:
+        for number, each in topology.members.items():
+            if id_or_address in (each.member.node_id, _address(each.member)):
                 return number
-        raise refusal(f"no node of this cluster has the id or address {named}")
+        raise refusal(f"no node of this cluster has the id or address {id_or_address}")
 
     def _is_up(self, number: int) -> bool:
         return number == self._view.own_number or self._view.nodes[number].up
 
-    def _refuse_without_majority(self, register: Register) -> None:
-        """Refuse to have copies where most of a partition's nodes are down."""
+    def _refuse_without_majority(self, topology: Register) -> None:
+        """Refuse a topology that moves a partition to nodes of which half or more are down."""
         nodes = self._view.nodes
-        for partition, place in register.moving().items():
+        for partition, placement in topology.moving().items():
             down = [
-                number for number in place.wanted if number in nodes and not self._is_up(number)
+                number for number in placement.wanted if number in nodes and not self._is_up(number)
             ]
-            if 2 * len(down) >= len(place.wanted):
+            if 2 * len(down) >= len(placement.wanted):
                 names = ", ".join(nodes[number].node_id for number in down)
                 raise refusal(
-                    f"partition {partition} would have no majority: {names} is not reached. Start "
-                    "it, or take it out with respkv cluster remove or replace if its data is lost"
+                    f"partition {partition} would have no quorum: {names} is unreachable. Start "
+                    "that node, or use respkv cluster remove or replace if its data is lost"
                 )
 
-    def _check_majorities(self, register: Register, lost: int) -> None:
-        """Refuse to give a node up without which some partition cannot decide any more."""
-        for partition, place in register.places.items():
-            left = [number for number in place.voters if number != lost]
-            up = [number for number in left if number in register.members and self._is_up(number)]
-            if lost in place.voters and len(up) <= len(place.voters) // 2:
+    def _check_majorities(self, topology: Register, lost: int) -> None:
+        """Refuse to drop a lost node if one of its partitions has no quorum without it."""
+        for partition, placement in topology.places.items():
+            left = [number for number in placement.voters if number != lost]
+            up = [number for number in left if number in topology.members and self._is_up(number)]
+            if lost in placement.voters and len(up) <= len(placement.voters) // 2:
                 down = [
-                    register.members[number].member.node_id
+                    topology.members[number].member.node_id
                     for number in left
-                    if number in register.members and number not in up
+                    if number in topology.members and number not in up
                 ]
                 raise refusal(
-                    f"partition {partition} would have no majority: {', '.join(down) or 'nobody'} "
-                    "is not reached either. Start that node first"
+                    f"partition {partition} would have no quorum: "
+                    f"{', '.join(down) or 'another voter'} is also unreachable. "
+                    "Start that node first"
                 )
 
 
 def newcomer_for(old: Member, new_id: str, waiting: list[Member]) -> Member:
-    """Return the waiting node that is to replace another: that of this id, or at its address.
+    """Return the joining node that replaces `old`: the one with `new_id`, or else at its address.
 
     Raises:
-        CommandError: there is none.
+        CommandError: there is not exactly one such node.
     """
     chosen = [
         member
@@ -313,31 +330,33 @@ def newcomer_for(old: Member, new_id: str, waiting: list[Member]) -> Member:
     shown = ", ".join(f"{each.node_id} at {_address(each)}" for each in waiting)
     wanted = f"the id {new_id}" if new_id else "the address of the old one"
     raise refusal(
-        f"no node with an empty directory and {wanted} waits to join (waiting: "
+        f"no node with an empty directory and {wanted} is waiting to join (waiting: "
         f"{shown or 'none'}); start it first"
     )
 
 
-def _take_told(register: Register, number: int, told: dict[str, Any]) -> None:
-    if number not in register.members:
+def _apply_report(topology: Register, number: int, report: dict[str, Any]) -> None:
+    if number not in topology.members:
         return
-    for partition, (stamp, voters, learners) in told["places"].items():
-        register.places[int(partition)].take_told(stamp, voters, list(register.members), learners)
-    for partition, released in told["deleted"].items():
-        register.places[int(partition)].take_deleted(number, released)
+    for partition, (config_epoch, voters, learners) in report["places"].items():
+        topology.places[int(partition)].take_told(
+            config_epoch, voters, list(topology.members), learners
+        )
+    for partition, released in report["deleted"].items():
+        topology.places[int(partition)].take_deleted(number, released)
 
 
-def _encode(newcomers: list[Member]) -> bytes:
-    return json.dumps([member.fields() for member in newcomers]).encode()
+def _encode(joining_nodes: list[Member]) -> bytes:
+    return json.dumps([member.fields() for member in joining_nodes]).encode()
 
 
-def _decode(newcomers: bytes) -> list[Member]:
-    return [Member(**fields) for fields in json.loads(newcomers)]
+def _decode(joining_nodes: bytes) -> list[Member]:
+    return [Member(**fields) for fields in json.loads(joining_nodes)]
 
 
 def _number(word: str) -> int:
     if not word.isascii() or not word.isdigit():
-        raise refusal(f"{word!r} is no number")
+        raise refusal(f"{word!r} is not a number")
     return int(word[:9])
 
 

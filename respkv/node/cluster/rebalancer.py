@@ -1,7 +1,7 @@
-"""Moves copies to where the register wants them: each partition's leader changes its voters.
+"""Rebalancing: each partition's leader changes its Raft configuration to match the topology.
 
-A node that is to have a copy opens an empty one and learns. A node that has lost its place deletes
-its copy, and keeps only what it has promised as a voter.
+A node that gains a replica opens an empty one and catches up as a learner. A node that loses a
+replica deletes it, and persists only its term, its vote and its last log position.
 """
 
 import logging
@@ -20,12 +20,12 @@ from respkv.steps import Steps
 
 logger = logging.getLogger("respkv")
 
-HAND_OVER_TICKS: Final = 5  # until another follower is asked to lead
-PATIENCE_TICKS: Final = 20  # for clients of a copy that is to be deleted
+TRANSFER_TICKS: Final = 5  # before leadership is offered to another follower
+DELETE_GRACE_TICKS: Final = 20  # grace period for the clients of a replica that is to be deleted
 
 
 class Moving:
-    """One node's part in it."""
+    """Moves replicas: adds learners, promotes them, deletes removed replicas."""
 
     def __init__(
         self,
@@ -34,64 +34,66 @@ class Moving:
         membership: Membership,
         first_voters: dict[int, list[int]],
     ) -> None:
-        """`first_voters`: those that each partition was created with."""
+        """`first_voters` maps each partition to its initial voters."""
         self._partitions = partitions
         self._view: ClusterView = partitions.view
         self._runtime = runtime
         self._membership = membership
         self._first_voters = first_voters
         self._busy: set[int] = set()  # partitions that are being opened or deleted
-        self._followed: Register | None = None  # it asks nothing more of the copies here
+        self._followed: Register | None = None  # a topology that the local replicas already match
         self._ticks = 0
-        self._released: dict[tuple[int, int], int] = {}  # when each was first seen
+        self._released: dict[tuple[int, int], int] = {}  # by partition and epoch: tick first seen
 
-    def tick(self, register: Register) -> None:
-        """Go a step further wherever this node leads, and with its own copies."""
+    def tick(self, topology: Register) -> None:
+        """Advance the reconfiguration of partitions led here, and open or delete local replicas."""
         self._ticks += 1
-        for replica in self._partitions.unsettled(register):
-            self._advance(replica.partition, replica, register)
-        if register is not self._followed:
-            self._follow(register)
+        for replica in self._partitions.unsettled(topology):
+            self._advance(replica.partition, replica, topology)
+        if topology is not self._followed:
+            self._follow(topology)
 
-    def _follow(self, register: Register) -> None:
-        """Open and delete copies here."""
+    def _follow(self, topology: Register) -> None:
+        """Open and delete local replicas as the topology requires."""
         own = self._view.own_number
-        for partition, place in register.places.items():
+        for partition, placement in topology.places.items():
             if partition in self._busy:
                 continue
-            copy = self._partitions.groups.get(partition)
-            if copy is None and place.holds(own):
+            replica = self._partitions.groups.get(partition)
+            if replica is None and placement.holds(own):
                 self._busy.add(partition)
-                self._runtime.run_steps(self._opening(partition))
-            elif copy is not None and self._may_delete(copy, place.others.get(own, 0)):
-                self._delete(partition, copy)
-        if not (self._busy or any([own in place.others for place in register.places.values()])):
-            self._followed = register
+                self._runtime.run_steps(self._open(partition))
+            elif replica is not None and self._may_delete(replica, placement.others.get(own, 0)):
+                self._delete(partition, replica)
+        if not (
+            self._busy or any([own in placement.others for placement in topology.places.values()])
+        ):
+            self._followed = topology
 
-    def _advance(self, partition: int, replica: Replica, register: Register) -> None:
-        raft, place = replica.raft, register.places[partition]
-        now = raft.configuration
-        following = next_configuration(
-            now,
-            place.target(),
-            register.members,
-            lambda number: place.others.get(number) == 0,
+    def _advance(self, partition: int, replica: Replica, topology: Register) -> None:
+        raft, placement = replica.raft, topology.places[partition]
+        current = raft.configuration
+        next_config = next_configuration(
+            current,
+            placement.target(),
+            topology.members,
+            lambda number: placement.others.get(number) == 0,
             raft.has_caught_up,
         )
-        if following is None:
+        if next_config is None:
             return
         own = self._view.own_number
-        if own not in following.all_voters():
-            takers = [number for number in following.voters if number in now.voters]
-            if takers:
-                raft.transfer(takers[self._ticks // HAND_OVER_TICKS % len(takers)])
+        if own not in next_config.all_voters():
+            candidates = [number for number in next_config.voters if number in current.voters]
+            if candidates:
+                raft.transfer(candidates[self._ticks // TRANSFER_TICKS % len(candidates)])
                 self._runtime.log_writer.touch(replica)
                 return
-        following.replacements = now.replacements
-        self.propose(partition, replica, following)
+        next_config.replacements = current.replacements
+        self.propose(partition, replica, next_config)
 
     def propose(self, partition: int, replica: Replica, configuration: Configuration) -> bool:
-        """Propose a partition's next configuration; return whether that was possible now."""
+        """Propose a partition's next configuration; return False if Raft cannot accept it now."""
         try:
             replica.raft.propose_configuration(configuration)
         except (NotReady, NotLeader):
@@ -100,14 +102,14 @@ class Moving:
         self._runtime.log_writer.touch(replica)
         return True
 
-    # --- this node's own copies --------------------------------------------------------------
+    # --- local replicas ----------------------------------------------------------------------
 
     def recovering(self, partition: int) -> Steps[None]:
-        """Open a copy: that of the last start, or a new one."""
+        """Open a replica: recover it from disk, or create an empty one."""
         left = self._membership.left.get(partition)
         yield from self._partitions.open(partition, self._first_voters[partition], left)
 
-    def _opening(self, partition: int) -> Steps[None]:
+    def _open(self, partition: int) -> Steps[None]:
         yield from self.recovering(partition)
         self._busy.discard(partition)
         self._runtime.log_writer.touch(self._partitions.groups[partition])
@@ -118,53 +120,64 @@ class Moving:
         try:
             self._membership.keep_left(partition, Left(raft.term, raft.vote, last_term, last_index))
         except OSError:
-            return  # the disk is full: later
+            return  # the disk is full: retry on a later tick
         replica.leave()
         self._busy.add(partition)
-        logger.info("partition %d: deleting the copy here, others have it", partition)
+        logger.info(
+            "partition %d: deleting the local replica, which has moved to another node", partition
+        )
         self._partitions.close(partition, lambda: self._busy.discard(partition))
 
-    def told(self, register: Register) -> dict[str, Any]:
-        """Return what the register has to learn from this node: see `Metadata.take_told`."""
-        places = {}
-        for replica in self._partitions.unsettled(register):
+    def told(self, topology: Register) -> dict[str, Any]:
+        """Return the replica report: new configurations, and replicas deleted from this node.
+
+        The keys are part of the peer protocol; see `MetadataGroup.handle_report`.
+        """
+        placements = {}
+        for replica in self._partitions.unsettled(topology):
             partition, raft = replica.partition, replica.raft
-            now, place = raft.configuration, register.places[partition]
-            stamp = stamp_of(raft.term, raft.configuration_index)
+            current, placement = raft.configuration, topology.places[partition]
+            config_epoch = stamp_of(raft.term, raft.configuration_index)
             if (
-                not now.outgoing
-                # A newcomer may wait for another one, which learns once the register knows of this.
-                and set(now.learners) <= set(place.target())
-                and place.is_news(stamp, now.voters, now.learners)
+                not current.outgoing
+                # Report despite learners: one joining node may wait for another, which becomes a
+                # learner only once the topology reflects this configuration.
+                and set(current.learners) <= set(placement.target())
+                and placement.is_news(config_epoch, current.voters, current.learners)
             ):
-                places[partition] = [stamp, now.voters, now.learners]
-        if register is self._followed:
-            return {"places": places, "deleted": {}}
+                placements[partition] = [config_epoch, current.voters, current.learners]
+        if topology is self._followed:
+            return {"places": placements, "deleted": {}}
         own = self._view.own_number
         deleted = {
-            partition: place.others[own]
-            for partition, place in register.places.items()
-            if place.others.get(own)
+            partition: placement.others[own]
+            for partition, placement in topology.places.items()
+            if placement.others.get(own)
             and partition not in self._busy
-            and (partition not in self._partitions.groups or self._is_of_one_server(partition))
+            and (
+                partition not in self._partitions.groups or self._serves_replicated_mode(partition)
+            )
         }
-        return {"places": places, "deleted": deleted}
+        return {"places": placements, "deleted": deleted}
 
     def _may_delete(self, replica: Replica, released: int) -> bool:
-        """Return whether a copy is of no use any more: it was released, and has not come back since.
+        """Return whether a replica was removed at config epoch `released` and not added since.
 
-        Clients get a while for what they have asked of it.
+        Requests in flight on the replica get a grace period to complete.
         """
         raft = replica.raft
         if (
             not 0 < released >= stamp_of(raft.log.last_term, raft.configuration_index)
             or replica.leads
-            or self._is_of_one_server(replica.partition)
+            or self._serves_replicated_mode(replica.partition)
         ):
             return False
         first_seen = self._released.setdefault((replica.partition, released), self._ticks)
-        return replica.is_settled or self._ticks - first_seen > PATIENCE_TICKS
+        return replica.is_settled or self._ticks - first_seen > DELETE_GRACE_TICKS
 
-    def _is_of_one_server(self, partition: int) -> bool:
-        """Return whether clients need this copy as long as the node runs: it ends soon."""
+    def _serves_replicated_mode(self, partition: int) -> bool:
+        """Return whether this is replicated mode's data replica, which is never deleted.
+
+        Clients need it as long as the node runs, and a removed node exits soon.
+        """
         return partition != METADATA and self._partitions.router is None

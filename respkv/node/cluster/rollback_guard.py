@@ -1,10 +1,10 @@
-"""Keeps a node whose directory was rolled back from erasing acknowledged writes.
+"""Prevents a node whose directory was rolled back from erasing acknowledged writes.
 
 Raft relies on each node remembering its votes and entries. A directory that was restored from a
 backup or a disk snapshot has forgotten some. There are two defences:
 
 - Nodes report how far their logs are synced, and refuse a peer that comes back with less
-  (`cluster/runs.py`). The refused node learns why from their announcements, and stops for good.
+  (`cluster/runs.py`). The refused node learns why from their announcements, and stops permanently.
 - A node remembers which entries it saw committed, and stops before it truncates one. That catches
   a leader whom a rolled-back node helped to elect while no better informed peer was running.
 
@@ -88,7 +88,7 @@ class RollbackGuard:
         membership.begin_run(node.runtime.wal.durable_lsn)
 
     def start(self) -> None:
-        """Tell the recovered replicas which entries earlier runs saw committed."""
+        """Protect the entries that earlier runs saw committed from truncation."""
         for partition, replica in self._partitions.groups.items():
             if self._is_reset:
                 replica.fatal.marks[COMMITTED] = 0
@@ -137,12 +137,12 @@ class RollbackGuard:
             Refused: the peer's directory is a copy, or the introduction is malformed.
         """
         try:
-            said: dict[str, Any] = json.loads(introduction)
-            starts, run_id = int(said["starts"]), str(said["run_id"])
-            runs = decode_positions(said.pop("runs", []))  # none before 0.3.0
+            peer_info: dict[str, Any] = json.loads(introduction)
+            starts, run_id = int(peer_info["starts"]), str(peer_info["run_id"])
+            runs = decode_positions(peer_info.pop("runs", []))  # none before 0.3.0
             other = json.loads(connected)["run_id"] if connected else run_id
         except (ValueError, KeyError, TypeError):
-            raise Malformed("it does not say who it is") from None
+            raise Malformed("the peer's introduction is malformed") from None
         if other != run_id:
             raise CopiedNode(f"another process with node id {node_id} is connected")
         if runs and self._refuses(node_id, runs):
@@ -154,9 +154,10 @@ class RollbackGuard:
         is_known_run = (starts, run_id) == (known.get("starts"), known.get("run_id"))
         if not is_known_run and starts <= known.get("starts", 0):
             raise CopiedNode(
-                f"node {node_id} has been started {known['starts']} times, this directory {starts}"
+                f"node {node_id} has been started {known['starts']} times, "
+                f"but this directory records only {starts}"
             )
-        return said
+        return peer_info
 
     def handle_report(self, number: int, report: dict[str, Any] | None) -> None:
         """Handle the report in a peer's announcement; None: its release sends none.
@@ -180,7 +181,7 @@ class RollbackGuard:
         position = runs[-1]._replace(lsn=int(report["lsn"]))
         before = self._reported.get(peer.node_id, position)
         self._reported[peer.node_id] = max(before, position)
-        # The peer's own word counts: a report may have been lost with its link.
+        # Go by the position that the peer echoes: a report may have been lost with its link.
         is_current = seen is not None and seen.run_id == self._membership.run_id
         self._sent_lsn[number] = seen.lsn if seen is not None and is_current else 0
         if before.run_id != position.run_id:
@@ -197,7 +198,7 @@ class RollbackGuard:
         return True
 
     def _probe(self, number: int) -> None:
-        """Find out anew where a restarted peer's logs end: it may have lost an unsynced tail."""
+        """Probe where a restarted peer's logs end: the peer may have lost an unsynced tail."""
         for replica in self._partitions.groups.values():
             if replica.raft.follower_restarted(number):
                 self._node.runtime.log_writer.touch(replica)
@@ -234,8 +235,8 @@ class RollbackGuard:
             "committed": self._committed,
             "witness": self._witness,
         }
-        text = json.dumps(fields).encode()
-        return b"%08x %b\n" % (zlib.crc32(text), text)
+        payload = json.dumps(fields).encode()
+        return b"%08x %b\n" % (zlib.crc32(payload), payload)
 
     def _store(self) -> None:
         data = self._encode()
@@ -249,11 +250,11 @@ class RollbackGuard:
         path = join(self._directory, FILE)
         with contextlib.closing(self._fs.open(path)) as file:
             line = file.read_at(0, file.size()).partition(b"\n")[0]
-        checksum, _, text = line.partition(b" ")
-        if checksum != b"%08x" % zlib.crc32(text):
+        checksum, _, payload = line.partition(b" ")
+        if checksum != b"%08x" % zlib.crc32(payload):
             logger.info("%s was torn by a crash; the peers will report their positions again", path)
             return
-        fields = json.loads(text)
+        fields = json.loads(payload)
         self._reported = {node_id: Position(*at) for node_id, at in fields["reported"].items()}
         self._refused = fields["refused"]
         self._committed = {int(key): (at[0], at[1]) for key, at in fields["committed"].items()}

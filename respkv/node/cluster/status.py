@@ -1,4 +1,7 @@
-"""What operators are told of a cluster's members, and of copies on their way."""
+"""Status reports for operators: members, replica moves and node replacements.
+
+The keys of the reports are JSON fields that the CLI and the HTTP API read.
+"""
 
 from typing import Any
 
@@ -8,16 +11,18 @@ from respkv.node.cluster.coordinator import Cluster
 from respkv.replica.replica import Replica
 
 
-def members_told(cluster: Cluster, entrance: Entrance) -> dict[str, Any]:
-    """Return the members, the nodes that wait to join, and how far moves are that this node leads.
+def members_told(cluster: Cluster, client_endpoint: Entrance) -> dict[str, Any]:
+    """Return the members, the nodes waiting to join, and the progress of moves this node leads.
 
-    `bytes` are those in memory of each partition that it leads.
+    `bytes` is the memory used by each partition that this node leads.
     """
-    register, view = cluster.register, cluster.view
-    places = [place for partition, place in register.places.items() if partition != METADATA]
+    topology, view = cluster.register, cluster.view
+    placements = [
+        placement for partition, placement in topology.places.items() if partition != METADATA
+    ]
     members = []
-    for number, each in register.members.items():
-        address = address_of(view.nodes[number], entrance)
+    for number, each in topology.members.items():
+        address = address_of(view.nodes[number], client_endpoint)
         members.append(
             {
                 "id": each.member.node_id,
@@ -25,48 +30,53 @@ def members_told(cluster: Cluster, entrance: Entrance) -> dict[str, Any]:
                 "zone": each.member.zone,
                 "duty": each.duty,
                 "up": number == view.own_number or view.nodes[number].up,
-                "copies": sum([number in place.voters for place in places]),
+                "copies": sum([number in placement.voters for placement in placements]),
                 "coming": sum(
-                    [number in place.wanted and number not in place.voters for place in places]
+                    [
+                        number in placement.wanted and number not in placement.voters
+                        for placement in placements
+                    ]
                 ),
-                "decides": number in register.places[METADATA].voters,
+                "decides": number in topology.places[METADATA].voters,
             }
         )
     waiting = [
         {"id": member.node_id, "address": f"{member.peer_host or member.host}:{member.port}"}
         for member in cluster.newcomers()
-        if not register.number_of(member.node_id) and member.node_id not in register.gone
+        if not topology.number_of(member.node_id) and member.node_id not in topology.gone
     ]
     return {
-        "version": register.version,
-        "copies": len(register.members) if register.on_every_node else register.copies,
+        "version": topology.version,
+        "copies": len(topology.members) if topology.on_every_node else topology.copies,
         "members": members,
         "waiting": waiting,
-        "crowded": register.crowded(),
-        "without_majority": sum([not _has_majority(cluster, place) for place in places]),
-        "moving": sum([place.may_move for place in places]),
+        "crowded": topology.crowded(),
+        "without_majority": sum(
+            [not _has_majority(cluster, placement) for placement in placements]
+        ),
+        "moving": sum([placement.may_move for placement in placements]),
         "bytes": {
             partition: replica.keyspace.used_bytes()
             for partition, replica in cluster.partitions.replicas.items()
             if replica.serving
         },
         "moves": {
-            partition: _move(cluster, partition, place)
-            for partition, place in register.moving().items()
+            partition: _move_status(cluster, partition, placement)
+            for partition, placement in topology.moving().items()
             if _leads(cluster, partition)
         },
     }
 
 
-def _has_majority(cluster: Cluster, place: Place) -> bool:
+def _has_majority(cluster: Cluster, placement: Place) -> bool:
     nodes = cluster.view.nodes
-    up = [number for number in place.voters if number in nodes and nodes[number].up]
-    return len(up) > len(place.voters) // 2
+    up = [number for number in placement.voters if number in nodes and nodes[number].up]
+    return len(up) > len(placement.voters) // 2
 
 
-def plan_of(register: Register) -> dict[str, Any]:
-    """Return what rebalancing would move."""
-    wanted = Register.decode(register.encode())
+def plan_of(topology: Register) -> dict[str, Any]:
+    """Return the moves that a rebalance would make."""
+    wanted = Register.decode(topology.encode())
     wanted.rebalance()
     return wanted.plan()
 
@@ -76,32 +86,36 @@ def _leads(cluster: Cluster, partition: int) -> bool:
     return replica is not None and replica.serving
 
 
-def _move(cluster: Cluster, partition: int, place: Place) -> dict[str, Any]:
-    """Return how far a move is; the bytes are those of the snapshots on their way."""
+def _move_status(cluster: Cluster, partition: int, placement: Place) -> dict[str, Any]:
+    """Return the progress of one move; the byte counts are those of snapshots in flight."""
     node_ids = {number: each.member.node_id for number, each in cluster.register.members.items()}
     sent, size = cluster.partitions.keepers[partition].sending()
     return {
-        "to": [node_ids[number] for number in place.wanted if number not in place.voters],
-        "from": [node_ids.get(number, "") for number in place.voters if number not in place.wanted],
+        "to": [node_ids[number] for number in placement.wanted if number not in placement.voters],
+        "from": [
+            node_ids.get(number, "")
+            for number in placement.voters
+            if number not in placement.wanted
+        ],
         "sent_bytes": sent,
         "bytes": size,
     }
 
 
 def replaced(cluster: Cluster, old_id: str) -> dict[str, Any]:
-    """Return how far a replacement is in each partition that this node leads."""
-    register = cluster.register
-    new_id = register.gone.get(old_id)
+    """Return the progress of a node replacement in each partition that this node leads."""
+    topology = cluster.register
+    new_id = topology.gone.get(old_id)
     if not new_id:
         return {"new": None, "partitions": 0, "led": {}}
     newest = new_id
-    while register.gone.get(newest):
-        newest = register.gone[newest]
-    new = register.number_of(newest)
+    while topology.gone.get(newest):
+        newest = topology.gone[newest]
+    new = topology.number_of(newest)
     concerned = [
         partition
-        for partition, place in register.places.items()
-        if new in place.target() and partition != METADATA
+        for partition, placement in topology.places.items()
+        if new in placement.target() and partition != METADATA
     ]
     led = {
         partition: _phase(cluster.partitions.replicas[partition], new, cluster)
@@ -113,7 +127,7 @@ def replaced(cluster: Cluster, old_id: str) -> dict[str, Any]:
 
 def _phase(replica: Replica, new: int, cluster: Cluster) -> str:
     raft = replica.raft
-    is_whole = all([voter in cluster.register.members for voter in raft.voters])
-    if new in raft.voters and is_whole and raft.configuration_is_committed:
+    has_only_members = all([voter in cluster.register.members for voter in raft.voters])
+    if new in raft.voters and has_only_members and raft.configuration_is_committed:
         return "done"
     return "learning" if new in raft.learners else "waiting"

@@ -1,8 +1,8 @@
-"""Which semantics a cluster uses: what its nodes write and say to each other (replica/DESIGN.md).
+"""Version gate for rolling upgrades: selects the semantics of log entries and peer messages.
 
-The semantics in use only rise. Nodes tell each other, and the highest ones count. A cluster that a
-release before has formed goes on with its own until an operator switches the newer ones on. So the
-nodes can be upgraded one after the other, and go back.
+The active semantics only rise. Nodes announce theirs, and the highest wins. A cluster that an
+earlier release bootstrapped stays on its semantics until an operator enables the newer ones. Until
+then nodes can be upgraded one at a time, and downgraded again. See replica/DESIGN.md.
 """
 
 import contextlib
@@ -21,13 +21,13 @@ from respkv.node.multiraft.cluster_file import Membership
 
 logger = logging.getLogger("respkv")
 
-UNTOLD_RELEASE: Final = "0.1.0"  # it does not say which one it is
+UNANNOUNCED_RELEASE: Final = "0.1.0"  # the release that does not announce its version
 
-TOLD: Final = {"release": __version__, "knows": SEMANTICS}  # what each node says of itself
+TOLD: Final = {"release": __version__, "knows": SEMANTICS}  # part of each introduction
 
 
 class Upgrading:
-    """One node's part in it."""
+    """Tracks the cluster's active semantics, and raises them once all members support that."""
 
     def __init__(
         self,
@@ -35,38 +35,38 @@ class Upgrading:
         view: ClusterView,
         members: Callable[[], dict[int, Member]],
         network: PeerNetwork,
-        tell_peers: Callable[[], None],
+        announce: Callable[[], None],
     ) -> None:
-        """`members` are those of now; `tell_peers` tells all peers the semantics in use."""
+        """`members` returns the current members; `announce` sends peers the active semantics."""
         self._membership = membership
         self._view = view
         self._members = members
         self._network = network
-        self._tell_peers = tell_peers
+        self._announce = announce
         view.semantics = membership.semantics
         network.use_semantics(view.semantics)
 
     def learn(self, semantics: int) -> None:
-        """A peer uses these semantics, so every member knows them."""
+        """Adopt a peer's higher semantics: if one node uses them, every member supports them."""
         if self._view.semantics < semantics <= SEMANTICS:
-            with contextlib.suppress(OSError):  # a full disk: the peers will tell it again
+            with contextlib.suppress(OSError):  # a full disk: peers will announce them again
                 self._membership.keep_semantics(semantics)
             self._use(semantics)
 
     def switch_on(self) -> dict[str, Any]:
-        """Use the newest semantics from now on; return what `facts` returns then.
+        """Enable the newest semantics permanently, and return the new `status`.
 
         Raises:
-            CommandError: not every member is there and knows them.
+            CommandError: a member is unreachable or does not support them.
         """
         behind = [
-            f"{node['address']} " + (f"runs {node['release']}" if node["up"] else "is not reached")
+            f"{node['address']} " + (f"runs {node['release']}" if node["up"] else "is unreachable")
             for node in self._nodes()
             if not node["up"] or node["knows"] < SEMANTICS
         ]
         if behind:
-            text = f"ERR not every node can use semantics {SEMANTICS} yet: {', '.join(behind)}"
-            raise CommandError(to_bytes(text))
+            message = f"ERR not every node can use semantics {SEMANTICS} yet: {', '.join(behind)}"
+            raise CommandError(to_bytes(message))
         if self._view.semantics < SEMANTICS:
             try:
                 self._membership.keep_semantics(SEMANTICS)
@@ -76,28 +76,28 @@ class Upgrading:
         return self.facts()
 
     def facts(self) -> dict[str, Any]:
-        """Return the semantics in use, the newest that this node knows, and each node's release."""
+        """Return the active semantics, the newest supported here, and each node's release."""
         return {"semantics": self._view.semantics, "newest": SEMANTICS, "nodes": self._nodes()}
 
     def _use(self, semantics: int) -> None:
         self._view.semantics = semantics
         self._network.use_semantics(semantics)
-        logger.info("the cluster uses semantics %d from now on", semantics)
-        self._tell_peers()
+        logger.info("the cluster now uses semantics %d", semantics)
+        self._announce()
 
     def _nodes(self) -> list[dict[str, Any]]:
         found = []
         for number, member in self._members().items():
             own = number == self._view.own_number
-            said = TOLD if own else self._membership.peers.get(member.node_id, {})
+            peer_info = TOLD if own else self._membership.peers.get(member.node_id, {})
             node = self._view.nodes[number]
             found.append(
                 {
                     "id": member.node_id,
                     "address": f"{node.host or member.peer_host}:{node.port}",
                     "up": node.up,
-                    "release": said.get("release", UNTOLD_RELEASE),
-                    "knows": said.get("knows", UNTOLD_SEMANTICS),
+                    "release": peer_info.get("release", UNANNOUNCED_RELEASE),
+                    "knows": peer_info.get("knows", UNTOLD_SEMANTICS),
                 }
             )
         return found
