@@ -1,7 +1,7 @@
-"""Several nodes that look like one server: commands about all its clients, scripts and subscribers.
+"""Replicated mode: broadcasts the commands that concern every node's clients or scripts.
 
-Such a command runs at every reachable node, and the replies become one. A node that does not answer
-soon is left out.
+Such a command runs on every reachable node, and the replies are merged into one. A node that does
+not reply in time is left out. The same RPCs carry subscriber counts and the CLIENT PAUSE state.
 """
 
 from collections.abc import Callable
@@ -24,56 +24,58 @@ from respkv.scripts.cache import is_by_name
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
-STATE_TICKS: Final = 10  # between two messages that let a node notice what it has missed
-PAUSE_AGAIN_SECONDS: Final = 0.05  # while there is no leader
+STATE_TICKS: Final = 10  # interval of the STATE messages, by which a node detects missed updates
+PAUSE_RETRY_SECONDS: Final = 0.05  # while there is no leader
 
-# What nodes ask and tell each other, besides the commands below.
-SCRIPT_TEXT: Final = b"SCRIPT-TEXT"
-WITH_PIN: Final = b"WITH-PIN"  # its option: a pinned script comes in an array; 0.2.0 ignores it
+# RPCs between nodes, in addition to the broadcast commands below.
+GET_SCRIPT: Final = b"SCRIPT-TEXT"
+WITH_PIN: Final = b"WITH-PIN"  # option: return a pinned script in an array; 0.2.0 ignores it
 PAUSED_NODES: Final = b"PAUSED-NODES"
 STATE: Final = b"STATE"
 SUBSCRIBERS: Final = b"SUBSCRIBERS"
 SUBSCRIBERS_WANTED: Final = b"SUBSCRIBERS-WANTED"
 
-# A published message's channel begins with one of them.
+# Prefixes of a forwarded message's channel: an ordinary channel or a shard channel.
 CHANNEL_MARK: Final = b"c"
 SHARD_MARK: Final = b"s"
 
 NOT_PAUSED: Final = (
-    b"TRYAGAIN no leader has confirmed the pause, so writes that were sent before may still be done"
+    b"TRYAGAIN no leader has confirmed the pause, so earlier writes may still be applied"
 )
 
-NOT_TOLD: Final = b"TRYAGAIN a node has not told in time whether it has unblocked the client"
+UNBLOCK_TIMED_OUT: Final = (
+    b"TRYAGAIN a node did not reply in time; the client may or may not be unblocked"
+)
 
-# Makes one reply of the nodes' replies, in which this node's own comes first.
+# Merges the nodes' replies into one; this node's own reply comes first.
 Combine = Callable[[list[Reply]], Reply]
 
 
-def _own(replies: list[Reply]) -> Reply:
+def _merge_own(replies: list[Reply]) -> Reply:
     return replies[0]
 
 
-def _lines(replies: list[Reply]) -> Reply:
+def _merge_client_list(replies: list[Reply]) -> Reply:
     if isinstance(replies[0], CommandError):
         return replies[0]
     return Verbatim(b"".join([reply for reply in replies if isinstance(reply, bytes)]))
 
 
-def _killed(replies: list[Reply]) -> Reply:
+def _merge_client_kill(replies: list[Reply]) -> Reply:
     if isinstance(replies[0], int):
         return sum([reply for reply in replies if isinstance(reply, int)])
     return OK if OK in replies else replies[0]
 
 
-def _ended(replies: list[Reply]) -> Reply:
+def _merge_script_kill(replies: list[Reply]) -> Reply:
     if OK in replies:
         return OK
     errors = [reply for reply in replies if isinstance(reply, CommandError)]
     return max(errors, key=lambda error: not error.text.startswith(b"NOTBUSY"))
 
 
-def _running(replies: list[Reply]) -> Reply:
-    """Return what this node has said, with the function that another one runs."""
+def _merge_function_stats(replies: list[Reply]) -> Reply:
+    """Merge FUNCTION STATS: this node's reply, with the function that any peer is running."""
     own, *others = replies
     for reply in others:
         if isinstance(reply, CommandError):
@@ -84,35 +86,35 @@ def _running(replies: list[Reply]) -> Reply:
     return own
 
 
-def _any(replies: list[Reply]) -> Reply:
+def _merge_unblock(replies: list[Reply]) -> Reply:
     return 1 if 1 in replies else replies[0]
 
 
-def _any_of_each(replies: list[Reply]) -> Reply:
+def _merge_script_exists(replies: list[Reply]) -> Reply:
     known = [reply for reply in replies if isinstance(reply, list)]
     return [max(column) for column in zip(*known, strict=True)] if known else replies[0]
 
 
-AT_ALL_NODES: Final[dict[bytes, Combine]] = {
-    b"CLIENT|KILL": _killed,
-    b"CLIENT|LIST": _lines,
-    b"CLIENT|PAUSE": _own,  # see `_pause`
-    b"CLIENT|UNBLOCK": _any,
-    b"CLIENT|UNPAUSE": _own,
-    b"FUNCTION|KILL": _ended,
-    b"FUNCTION|STATS": _running,
-    b"SCRIPT|EXISTS": _any_of_each,
-    b"SCRIPT|FLUSH": _own,
-    b"SCRIPT|KILL": _ended,
-    b"SCRIPT|LOAD": _own,
+BROADCAST_COMMANDS: Final[dict[bytes, Combine]] = {
+    b"CLIENT|KILL": _merge_client_kill,
+    b"CLIENT|LIST": _merge_client_list,
+    b"CLIENT|PAUSE": _merge_own,  # see `_pause`
+    b"CLIENT|UNBLOCK": _merge_unblock,
+    b"CLIENT|UNPAUSE": _merge_own,
+    b"FUNCTION|KILL": _merge_script_kill,
+    b"FUNCTION|STATS": _merge_function_stats,
+    b"SCRIPT|EXISTS": _merge_script_exists,
+    b"SCRIPT|FLUSH": _merge_own,
+    b"SCRIPT|KILL": _merge_script_kill,
+    b"SCRIPT|LOAD": _merge_own,
 }
 
-# Also sent to a frozen node, which runs them when it resumes. Nobody waits for that.
-AT_SILENT_NODES: Final = frozenset((b"CLIENT|KILL", b"SCRIPT|FLUSH"))
+# Also sent to a frozen node, which runs them when it resumes. The client does not wait for that.
+SENT_TO_SILENT_NODES: Final = frozenset((b"CLIENT|KILL", b"SCRIPT|FLUSH"))
 
 
 class OneServer:
-    """This node's part of it."""
+    """Broadcasts CLIENT, SCRIPT and FUNCTION commands, and merges the replies."""
 
     def __init__(
         self,
@@ -122,22 +124,19 @@ class OneServer:
         publish: Callable[[bytes, bytes], None],
         starts: int,
     ) -> None:
-        """`publish` sends a message to all other nodes.
-
-        `starts`: how often the node was started.
-        """
+        """`publish` sends a pub/sub message to all peers; `starts` is this node's start count."""
         self._node = node
         self._view = partitions.view
         self._partitions = partitions
         self._calls = calls
-        self._ask = calls.ask
-        calls.run = self._run
-        self._sought_in_vain = b""  # the name of a script that no node knows
+        self._call = calls.ask
+        calls.run = self._handle_rpc
+        self._missing_script = b""  # the SHA-1 of a script that no node has
         self._ticks = 0
-        self._reached: set[int] = set()
+        self._reachable: set[int] = set()
         self._pause_changed_ms = 0  # when CLIENT PAUSE or UNPAUSE last ran
-        self._news = SubscriberNews(
-            node.pubsub, self._view.others_reached, node.call_soon, self._tell_subscribers, starts
+        self._gossip = SubscriberNews(
+            node.pubsub, self._view.others_reached, node.call_soon, self._send_subscribers, starts
         )
         node.takes_over = self.takes_over
         pubsub = node.pubsub
@@ -147,10 +146,10 @@ class OneServer:
     # --- commands of clients -----------------------------------------------------------------
 
     def takes_over(self, client: Session, command: Command, argv: Argv) -> bool:
-        """Return whether the command runs at all nodes, or waits for a script of another one."""
+        """Intercept a command that is broadcast or needs a peer's script; return whether it was."""
         if command.flags & SCRIPT:
-            return is_by_name(command) and self._seeks_script(client, command, argv)
-        combine = AT_ALL_NODES.get(command.name)
+            return is_by_name(command) and self._fetch_script(client, command, argv)
+        combine = BROADCAST_COMMANDS.get(command.name)
         if combine is None or client.transaction is not None:
             return False
         client.last_command = command.display_name
@@ -167,29 +166,29 @@ class OneServer:
         def answer_all(replies: dict[int, Reply]) -> None:
             own = replies.pop(self._view.own_number)
             if command.name == b"CLIENT|UNBLOCK" and len(replies) < others:
-                own = own or CommandError(NOT_TOLD)
+                own = own or CommandError(UNBLOCK_TIMED_OUT)
             answer([own, *replies.values()])
 
-        def close_here_too(replies: dict[int, Reply]) -> None:
-            """Do that at last, as it may close the client itself."""
+        def kill_locally(replies: dict[int, Reply]) -> None:
+            """Run CLIENT KILL locally last, because it may close the calling client."""
             answer([execute(command.handler, client, argv), *replies.values()])
 
-        if command.name in AT_SILENT_NODES:
+        if command.name in SENT_TO_SILENT_NODES:
             for node in sorted(self._partitions.detector.silent):
                 self._calls.tell(node, argv)
         if command.name == b"CLIENT|PAUSE":
             self._pause(argv, self._node.runtime.monotonic_ms(), answer)
         elif command.name == b"CLIENT|KILL":
-            self._ask(self._view.others_reached(), argv, close_here_too)
+            self._call(self._view.others_reached(), argv, kill_locally)
         else:
-            self._ask([self._view.own_number, *self._view.others_reached()], argv, answer_all)
+            self._call([self._view.own_number, *self._view.others_reached()], argv, answer_all)
         client.wait()
         return True
 
     def _pause(self, argv: Argv, began_ms: int, answer: Callable[[list[Reply]], None]) -> None:
-        """Answer once no node lets its clients write, and the leader has applied the last write.
+        """Broadcast CLIENT PAUSE; reply once all nodes pause and the last write is applied.
 
-        From then on the leader, whoever it will be, takes nothing from nodes that have not answered.
+        From then on no leader, present or future, accepts writes from nodes that did not reply.
         """
 
         def paused(replies: dict[int, Reply]) -> None:
@@ -198,7 +197,7 @@ class OneServer:
                 answer(errors[:1])
                 return
             nodes = list(replies)
-            self._ask(nodes, [PAUSED_NODES, *[b"%d" % node for node in nodes]], confirmed)
+            self._call(nodes, [PAUSED_NODES, *[b"%d" % node for node in nodes]], confirmed)
 
         def confirmed(replies: dict[int, Reply]) -> None:
             if 1 in replies.values():
@@ -207,52 +206,52 @@ class OneServer:
                 answer([CommandError(NOT_PAUSED)])
             else:  # the leader is about to change
                 self._node.call_later(
-                    PAUSE_AGAIN_SECONDS, lambda: self._pause(argv, began_ms, answer)
+                    PAUSE_RETRY_SECONDS, lambda: self._pause(argv, began_ms, answer)
                 )
 
-        self._ask([self._view.own_number, *self._view.others_reached()], argv, paused)
+        self._call([self._view.own_number, *self._view.others_reached()], argv, paused)
 
-    def _seeks_script(self, client: Session, command: Command, argv: Argv) -> bool:
-        """Ask the other nodes for a script that is not known here; then the client goes on."""
+    def _fetch_script(self, client: Session, command: Command, argv: Argv) -> bool:
+        """Fetch a script that is missing locally from peers; return whether the client waits."""
         name = argv[1].lower()
         scripts = self._node.scripts
-        if scripts.knows(name) or name == self._sought_in_vain:
+        if scripts.knows(name) or name == self._missing_script:
             return False
 
-        def told(texts: dict[int, Reply]) -> None:
-            for text in texts.values():
-                if isinstance(text, bytes):
-                    scripts.load_if_correct(text)
-                elif isinstance(text, list) and isinstance(text[0], bytes):
+        def fetched(sources: dict[int, Reply]) -> None:
+            for source in sources.values():
+                if isinstance(source, bytes):
+                    scripts.load_if_correct(source)
+                elif isinstance(source, list) and isinstance(source[0], bytes):
                     with suppress(CommandError):
-                        scripts.load(text[0])
-            self._sought_in_vain = b"" if scripts.knows(name) else name
+                        scripts.load(source[0])
+            self._missing_script = b"" if scripts.knows(name) else name
             client.go_on()
-            self._sought_in_vain = b""
+            self._missing_script = b""
 
         self._node.usage.call(command.display_name, -1)  # it is counted again when it runs
         client.wait_with([argv])
-        self._ask(self._view.others_reached(), [SCRIPT_TEXT, name, WITH_PIN], told)
+        self._call(self._view.others_reached(), [GET_SCRIPT, name, WITH_PIN], fetched)
         return True
 
-    # --- questions ---------------------------------------------------------------------------
+    # --- RPC handlers ------------------------------------------------------------------------
 
-    def _run(self, node: int, argv: Argv, answered: Callable[[Reply], None]) -> None:
-        """Run a command for a node, perhaps this one."""
-        verb = argv[0]
-        if verb == SCRIPT_TEXT:
-            text = self._node.scripts.text_of(argv[1])
-            is_pinned = text is not None and self._node.scripts.is_pinned(text)
-            answered([text] if is_pinned and argv[2:] == [WITH_PIN] else text)
-        elif verb == SUBSCRIBERS:
-            self._news.take(node, int(argv[1]), argv[2] == b"1", argv[3:])
-        elif verb == SUBSCRIBERS_WANTED:
-            self._news.tell_all(node)
-        elif verb == PAUSED_NODES:
+    def _handle_rpc(self, node: int, argv: Argv, answered: Callable[[Reply], None]) -> None:
+        """Handle an RPC from a node, which may be this one."""
+        name = argv[0]
+        if name == GET_SCRIPT:
+            source = self._node.scripts.text_of(argv[1])
+            is_pinned = source is not None and self._node.scripts.is_pinned(source)
+            answered([source] if is_pinned and argv[2:] == [WITH_PIN] else source)
+        elif name == SUBSCRIBERS:
+            self._gossip.take(node, int(argv[1]), argv[2] == b"1", argv[3:])
+        elif name == SUBSCRIBERS_WANTED:
+            self._gossip.tell_all(node)
+        elif name == PAUSED_NODES:
             self._partitions.hold_all_but({int(word) for word in argv[1:]})
             confirm_as_leader(self._node, lambda has_led: answered(int(has_led)))
-        elif verb == STATE:
-            self._take_state(node, *[int(word) for word in argv[1:]])
+        elif name == STATE:
+            self._handle_state(node, *[int(word) for word in argv[1:]])
         else:
             self._run_command(argv, answered)
 
@@ -263,9 +262,9 @@ class OneServer:
             answered(error)
             return
         if not self._node.pause.active:
-            self._partitions.take_held()  # of a pause that has just ended
-        visitor = Visitor(self._node, answered)
-        reply = execute(command.handler, visitor, argv)
+            self._partitions.take_held()  # the batches held by a pause that has just ended
+        session = Visitor(self._node, answered)
+        reply = execute(command.handler, session, argv)
         if reply is LATER:
             return
         if command.name in (b"CLIENT|PAUSE", b"CLIENT|UNPAUSE"):
@@ -276,41 +275,41 @@ class OneServer:
                 lambda are_applied: answered(OK if are_applied else CommandError(NOT_PAUSED)),
             )
         else:
-            self._node.router.answer(visitor, reply)
+            self._node.router.answer(session, reply)
 
-    # --- what nodes tell each other unasked --------------------------------------------------
+    # --- one-way messages --------------------------------------------------------------------
 
     def take_publication(self, channel: bytes, message: bytes) -> None:
-        """Take a message that a client of another node has published."""
+        """Deliver a pub/sub message that a peer's client has published."""
         if channel.startswith(SHARD_MARK):
             self._node.pubsub.deliver_to_shard(channel[1:], message)
         else:
             self._node.pubsub.deliver(channel[1:], message)
 
     def tick(self) -> None:
-        """One heartbeat interval has passed."""
+        """Drop unreachable peers' subscriber counts, and send STATE to the peers that are due."""
         self._ticks += 1
-        reached = set(self._view.others_reached())
-        for node in self._reached - reached:
-            self._news.forget(node)
-        for node in reached if self._ticks % STATE_TICKS == 0 else reached - self._reached:
-            self._tell_state(node)
-        self._reached = reached
+        reachable = set(self._view.others_reached())
+        for node in self._reachable - reachable:
+            self._gossip.forget(node)
+        for node in reachable if self._ticks % STATE_TICKS == 0 else reachable - self._reachable:
+            self._send_state(node)
+        self._reachable = reachable
 
-    def _tell_subscribers(self, node: int, number: int, is_anew: bool, words: Argv) -> None:
-        argv = [SUBSCRIBERS, b"%d" % number, b"%d" % is_anew, *words]
+    def _send_subscribers(self, node: int, sequence: int, is_reset: bool, fields: Argv) -> None:
+        argv = [SUBSCRIBERS, b"%d" % sequence, b"%d" % is_reset, *fields]
         self._calls.tell(node, argv)
 
-    def _tell_state(self, node: int) -> None:
+    def _send_state(self, node: int) -> None:
         left_ms, everything = self._node.pause.left()
-        numbers = self._news.number_for(node), self._pause_changed_ms, left_ms, everything
+        numbers = self._gossip.number_for(node), self._pause_changed_ms, left_ms, everything
         self._calls.tell(node, [STATE, *[b"%d" % each for each in numbers]])
 
-    def _take_state(
-        self, node: int, number: int, changed_ms: int, left_ms: int, everything: int
+    def _handle_state(
+        self, node: int, sequence: int, changed_ms: int, left_ms: int, everything: int
     ) -> None:
-        """Notice what this node has missed while it was not reached, or was not there."""
-        if not self._news.has_all(node, number):
+        """Catch up on subscriber counts and pause changes missed while unreachable or down."""
+        if not self._gossip.has_all(node, sequence):
             self._calls.tell(node, [SUBSCRIBERS_WANTED])
         if changed_ms > self._pause_changed_ms:
             self._pause_changed_ms = changed_ms

@@ -1,4 +1,4 @@
-"""The last writes before CLIENT PAUSE, where several nodes look like one server."""
+"""The write barrier of CLIENT PAUSE in replicated mode: waits until earlier writes are applied."""
 
 from collections.abc import Callable
 from typing import Final
@@ -8,38 +8,41 @@ from respkv.node.clients.internal_client import Asker
 from respkv.node.node import Node
 from respkv.wire.reply import Reply
 
-LOOK_SECONDS: Final = 0.001  # until it looks again
-PATIENCE_MS: Final = 2000  # then a script that runs for long may still write
+POLL_SECONDS: Final = 0.001
+TIMEOUT_MS: Final = 2000  # after this, a long-running script may still write
 
 
 class LastWrites:
-    """Tells whether all is applied in time that clients of this node have sent before a pause."""
+    """Waits until all that local clients sent before a pause is applied.
+
+    `done` gets True then, or False on a timeout.
+    """
 
     def __init__(self, node: Node, done: Callable[[bool], None]) -> None:
         self._node = node
         self._done = done
         self._began_ms = node.runtime.monotonic_ms()
-        self._held = 0  # clients with commands behind a read that is not answered yet
+        self._held = 0  # clients with commands queued behind an unanswered read
         for client in node.clients.values():
             if client.held:
                 self._held += 1
                 client.hold(self._submitted)
-        self._look()
+        self._poll()
 
     def _submitted(self) -> None:
         self._held -= 1
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         if not self._held and self._node.replica.is_settled:
             self._done(True)
-        elif self._node.runtime.monotonic_ms() - self._began_ms > PATIENCE_MS:
+        elif self._node.runtime.monotonic_ms() - self._began_ms > TIMEOUT_MS:
             self._done(False)
         else:
-            self._node.call_later(LOOK_SECONDS, self._look)
+            self._node.call_later(POLL_SECONDS, self._poll)
 
 
 def confirm_as_leader(node: Node, done: Callable[[bool], None]) -> None:
-    """Apply all that this node has taken, and tell if it was the leader all the time."""
+    """Wait for all accepted writes to apply; `done` gets whether this node led throughout."""
     replica = node.replica
     term = replica.raft.term
 
@@ -49,14 +52,14 @@ def confirm_as_leader(node: Node, done: Callable[[bool], None]) -> None:
     def answered(reply: Reply) -> None:
         done(leads() and not isinstance(reply, CommandError))
 
-    def ask_others(are_applied: bool) -> None:
-        """Another node may lead already: a read finds out."""
+    def confirm_leadership(are_applied: bool) -> None:
+        """Confirm leadership with a linearizable read: another node may already lead."""
         if are_applied:
             replica.submit_watch(Asker(0, answered, lambda: done(False)), [], [b""])
         else:
             done(False)
 
     if leads():
-        LastWrites(node, ask_others)
+        LastWrites(node, confirm_leadership)
     else:
         done(False)

@@ -1,6 +1,7 @@
-"""Another node, or its client, for which a command about this node itself runs here.
+"""The session in which a broadcast command runs on behalf of another node's client.
 
-In a module by itself: the compiled build compiles it, as only compiled classes can extend `Session`.
+This is a separate module so that the compiled build can compile it: only compiled classes can
+extend `Session`.
 """
 
 from collections.abc import Callable
@@ -11,7 +12,7 @@ from respkv.wire.reply import Reply
 
 
 class Visitor(Session):
-    """It sends one command, and `answered` gets the reply."""
+    """A session without a connection: it runs one command and passes the reply to `answered`."""
 
     def __init__(self, node: Node, answered: Callable[[Reply], None]) -> None:
         super().__init__(0, node.turn_time)
@@ -19,14 +20,14 @@ class Visitor(Session):
         self._answered = answered
 
     def wait(self) -> None:
-        """There are no next requests."""
+        """Do nothing: there are no further requests to suspend."""
 
     def go_on(self) -> None:
-        """There are none."""
+        """Do nothing: there are no further requests to resume."""
 
     def reply(self, reply: Reply) -> None:
-        """Take the answer."""
+        """Pass the reply to the callback."""
         self._answered(reply)
 
     def send_replies(self) -> None:
-        """There is no connection to send them to."""
+        """Do nothing: there is no connection."""

@@ -1,7 +1,8 @@
-"""Redis Sentinel's protocol, for clients that ask Sentinels where the master is.
+"""Redis Sentinel emulation, for clients that discover the master through Sentinels.
 
-This node answers for itself and the others. The master is the leader, although the other nodes take
-writes as well. Clients name it by `sentinel-master-name`; the data's password is not asked for.
+Each node acts as a Sentinel for the whole group. It reports the Raft leader as the master, although
+followers accept writes too. Clients ask for it by `sentinel-master-name`. The Sentinel port does
+not require the data port's password.
 """
 
 from typing import Any, Final
@@ -24,7 +25,7 @@ UNREAD_BYTES_MAX: Final = 1 << 20
 _NO_MASTER: Final = b"ERR No such master with that name"
 
 
-class Place:
+class SentinelNode:
     """A node as Sentinel's clients see it."""
 
     def __init__(self, host: str, port: int, node_id: str, up: bool, sentinel_port: int) -> None:
@@ -36,12 +37,12 @@ class Place:
 
 
 class Sentinel:
-    """What this node answers; `sessions` are the clients of `sentinel-port`."""
+    """Answers SENTINEL commands and publishes +switch-master to the clients of `sentinel-port`."""
 
     def __init__(self, node: Node) -> None:
         self.node = node
         self.sessions: set[SentinelSession] = set()
-        self._last: tuple[str, int] | None = None
+        self._last_master: tuple[str, int] | None = None
         self._ports = ListeningPorts(
             lambda: SentinelSession(self),  # type: ignore[arg-type,return-value]
             "--sentinel-port or --bind",
@@ -49,21 +50,21 @@ class Sentinel:
         node.readiness.on_cut_off = self._close_subscribers
 
     def _close_subscribers(self) -> None:
-        """Make subscribers ask another node: this one would not hear of the next master."""
+        """Close subscribers so that they try another node: this one would miss a failover."""
         for session in list(self.sessions):
             session.close_if_subscribed()
 
     def listen(self) -> None:
-        """Listen at `sentinel-port`, if there is one.
+        """Listen on `sentinel-port`, if it is set.
 
         Raises:
-            OSError: it cannot listen there.
+            OSError: the address cannot be bound.
         """
         port = self.node.config["sentinel-port"]
         self._ports.listen(self.node.config["bind"].split() if port else [], port)
 
     def close(self) -> None:
-        """Listen no more."""
+        """Stop listening."""
         self._ports.close()
 
     @property
@@ -72,37 +73,37 @@ class Sentinel:
         return str(self.node.config["sentinel-master-name"]).encode()
 
     def entrance(self, host: str) -> Entrance:
-        """Return that of Sentinel's clients; with tls-replication they go on by TLS, as in Redis."""
+        """Return the endpoint for Sentinel clients; tls-replication selects TLS, as in Redis."""
         return Entrance(host, has_tls=self.node.config["tls-replication"])
 
-    def places(self, entrance: Entrance) -> tuple[Place | None, list[Place]]:
-        """Return the master, None while there is none, and all other nodes."""
+    def places(self, client_endpoint: Entrance) -> tuple[SentinelNode | None, list[SentinelNode]]:
+        """Return the master (None while there is no leader) and all other nodes."""
         node, cluster = self.node, self.node.cluster
         own_port = node.config["sentinel-port"]
         if cluster is None:
-            address = address_of(announced_node(node.run_id, node.config), entrance)
-            return Place(address.host, address.port, node.run_id, True, own_port), []
+            address = address_of(announced_node(node.run_id, node.config), client_endpoint)
+            return SentinelNode(address.host, address.port, node.run_id, True, own_port), []
         view = cluster.view
         leader = view.live_leader(0)
         master, others = None, []
         for number, info in sorted(view.nodes.items()):
             is_own = number == view.own_number
             sentinel_port = own_port if is_own else cluster.sentinel_port(number)
-            host, port, _ = address_of(info, entrance)
-            place = Place(host, port, info.node_id, is_own or info.up, sentinel_port)
+            host, port, _ = address_of(info, client_endpoint)
+            instance = SentinelNode(host, port, info.node_id, is_own or info.up, sentinel_port)
             if number == leader:
-                master = place
+                master = instance
             else:
-                others.append(place)
+                others.append(instance)
         return master, others
 
     def leader_changed(self) -> None:
-        """Tell subscribers of a new master."""
+        """Publish +switch-master if the master's address has changed."""
         master, _ = self.places(self.entrance("127.0.0.1"))
         if master is None:
             return
         now = master.host, master.port
-        last, self._last = self._last, now
+        last, self._last_master = self._last_master, now
         if last is None or last == now:
             return
         message = b"%b %b %d %b %d" % (
@@ -115,43 +116,43 @@ class Sentinel:
         for session in list(self.sessions):
             session.publish(SWITCH, message)
 
-    def answer(self, argv: list[bytes], entrance: Entrance) -> Reply:
-        """Answer SENTINEL; the addresses are those for this entrance.
+    def answer(self, argv: list[bytes], client_endpoint: Entrance) -> Reply:
+        """Answer a SENTINEL command, with the addresses that suit `client_endpoint`.
 
         Raises:
             CommandError: there is no such subcommand or master.
         """
         if len(argv) < 2:
             raise WrongArity(b"sentinel")
-        what, names = argv[1].upper(), argv[2:]
-        master, others = self.places(entrance)
-        if what == b"MASTERS":
+        subcommand, names = argv[1].upper(), argv[2:]
+        master, others = self.places(client_endpoint)
+        if subcommand == b"MASTERS":
             return [] if master is None else [self._master(master, others)]
-        if what == b"MYID":
+        if subcommand == b"MYID":
             return _id_of(self.node)
-        if what == b"IS-MASTER-DOWN-BY-ADDR":
+        if subcommand == b"IS-MASTER-DOWN-BY-ADDR":
             return [int(master is None), b"*", 0]
-        if what == b"GET-MASTER-ADDR-BY-NAME" and len(names) == 1:
+        if subcommand == b"GET-MASTER-ADDR-BY-NAME" and len(names) == 1:
             if names[0] != self.name or master is None:
                 return NULL_ARRAY
             return [master.host.encode(), b"%d" % master.port]
-        if what not in (b"MASTER", b"REPLICAS", b"SLAVES", b"SENTINELS", b"CKQUORUM"):
+        if subcommand not in (b"MASTER", b"REPLICAS", b"SLAVES", b"SENTINELS", b"CKQUORUM"):
             raise CommandError(b"ERR unknown subcommand '%b'. Try SENTINEL HELP." % argv[1][:128])
         if len(names) != 1:
-            raise WrongArity(b"sentinel|" + what.lower())
+            raise WrongArity(b"sentinel|" + subcommand.lower())
         if names[0] != self.name:
             raise CommandError(_NO_MASTER)
-        if what == b"MASTER":
+        if subcommand == b"MASTER":
             if master is None:
                 raise CommandError(_NO_MASTER)
             return self._master(master, others)
-        if what in (b"REPLICAS", b"SLAVES"):
-            return [self._replica(place, master) for place in others]
+        if subcommand in (b"REPLICAS", b"SLAVES"):
+            return [self._replica(instance, master) for instance in others]
         peers = [*others, *([] if master is None else [master])]
-        peers = [place for place in peers if place.node_id != _id_of(self.node).decode()]
-        if what == b"SENTINELS":
-            return [_sentinel_fields(place) for place in peers if place.sentinel_port]
-        return self._quorum(1 + sum([place.up for place in peers]), 1 + len(peers))
+        peers = [instance for instance in peers if instance.node_id != _id_of(self.node).decode()]
+        if subcommand == b"SENTINELS":
+            return [_sentinel_fields(instance) for instance in peers if instance.sentinel_port]
+        return self._quorum(1 + sum([instance.up for instance in peers]), 1 + len(peers))
 
     @staticmethod
     def _quorum(up: int, nodes: int) -> Reply:
@@ -162,9 +163,9 @@ class Sentinel:
             b"and authorize a failover" % up
         )
 
-    def _master(self, master: Place, others: list[Place]) -> Reply:
+    def _master(self, master: SentinelNode, others: list[SentinelNode]) -> Reply:
         nodes = 1 + len(others)
-        sentinels = [place for place in (master, *others) if place.sentinel_port]
+        sentinels = [instance for instance in (master, *others) if instance.sentinel_port]
         return _fields(master, self.name.decode(), "master") | {
             b"config-epoch": b"%d" % self._term(),
             b"num-slaves": b"%d" % len(others),
@@ -178,10 +179,10 @@ class Sentinel:
         cluster = self.node.cluster
         return 0 if cluster is None else cluster.view.terms[0]
 
-    def _replica(self, place: Place, master: Place | None) -> Reply:
-        return _fields(place, f"{place.host}:{place.port}", "slave") | {
+    def _replica(self, instance: SentinelNode, master: SentinelNode | None) -> Reply:
+        return _fields(instance, f"{instance.host}:{instance.port}", "slave") | {
             b"master-link-down-time": b"0",
-            b"master-link-status": b"ok" if place.up and master is not None else b"err",
+            b"master-link-status": b"ok" if instance.up and master is not None else b"err",
             b"master-host": b"?" if master is None else master.host.encode(),
             b"master-port": b"0" if master is None else b"%d" % master.port,
             b"slave-priority": b"100",
@@ -191,21 +192,21 @@ class Sentinel:
 
 
 class SentinelSession:
-    """One client of `sentinel-port`; an asyncio protocol by its methods."""
+    """One client connection on `sentinel-port`; implements the asyncio protocol interface."""
 
     def __init__(self, sentinel: Sentinel) -> None:
         self._sentinel = sentinel
         self._parser = RequestParser(REQUEST_BYTES_MAX)
         self._transport: Any = None
         self._resp = 2
-        self._entrance = Entrance("")
+        self._client_endpoint = Entrance("")
         self._channels: set[bytes] = set()
         self._patterns: dict[bytes, Matcher] = {}
 
     def connection_made(self, transport: Any) -> None:
-        """Take the client, unless protected mode keeps it out."""
+        """Accept the client, unless protected mode refuses it."""
         self._transport = transport
-        self._entrance = self._sentinel.entrance(own_end(transport)[0])
+        self._client_endpoint = self._sentinel.entrance(own_end(transport)[0])
         if self._sentinel.node.keeps_out(is_from_this_machine(other_end(transport)[0])):
             transport.write(encode(CommandError(PROTECTED_TEXT), 2))
             transport.close()
@@ -213,34 +214,34 @@ class SentinelSession:
         self._sentinel.sessions.add(self)
 
     def data_received(self, data: bytes) -> None:
-        """Answer each command."""
+        """Parse and answer the received commands."""
         for argvs, _ in self._parser.feed(data):
             for argv in argvs:
                 try:
                     reply = self._answer(argv)
                 except CommandError as error:
                     reply = error
-                for one in reply if isinstance(reply, _All) else [reply]:
+                for one in reply if isinstance(reply, _Replies) else [reply]:
                     self._write(encode(one, self._resp))
         if self._parser.error is not None:
             self._write(encode(self._parser.error, self._resp))
             self._transport.close()
 
     def eof_received(self) -> None:
-        """The client has finished: so has this side."""
+        """Let the transport close when the client stops sending."""
 
     def pause_writing(self) -> None:
-        """The kernel takes no more; `_write` looks at how much waits."""
+        """Do nothing: `_write` checks the size of the output buffer itself."""
 
     def resume_writing(self) -> None:
-        """The client reads again."""
+        """Do nothing; see `pause_writing`."""
 
     def connection_lost(self, error: Exception | None) -> None:
-        """The client is gone."""
+        """Unregister the session."""
         self._sentinel.sessions.discard(self)
 
     def close_if_subscribed(self) -> None:
-        """Close the connection if the client waits for messages."""
+        """Close the connection if the client has any subscription."""
         if self._channels or self._patterns:
             self._transport.close()
 
@@ -263,7 +264,7 @@ class SentinelSession:
     def _answer(self, argv: list[bytes]) -> Reply:
         name = argv[0].upper()
         if name == b"SENTINEL":
-            return self._sentinel.answer(argv, self._entrance)
+            return self._sentinel.answer(argv, self._client_endpoint)
         if name == b"PING":
             return argv[1] if len(argv) > 1 else "PONG"
         if name in (b"SUBSCRIBE", b"PSUBSCRIBE", b"UNSUBSCRIBE", b"PUNSUBSCRIBE"):
@@ -279,7 +280,7 @@ class SentinelSession:
         if name == b"QUIT":
             self._transport.write(encode(OK, self._resp))
             self._transport.close()
-            return _All()
+            return _Replies()
         raise unknown_command(argv)
 
     def _hello(self, argv: list[bytes]) -> Reply:
@@ -297,14 +298,14 @@ class SentinelSession:
         }
 
     def _subscribe(self, name: bytes, channels: list[bytes]) -> Reply:
-        ends, by_pattern = b"UNSUB" in name, name[:1] == b"P"
+        unsubscribes, by_pattern = b"UNSUB" in name, name[:1] == b"P"
         known: Any = self._patterns if by_pattern else self._channels
-        if not (ends or channels):
+        if not (unsubscribes or channels):
             raise WrongArity(name.lower())
-        replies = _All()
+        replies = _Replies()
         wanted: list[bytes | None] = [*(channels or known)]
         for channel in wanted or [None]:
-            if channel is not None and ends:
+            if channel is not None and unsubscribes:
                 if by_pattern:
                     self._patterns.pop(channel, None)
                 else:
@@ -318,7 +319,7 @@ class SentinelSession:
         return replies
 
     def _info(self) -> str:
-        master, others = self._sentinel.places(self._entrance)
+        master, others = self._sentinel.places(self._client_endpoint)
         address = ":0" if master is None else f"{master.host}:{master.port}"
         status = "ok" if master is not None else "odown"
         lines = [
@@ -336,21 +337,21 @@ class SentinelSession:
         return "\r\n".join(lines)
 
 
-class _All(list[Reply]):
-    """Several replies, or none, to one command."""
+class _Replies(list[Reply]):
+    """Any number of separate replies to one command."""
 
 
 def _id_of(node: Node) -> bytes:
     return (node.run_id if node.cluster is None else node.cluster.view.own.node_id).encode()
 
 
-def _fields(place: Place, name: str, role: str) -> dict[bytes, bytes]:
-    flags = role if place.up else f"{role},s_down,disconnected"
+def _fields(instance: SentinelNode, name: str, role: str) -> dict[bytes, bytes]:
+    flags = role if instance.up else f"{role},s_down,disconnected"
     return {
         b"name": name.encode(),
-        b"ip": place.host.encode(),
-        b"port": b"%d" % place.port,
-        b"runid": place.node_id.encode(),
+        b"ip": instance.host.encode(),
+        b"port": b"%d" % instance.port,
+        b"runid": instance.node_id.encode(),
         b"flags": flags.encode(),
         b"link-pending-commands": b"0",
         b"link-refcount": b"1",
@@ -364,12 +365,12 @@ def _fields(place: Place, name: str, role: str) -> dict[bytes, bytes]:
     }
 
 
-def _sentinel_fields(place: Place) -> dict[bytes, bytes]:
-    fields = _fields(place, place.node_id, "sentinel")
+def _sentinel_fields(instance: SentinelNode) -> dict[bytes, bytes]:
+    fields = _fields(instance, instance.node_id, "sentinel")
     for field in (b"info-refresh", b"role-reported", b"role-reported-time"):
         del fields[field]
     return fields | {
-        b"port": b"%d" % place.sentinel_port,
+        b"port": b"%d" % instance.sentinel_port,
         b"last-hello-message": b"0",
         b"voted-leader": b"?",
         b"voted-leader-epoch": b"0",

@@ -1,6 +1,7 @@
-"""Tells the other nodes how many subscribers there are here, and notes what they tell.
+"""Replicated mode: gossips pub/sub subscriber counts between nodes.
 
-Messages to a node are numbered. Who has missed one, or has just started, asks for everything anew.
+Messages to each peer carry sequence numbers. A node that has missed one, or has just started,
+requests the full state.
 """
 
 from collections.abc import Callable, Iterator
@@ -10,89 +11,93 @@ from respkv.node.pubsub.broker import KINDS, Kind, PubSub
 from respkv.node.pubsub.remote_subscribers import Elsewhere
 from respkv.wire.run import Argv
 
-PART_BYTES: Final = 32 << 10  # of names in one message
+PART_BYTES: Final = 32 << 10  # approximate size limit of one message
 
 
 class SubscriberNews:
-    """`tell(node, number, is_anew, words)` sends; `words` are kinds, names and counts."""
+    """Sends changes of the local subscriber counts to peers, and records the peers' counts.
+
+    `send(node, sequence, is_reset, fields)` transmits one message. `fields` holds triples of kind,
+    name and count. With `is_reset`, the receiver first discards the sender's earlier counts.
+    """
 
     def __init__(
         self,
         pubsub: PubSub,
         nodes: Callable[[], list[int]],
         call_soon: Callable[[Callable[[], None]], object],
-        tell: Callable[[int, int, bool, Argv], None],
+        send: Callable[[int, int, bool, Argv], None],
         starts: int,
     ) -> None:
-        """`nodes` returns the other nodes that are reached."""
+        """`nodes` returns the reachable peers."""
         self._pubsub = pubsub
-        self._elsewhere: Elsewhere = pubsub.elsewhere
+        self._remote: Elsewhere = pubsub.elsewhere
         self._nodes = nodes
         self._call_soon = call_soon
-        self._tell = tell
-        self._first = starts << 32  # larger than any number before this start
-        self._told: dict[int, int] = {}  # by node, the number of the last message to it
-        self._heard: dict[int, int] = {}  # and of the last one from it
+        self._transmit = send
+        self._first = starts << 32  # above every sequence number of earlier runs
+        self._sent: dict[int, int] = {}  # by node: the last sequence number sent
+        self._received: dict[int, int] = {}  # by node: the last sequence number received
         self._changed: dict[tuple[Kind, bytes], None] = {}
         pubsub.changed = self._note_change
 
     def number_for(self, node: int) -> int:
-        """Return the number of the last message to a node."""
-        return self._told.get(node, self._first)
+        """Return the sequence number of the last message sent to a node."""
+        return self._sent.get(node, self._first)
 
-    def has_all(self, node: int, number: int) -> bool:
-        """Return whether this node knows all that another one has told up to this number."""
-        return self._heard.get(node) == number
+    def has_all(self, node: int, sequence: int) -> bool:
+        """Return whether all of a peer's messages up to `sequence` were received."""
+        return self._received.get(node) == sequence
 
-    def take(self, node: int, number: int, is_anew: bool, words: Argv) -> None:
-        """Note what another node tells, unless something before it is missing."""
-        if is_anew:
-            self._elsewhere.forget(node)
-        elif self._heard.get(node) != number - 1:
-            self._heard.pop(node, None)
+    def take(self, node: int, sequence: int, is_reset: bool, fields: Argv) -> None:
+        """Record a peer's subscriber counts, unless there is a gap in the sequence."""
+        if is_reset:
+            self._remote.forget(node)
+        elif self._received.get(node) != sequence - 1:
+            self._received.pop(node, None)
             return
-        self._heard[node] = number
-        for at in range(0, len(words), 3):
-            self._elsewhere.note(node, words[at], words[at + 1], int(words[at + 2]))
+        self._received[node] = sequence
+        for at in range(0, len(fields), 3):
+            self._remote.note(node, fields[at], fields[at + 1], int(fields[at + 2]))
 
     def forget(self, node: int) -> None:
-        """A node is not reached any more."""
-        if self._heard.pop(node, None) is not None:
-            self._elsewhere.forget(node)
+        """Discard the counts of a peer that has become unreachable."""
+        if self._received.pop(node, None) is not None:
+            self._remote.forget(node)
 
     def tell_all(self, node: int) -> None:
-        """Tell a node everything."""
+        """Send a peer the full state."""
         subscribers = self._pubsub.subscribers
         names = [(kind, name) for kind in KINDS for name in subscribers[kind]]
-        is_anew = True
-        for words in self._parts(names) if names else [[]]:
-            self._send(node, is_anew, words)
-            is_anew = False
+        is_reset = True
+        for fields in self._parts(names) if names else [[]]:
+            self._send(node, is_reset, fields)
+            is_reset = False
 
     def _note_change(self, kind: Kind, name: bytes) -> None:
         if not self._changed:
-            self._call_soon(self._tell_changes)
+            self._call_soon(self._send_changes)
         self._changed[kind, name] = None
 
-    def _tell_changes(self) -> None:
+    def _send_changes(self) -> None:
         changed, self._changed = self._changed, {}
-        for words in self._parts(list(changed)):
+        for fields in self._parts(list(changed)):
             for node in self._nodes():
-                self._send(node, False, words)
+                self._send(node, False, fields)
 
-    def _send(self, node: int, is_anew: bool, words: Argv) -> None:
-        self._told[node] = self.number_for(node) + 1
-        self._tell(node, self._told[node], is_anew, words)
+    def _send(self, node: int, is_reset: bool, fields: Argv) -> None:
+        self._sent[node] = self.number_for(node) + 1
+        self._transmit(node, self._sent[node], is_reset, fields)
 
     def _parts(self, names: list[tuple[Kind, bytes]]) -> Iterator[Argv]:
-        words: Argv = []
+        fields: Argv = []
         size = 0
         for kind, name in names:
             count = len(self._pubsub.subscribers[kind].get(name, ()))
-            words += (kind.letter, name, b"%d" % count)
+            fields += (kind.letter, name, b"%d" % count)
             size += len(name) + 30
             if size > PART_BYTES:
-                yield words
-                words, size = [], 0
-        if words:
-            yield words
+                yield fields
+                fields, size = [], 0
+        if fields:
+            yield fields

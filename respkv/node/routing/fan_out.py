@@ -1,4 +1,4 @@
-"""Runs a command for all keys on many partitions, and makes one reply of theirs."""
+"""Fan-out: runs a keyspace-wide command on many partitions and merges their replies."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -20,33 +20,33 @@ CHANGES_LIBRARIES: Final = frozenset(
 )
 SHOWS_LIBRARIES: Final = frozenset((b"FUNCTION|DUMP", b"FUNCTION|LIST"))
 
-# Makes one reply of (partition, reply) pairs, which are in the order of asking.
+# Merges (partition, reply) pairs, given in request order, into one reply.
 Combine = Callable[[list[tuple[int, Reply]]], Reply]
 
 
-class Part(Client):
-    """The client that one partition's replica answers."""
+class PartitionCall(Client):
+    """The internal client that receives one partition's reply."""
 
-    def __init__(self, gathering: "Gathering", partition: int) -> None:
+    def __init__(self, fan_out: "Gathering", partition: int) -> None:
         super().__init__()
-        self.gathering = gathering
+        self.fan_out = fan_out
         self.partition = partition
 
     def reply(self, reply: Reply) -> None:
-        """Take the partition's reply."""
-        self.gathering.take(self.partition, reply)
+        """Pass the partition's reply to the fan-out."""
+        self.fan_out.handle_reply(self.partition, reply)
 
     def send_replies(self) -> None:
-        """There is no connection to send them to."""
+        """Do nothing: there is no connection."""
 
     def close_unknown(self) -> None:
-        """Whether the partition ran the command is unknown; for a read that does not matter."""
-        self.gathering.has_unknown = True
-        self.gathering.take(self.partition, LeadersChanged())
+        """Record that the outcome on this partition is unknown, which matters only for writes."""
+        self.fan_out.has_unknown = True
+        self.fan_out.handle_reply(self.partition, LeadersChanged())
 
 
 class Gathering:
-    """One command under way on the `wanted` partitions, whoever leads them."""
+    """One command in flight on the `wanted` partitions, whichever nodes lead them."""
 
     def __init__(
         self,
@@ -58,7 +58,7 @@ class Gathering:
         combine: Combine,
         done: Callable[[Reply], None],
     ) -> None:
-        self.has_unknown = False  # a partition may or may not have run a command that writes
+        self.has_unknown = False  # a partition may or may not have run the command
         self._replicas = replicas
         self._calls = calls
         self._command = command
@@ -66,33 +66,33 @@ class Gathering:
         self._combine = combine
         self._done = done
         self._replies: dict[int, Reply] = {}
-        self.parts: dict[int, Part] = {}
+        self.parts: dict[int, PartitionCall] = {}
         self._wanted = wanted
 
-    def start(self, partitions: int, chance: Chance) -> None:
-        """Submit to all; SCAN goes through one partition at a time, named by its cursor."""
+    def start(self, partitions: int, rng: Chance) -> None:
+        """Submit the command; SCAN visits one partition at a time, selected by its cursor."""
         name = self._command.name
         if name == b"SCAN":
             self._scan(partitions)
             return
         if name in CHANGES_LIBRARIES:
             self._wanted = [0]
-            part = self.parts[0] = Part(self, 0)
+            part = self.parts[0] = PartitionCall(self, 0)
             self._calls.change_libraries(self._argv, part)
             return
-        if name in SHOWS_LIBRARIES:  # each partition has them all
+        if name in SHOWS_LIBRARIES:  # every partition has all libraries
             leading = [number for number, replica in self._replicas.items() if replica.leads]
             followers = list(self._replicas) if self._calls.may_ask else []
             self._wanted = (leading or followers)[:1]
         if name == b"RANDOMKEY":
-            self._wanted = sorted(self._wanted, key=lambda _: chance.below(1 << 30))
+            self._wanted = sorted(self._wanted, key=lambda _: rng.below(1 << 30))
         if not self._wanted:
             self._done(self._combine([]))
         for partition in list(self._wanted):
             self._submit(partition, self._argv)
 
     def _submit(self, partition: int, argv: Argv) -> None:
-        part = self.parts[partition] = Part(self, partition)
+        part = self.parts[partition] = PartitionCall(self, partition)
         replica = self._replicas.get(partition)
         if replica is not None and replica.leads:
             if self._command.flags & WRITE:
@@ -105,8 +105,8 @@ class Gathering:
         elif replica is not None:
             self._calls.read(replica, self._command, argv, part)
 
-    def take(self, partition: int, reply: Reply) -> None:
-        """Take a partition's reply; if its leader has changed, the client has to ask again."""
+    def handle_reply(self, partition: int, reply: Reply) -> None:
+        """Record a partition's reply; a leader change becomes an error for the client to retry."""
         if partition in self._replies:
             return
         if isinstance(reply, CommandError) and reply.text.startswith((b"MOVED ", b"CLUSTERDOWN ")):
@@ -116,24 +116,25 @@ class Gathering:
             self._done(self._combine([(number, self._replies[number]) for number in self._wanted]))
 
     def _scan(self, partitions: int) -> None:
-        """A cursor is (cursor in the partition) * partitions + partition; 0 begins the first.
+        """Run one SCAN call on the partition that the cursor selects.
 
+        A cursor is (cursor within the partition) * partitions + partition, so 0 starts the first.
         A partition whose scan began on this node is scanned to its end here, even if another node
-        answers for it by now.
+        is responsible for it by now.
         """
         try:
             cursor = parse_cursor(self._argv[1])
         except CommandError as error:
             self._done(error)
             return
-        begins_with = cursor % partitions
-        inside = cursor // partitions
-        rest = [number for number in self._wanted if number >= begins_with]
-        if not rest or rest[0] != begins_with:
-            if inside and begins_with in self._replicas:
-                rest.insert(0, begins_with)
+        first_partition = cursor % partitions
+        inner_cursor = cursor // partitions
+        rest = [number for number in self._wanted if number >= first_partition]
+        if not rest or rest[0] != first_partition:
+            if inner_cursor and first_partition in self._replicas:
+                rest.insert(0, first_partition)
             else:
-                inside = 0
+                inner_cursor = 0
         if not rest:
             self._done([b"0", []])
             return
@@ -143,21 +144,21 @@ class Gathering:
         def combine(replies: list[tuple[int, Reply]]) -> Reply:
             reply = replies[0][1]
             if isinstance(reply, SteppedReply):
-                return SteppedReply(in_steps(reply.steps), reply.held, reply.looks_up)
+                return SteppedReply(incrementally(reply.steps), reply.held, reply.looks_up)
             return cursor_of_node(reply)
 
-        def in_steps(steps: Steps[Reply]) -> Steps[Reply]:
+        def incrementally(steps: Steps[Reply]) -> Steps[Reply]:
             return cursor_of_node((yield from steps))
 
         def cursor_of_node(reply: Any) -> Reply:
             if not isinstance(reply, (list, tuple)):
                 return reply
-            then = int(reply[0])
-            following = then * partitions + partition if then else (rest[1:] or [0])[0]
+            next_inner = int(reply[0])
+            following = next_inner * partitions + partition if next_inner else (rest[1:] or [0])[0]
             return [b"%d" % following, reply[1]]
 
         self._combine = combine
-        self._submit(partition, [self._argv[0], b"%d" % inside, *self._argv[2:]])
+        self._submit(partition, [self._argv[0], b"%d" % inner_cursor, *self._argv[2:]])
 
 
 def _first_error(replies: list[tuple[int, Reply]]) -> CommandError | None:
@@ -193,12 +194,12 @@ def _any(replies: list[tuple[int, Reply]]) -> Reply:
     if error is not None:
         return error
     found = [reply for _, reply in replies if reply is not None]
-    return found[0] if found else None  # they were asked in a random order
+    return found[0] if found else None  # the partitions were queried in random order
 
 
 COMBINED: Final[dict[bytes, Combine]] = {
     b"DBSIZE": _sum,
-    b"KEYS": all_or_error,  # see `Listing`
+    b"KEYS": all_or_error,  # see `KeysReplyBuilder`
     b"FLUSHALL": _ok,
     b"FLUSHDB": _ok,
     **dict.fromkeys(CHANGES_LIBRARIES | SHOWS_LIBRARIES, _first),

@@ -1,4 +1,4 @@
-"""What belongs to no partition in cluster mode: scripts without keys, and the keyspace they see."""
+"""Cluster mode: runs scripts without keys, which belong to no partition, on an empty keyspace."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -18,11 +18,11 @@ from respkv.steps import Steps
 from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 
-_WRITTEN_MAX: Final = 1 << 20  # nothing of it is kept: there are no keys to write to
+_WRITTEN_MAX: Final = 1 << 20  # effects are discarded: there are no keys to write to
 
 
 class KeylessScripts:
-    """The scripts without keys that run on this node."""
+    """Runs this node's keyless scripts, and resumes those that were preempted."""
 
     def __init__(
         self,
@@ -30,7 +30,7 @@ class KeylessScripts:
         runtime: Runtime,
         cluster_time: ClusterTime,
         limits: Limits,
-        usage: Usage,
+        command_stats: Usage,
         answer: Callable[[Session, Reply], None],
         libraries: Callable[[], Libraries],
         users: Callable[[], dict[bytes, bytes]],
@@ -39,18 +39,18 @@ class KeylessScripts:
         self._runtime = runtime
         self._cluster_time = cluster_time
         self._limits = limits
-        self._usage = usage
+        self._command_stats = command_stats
         self._answer = answer
         self._libraries = libraries
         self._users = users
         self.running: list[Run[Reply]] = []
 
     def keyspace(self) -> Keyspace:
-        """Return what a command without keys runs on."""
+        """Return a temporary empty keyspace for a command without keys."""
         keyspace = Keyspace(1)
         keyspace.leader_ms = keyspace.now_ms = self._cluster_time.now_ms()
         keyspace.limits = self._limits
-        keyspace.usage = self._usage
+        keyspace.usage = self._command_stats
         keyspace.libraries = self._libraries()
         keyspace.users.rules = self._users()
         keyspace.publish = self._runtime.audience.publish
@@ -63,9 +63,9 @@ class KeylessScripts:
         argv: Argv,
         following: list[Argv],
     ) -> bool:
-        """Run a script, or a transaction with scripts; return False if its client now waits for it.
+        """Run a script, or a transaction with scripts; return False if it has not finished yet.
 
-        Then the commands `following` wait as well.
+        In that case the client is suspended, and the commands in `following` wait too.
         """
         runtime = self._runtime
         keyspace = self.keyspace()
@@ -78,7 +78,7 @@ class KeylessScripts:
         self.running.append(run)
         client.wait_with(following)
 
-        def going_on() -> Steps[None]:
+        def run_to_completion() -> Steps[None]:
             while True:
                 yield 0
                 began_ms[0] = runtime.monotonic_ms()
@@ -88,7 +88,7 @@ class KeylessScripts:
                     self._loop.call_soon(client.go_on)
                     return
 
-        runtime.run_steps(going_on())
+        runtime.run_steps(run_to_completion())
         return False
 
 

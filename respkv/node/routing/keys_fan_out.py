@@ -1,7 +1,7 @@
-"""KEYS over all partitions that a node leads, in slices: a million keys keep no other client waiting.
+"""KEYS over many partitions, run incrementally so that a million keys do not stall other clients.
 
-Each partition's keys are copied at one moment, which is quick; matching and encoding them is not,
-so the node serves others after every few thousand.
+Each partition's keys are copied atomically, which is fast. Matching and encoding them is slow, so
+the node yields to other clients after every few thousand keys.
 """
 
 from collections.abc import Callable
@@ -18,8 +18,8 @@ KEYS_PER_SLICE: Final = 2_000  # about 1 ms
 
 
 def copy_keys(keyspace: Keyspace, argv: Argv) -> Reply:
-    """Run in place of KEYS; see `Keyspace.copy_keys`."""
-    matcher(argv[1])  # its errors belong here
+    """The handler that replaces KEYS on each partition; see `Keyspace.copy_keys`."""
+    matcher(argv[1])  # raises for an invalid pattern
     return keyspace.copy_keys()
 
 
@@ -32,7 +32,7 @@ def all_or_error(replies: list[tuple[int, Reply]]) -> Reply:
 
 
 class Listing:
-    """One KEYS under way; `done` gets its encoded reply."""
+    """Filters and encodes the keys of one KEYS call in slices; `done` gets the encoded reply."""
 
     def __init__(
         self,
@@ -51,16 +51,16 @@ class Listing:
         self._encoded: list[bytes] = []
         self._found = 0
 
-    def start(self, copies: list[tuple[int, list[bytes]]]) -> None:
-        """Go through what `copy_keys` has returned for each partition."""
-        for partition, keys in copies:
+    def start(self, key_lists: list[tuple[int, list[bytes]]]) -> None:
+        """Start on the key lists that `copy_keys` returned, one per partition."""
+        for partition, keys in key_lists:
             keyspace = self._replicas[partition].keyspace
             for start in range(0, len(keys), KEYS_PER_SLICE):
                 self._slices.append((keyspace, keys[start : start + KEYS_PER_SLICE]))
         self._slices.reverse()
-        self._go_on()
+        self._process_slice()
 
-    def _go_on(self) -> None:
+    def _process_slice(self) -> None:
         if not self._is_wanted():
             return
         if self._slices:
@@ -72,6 +72,6 @@ class Listing:
             self._encoded.append(b"".join([bulk(key) for key in found]))
             self._found += len(found)
         if self._slices:
-            self._call_soon(self._go_on)
+            self._call_soon(self._process_slice)
         else:
             self._done(b"".join([b"*%d\r\n" % self._found, *self._encoded]))

@@ -1,7 +1,8 @@
-"""Calls to leaders on other nodes, for commands on all keys.
+"""RPCs to remote partition leaders, for keyspace-wide commands.
 
-No data is sent. A write runs at the leader. A read runs here, on this node's copy, once the copy
-holds all that the leader had committed when it was asked (thesis, section 6.4).
+Replies carry no data. A write runs on the leader. A read uses ReadIndex: it runs on the local
+replica, once that has applied all that the leader had committed when it received the request (Raft
+thesis, section 6.4).
 """
 
 from collections.abc import Callable
@@ -19,31 +20,32 @@ from respkv.wire.reply import OK, Reply
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, encode_command
 
+LEADER_RPC_SEMANTICS: Final = 4  # the first semantics in which nodes support these RPCs
 CHANGE: Final = b"CHANGE-EVERYWHERE"
-ANSWER_MS_MAX: Final = 5_000  # until a leader has answered, and the copy here has caught up
+TIMEOUT_MS: Final = 5_000  # for the leader to reply and the local replica to catch up
 
 
-class Asked:
-    """A question that its leader has not answered, or a read that waits for this node's copy."""
+class PendingCall:
+    """An RPC that awaits the leader's reply, or a read that waits for the local replica."""
 
     def __init__(
         self,
         partition: int,
         leader: int,
-        until_ms: int,
+        deadline_ms: int,
         client: Client,
         read: Callable[[], None] | None,
     ) -> None:
         self.partition = partition
         self.leader = leader
-        self.until_ms = until_ms
+        self.deadline_ms = deadline_ms
         self.client = client
-        self.read = read  # None: it is a write
-        self.index = 0  # what the copy here has to hold, once the leader has said so
+        self.read = read  # None for a write
+        self.index = 0  # the read index, once the leader has replied
 
 
 class LeaderCalls:
-    """The leader calls of one node. Messages may be lost, come late or twice."""
+    """Both ends of a node's leader RPCs. Messages may be lost, delayed or duplicated."""
 
     def __init__(
         self,
@@ -57,40 +59,41 @@ class LeaderCalls:
         self._replicas = replicas
         self._send = send
         self._clock = clock
-        self._number = starts << 32  # larger than any number before this start
-        self._unanswered: dict[int, Asked] = {}
-        self._behind: list[Asked] = []
-        self._ran: dict[tuple[int, int], int] = {}  # by asker and partition, their last write
-        # Changes for all partitions: by clients here, and by those of other nodes.
+        self._number = starts << 32  # above every request number of earlier runs
+        self._unanswered: dict[int, PendingCall] = {}
+        self._behind: list[PendingCall] = []
+        # By sender and partition: the last write's number.
+        self._last_write: dict[tuple[int, int], int] = {}
+        # Cluster-wide changes: two hooks for local clients, and one for requests from peers.
         self.change_libraries: Callable[[Argv, Client], None] = lambda *_: None
         self.change_users: Callable[[Argv, Client], None] = lambda *_: None
         self.take_change: Callable[[Argv, bool, Client], None] = lambda *_: None
 
-    # --- asking ------------------------------------------------------------------------------
+    # --- calling -----------------------------------------------------------------------------
 
     @property
     def may_ask(self) -> bool:
-        """Whether other nodes know such calls."""
-        return self._view.semantics >= 4
+        """Whether all peers support leader RPCs."""
+        return self._view.semantics >= LEADER_RPC_SEMANTICS
 
     def write(self, partition: int, argv: Argv, client: Client) -> None:
         """Have the leader run a command; the client gets OK, an error, or `close_unknown`."""
-        self._ask(partition, encode_command(argv), client, None)
+        self._call(partition, encode_command(argv), client, None)
 
-    def change(self, partition: int, argv: Argv, again: bool, client: Client) -> None:
-        """Have the leader make a change everywhere; see `spreading.py`."""
-        self.write(partition, [CHANGE, b"%d" % again, *argv], client)
+    def change(self, partition: int, argv: Argv, is_repeat: bool, client: Client) -> None:
+        """Have the leader make a cluster-wide change; see `propagation.py`."""
+        self.write(partition, [CHANGE, b"%d" % is_repeat, *argv], client)
 
     def read(self, replica: Replica, command: Command, argv: Argv, client: Client) -> None:
-        """Run a command on a follower here; the client gets what a leader would answer now."""
+        """Run a linearizable read on a local follower, using ReadIndex."""
 
         def read() -> None:
             replica.submit_stale_read(client, command.handler, [argv])
 
-        self._ask(replica.partition, b"", client, read)
+        self._call(replica.partition, b"", client, read)
 
     def read_any(self, command: Command, argv: Argv, client: Client) -> None:
-        """Run a command on a copy here that has all that was committed before, whichever it is."""
+        """Run a linearizable read on any local replica, preferably a leader."""
         for replica in self._replicas.values():
             if replica.serving:
                 replica.begin_input()
@@ -102,8 +105,8 @@ class LeaderCalls:
                 return
         client.reply(LeadersChanged())
 
-    def _ask(
-        self, partition: int, text: bytes, client: Client, read: Callable[[], None] | None
+    def _call(
+        self, partition: int, payload: bytes, client: Client, read: Callable[[], None] | None
     ) -> None:
         view = self._view
         leader = view.live_leader(partition)
@@ -111,101 +114,101 @@ class LeaderCalls:
             client.reply(LeadersChanged())
             return
         self._number += 1
-        until_ms = self._clock.monotonic_ms() + ANSWER_MS_MAX
-        self._unanswered[self._number] = Asked(partition, leader, until_ms, client, read)
-        self._send(partition, LeaderCall(ASKED, view.own_number, leader, self._number, 0, text))
+        deadline_ms = self._clock.monotonic_ms() + TIMEOUT_MS
+        self._unanswered[self._number] = PendingCall(partition, leader, deadline_ms, client, read)
+        self._send(partition, LeaderCall(ASKED, view.own_number, leader, self._number, 0, payload))
 
     def look(self) -> None:
-        """Run the reads whose copy here has caught up; called once a turn."""
+        """Run the reads whose replica has reached the read index; called once per turn."""
         if self._behind:
             behind, self._behind = self._behind, []
-            for asked in behind:
-                self._read_or_wait(asked)
+            for pending in behind:
+                self._read_or_wait(pending)
 
-    def _read_or_wait(self, asked: Asked) -> None:
-        replica = self._replicas.get(asked.partition)
-        if replica is None:  # the copy has left this node meanwhile
-            asked.client.reply(LeadersChanged())
-        elif asked.read is not None and replica.applied_index >= asked.index:
-            asked.read()
+    def _read_or_wait(self, pending: PendingCall) -> None:
+        replica = self._replicas.get(pending.partition)
+        if replica is None:  # the replica has moved off this node meanwhile
+            pending.client.reply(LeadersChanged())
+        elif pending.read is not None and replica.applied_index >= pending.index:
+            pending.read()
         else:
-            self._behind.append(asked)
+            self._behind.append(pending)
 
     def tick(self) -> None:
-        """Give up calls that are late or whose node is unreachable, and reads of a former leader.
+        """Fail RPCs that timed out or whose peer is unreachable, and reads sent to a former leader.
 
-        A read can be repeated. Of a write, a former leader may still report the outcome.
+        A read is safe to retry. For a write, a former leader may still report the outcome.
         """
         now_ms = self._clock.monotonic_ms()
         view = self._view
-        for number, asked in list(self._unanswered.items()):
-            is_lost = view.live_leader(asked.partition) != asked.leader
-            node = view.nodes.get(asked.leader)
-            is_hopeless = asked.until_ms <= now_ms or node is None or not node.up
-            if is_hopeless or (is_lost and asked.read is not None):
+        for number, pending in list(self._unanswered.items()):
+            is_lost = view.live_leader(pending.partition) != pending.leader
+            node = view.nodes.get(pending.leader)
+            is_hopeless = pending.deadline_ms <= now_ms or node is None or not node.up
+            if is_hopeless or (is_lost and pending.read is not None):
                 del self._unanswered[number]
-                if asked.read is None:
-                    asked.client.close_unknown()
+                if pending.read is None:
+                    pending.client.close_unknown()
                 else:
-                    asked.client.reply(LeadersChanged())
-        late = [asked for asked in self._behind if asked.until_ms <= now_ms]
-        self._behind = [asked for asked in self._behind if asked.until_ms > now_ms]
-        for asked in late:
-            asked.client.reply(LeadersChanged())
+                    pending.client.reply(LeadersChanged())
+        late = [pending for pending in self._behind if pending.deadline_ms <= now_ms]
+        self._behind = [pending for pending in self._behind if pending.deadline_ms > now_ms]
+        for pending in late:
+            pending.client.reply(LeadersChanged())
 
-    # --- both ends ---------------------------------------------------------------------------
+    # --- receiving ---------------------------------------------------------------------------
 
     def take(self, partition: int, call: LeaderCall) -> None:
-        """Take a question to this node, or an answer."""
+        """Handle an incoming request or reply."""
         if call.kind == ASKED:
-            self._take_question(partition, call)
+            self._handle_request(partition, call)
             return
-        asked = self._unanswered.pop(call.number, None)
-        if asked is None:
+        pending = self._unanswered.pop(call.number, None)
+        if pending is None:
             return
         if call.kind == OUTCOME_UNKNOWN:
-            asked.client.close_unknown()
-        elif call.text or asked.read is None:
-            asked.client.reply(CommandError(call.text) if call.text else OK)
+            pending.client.close_unknown()
+        elif call.text or pending.read is None:
+            pending.client.reply(CommandError(call.text) if call.text else OK)
         else:
-            asked.index = call.index
-            self._read_or_wait(asked)
+            pending.index = call.index
+            self._read_or_wait(pending)
 
-    def _take_question(self, partition: int, question: LeaderCall) -> None:
+    def _handle_request(self, partition: int, request: LeaderCall) -> None:
         replica = self._replicas.get(partition)
         if replica is None or not replica.leads:
-            self._answer(partition, question, ANSWERED, LeadersChanged.default_text)
+            self._answer(partition, request, ANSWERED, LeadersChanged.default_text)
             return
 
         def answered(reply: Reply) -> None:
             error = reply.text if isinstance(reply, CommandError) else b""
-            self._answer(partition, question, ANSWERED, error, replica.applied_index)
+            self._answer(partition, request, ANSWERED, error, replica.applied_index)
 
         def lost() -> None:
-            self._answer(partition, question, OUTCOME_UNKNOWN)
+            self._answer(partition, request, OUTCOME_UNKNOWN)
 
-        asker = Asker(0, answered, lost)
-        if not question.text:
-            # What it returns does not matter: once it runs, enough is applied.
-            replica.submit_watch(asker, [], [b""])
+        client = Asker(0, answered, lost)
+        if not request.text:
+            # A ReadIndex request: once this empty read is served, the applied index is high enough.
+            replica.submit_watch(client, [], [b""])
             return
-        place = question.sender, partition
-        if question.number <= self._ran.get(place, 0):
-            return  # it has come twice
-        self._ran[place] = question.number
-        ((argvs, raw),) = RequestParser().feed(question.text)
+        key = request.sender, partition
+        if request.number <= self._last_write.get(key, 0):
+            return  # a duplicate
+        self._last_write[key] = request.number
+        ((argvs, raw),) = RequestParser().feed(request.text)
         if argvs[0][0] == CHANGE:
-            self.take_change(argvs[0][2:], argvs[0][1] == b"1", asker)
+            self.take_change(argvs[0][2:], argvs[0][1] == b"1", client)
         else:
-            replica.submit_write(asker, resolve_logged(argvs[0]), argvs, raw)
+            replica.submit_write(client, resolve_logged(argvs[0]), argvs, raw)
 
     def _answer(
         self,
         partition: int,
-        question: LeaderCall,
+        request: LeaderCall,
         kind: int,
         error: bytes = b"",
         index: int = 0,
     ) -> None:
-        own, asker = question.recipient, question.sender
-        self._send(partition, LeaderCall(kind, own, asker, question.number, index, error))
+        own, caller = request.recipient, request.sender
+        self._send(partition, LeaderCall(kind, own, caller, request.number, index, error))

@@ -1,8 +1,8 @@
-"""Cluster mode: every partition has the same users, and the same libraries of functions.
+"""Cluster mode: propagates ACL users and function libraries to every partition.
 
-The leader of partition 0 makes all changes, and its log puts them in order. It gives what it has then
-to the other partitions' leaders, again and again until all have it, whoever waits for that. A later
-leader goes on with it.
+The leader of partition 0 makes all changes, so its log orders them. It then sends the resulting
+versioned state to the other partitions' leaders, and retries until all have it, whether or not a
+client still waits. After a failover the next leader continues.
 """
 
 from collections.abc import Callable
@@ -21,62 +21,70 @@ from respkv.scripts.libraries import NEED_UPGRADE, SEMANTICS, names_changed, tex
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command
 
-FIRST: Final = 0  # the partition that decides
-WAIT_MS_MAX: Final = 3_000  # for the other partitions; the client's node waits longer
+SOURCE_PARTITION: Final = 0  # the partition whose log orders the changes
+# For the other partitions; less than the RPC timeout on the client's node.
+WAIT_MS_MAX: Final = 3_000
 
 
-class _Waiting:
-    """A client whose change is made, but not everywhere."""
+class _WaitingClient:
+    """A client whose change is committed in partition 0, but not yet in all partitions."""
 
-    def __init__(self, client: Client, version: int, until_ms: int) -> None:
+    def __init__(self, client: Client, version: int, deadline_ms: int) -> None:
         self.client = client
         self.version = version
-        self.until_ms = until_ms
+        self.deadline_ms = deadline_ms
 
 
 class Spreading:
-    """One node's part of it, for what `of` returns of a keyspace; the log changes it with `name`."""
+    """Replicates one kind of cluster-wide state from partition 0 to all other partitions.
+
+    `state_of` selects that state in a keyspace. `name` is the internal command that installs it.
+    """
 
     def __init__(
         self,
-        of: Callable[[Keyspace], Everywhere],
+        state_of: Callable[[Keyspace], Everywhere],
         name: bytes,
         view: ClusterView,
         replicas: dict[int, Replica],
         calls: LeaderCalls,
         now_ms: Callable[[], int],
     ) -> None:
-        self._of = of
+        self._state_of = state_of
         self._name = name
         self._view = view
         self._replicas = replicas
         self._calls = calls
         self._now_ms = now_ms
-        # The rest is used while this node leads the first partition.
-        self._version = 0  # of what it has, packed
+        # The remaining fields are used while this node leads partition 0.
+        self._version = 0  # the version of `_packed`
         self._packed: list[bytes] = []
         self._known: dict[int, int] = {}  # the version that each other partition has
-        self._told: set[int] = set()  # partitions that have not answered yet
-        self._waiting: list[_Waiting] = []
+        self._in_flight: set[int] = set()  # partitions that have not replied yet
+        self._waiting: list[_WaitingClient] = []
 
-    def submit(self, argv: Argv, client: Client, again: bool = False) -> None:
-        """Have a change made everywhere; the client gets OK or an error."""
-        if self._view.live_leader(FIRST) == self._view.own_number:
-            self.change(argv, again, client)
+    def submit(self, argv: Argv, client: Client, is_repeat: bool = False) -> None:
+        """Submit a cluster-wide change to partition 0; the client gets OK or an error."""
+        if self._view.live_leader(SOURCE_PARTITION) == self._view.own_number:
+            self.change(argv, is_repeat, client)
         else:
-            self._calls.change(FIRST, argv, again, client)
+            self._calls.change(SOURCE_PARTITION, argv, is_repeat, client)
 
-    # --- the leader of the first partition ---------------------------------------------------
+    # --- on the leader of partition 0 --------------------------------------------------------
 
-    def change(self, argv: Argv, again: bool, client: Client) -> None:
-        """Make a change; `again`: the client's node has done the same before."""
-        replica = self._replicas.get(FIRST)
+    def change(self, argv: Argv, is_repeat: bool, client: Client) -> None:
+        """Commit a change and propagate it.
+
+        `is_repeat` means that the client's node has made the same change before, so an error such
+        as "already exists" is genuine.
+        """
+        replica = self._replicas.get(SOURCE_PARTITION)
         if replica is None or not replica.leads:
             client.reply(LeadersChanged())
             return
 
-        def made(reply: Reply) -> None:
-            if isinstance(reply, CommandError) and (again or not self._may_be_made(reply)):
+        def committed(reply: Reply) -> None:
+            if isinstance(reply, CommandError) and (is_repeat or not self._may_be_applied(reply)):
                 client.reply(reply)
             else:
                 self._read(
@@ -84,35 +92,35 @@ class Spreading:
                 )
 
         replica.submit_write(
-            Asker(0, made, client.close_unknown),
+            Asker(0, committed, client.close_unknown),
             resolve_logged(argv),
             [argv],
             encode_command(argv),
         )
 
-    def _may_be_made(self, refusal: CommandError) -> bool:
-        """Return whether a change that was refused may have been made by another call."""
+    def _may_be_applied(self, refusal: CommandError) -> bool:
+        """Return whether an error may mean that another call has already made this change."""
         return False
 
-    def _is_made(self, argv: Argv) -> bool:
-        """Return whether it has been."""
+    def _is_applied(self, argv: Argv) -> bool:
+        """Return whether this change is already applied."""
         return False
 
     def _read(self, then: Callable[[], None], lost: Callable[[], None]) -> None:
-        """Take note of what is committed; `lost`: another node leads."""
-        replica = self._replicas.get(FIRST)
+        """Capture partition 0's committed state and call `then`; call `lost` if not leading."""
+        replica = self._replicas.get(SOURCE_PARTITION)
         if replica is None or not replica.leads:
             lost()
             return
-        takes: list[Callable[[], None]] = []
+        captures: list[Callable[[], None]] = []
 
         def read(keyspace: Keyspace, _: Argv) -> Reply:
-            takes.append(self._taking(keyspace))
+            captures.append(self._capture(keyspace))
             return OK
 
-        def answered(reply: Reply) -> None:  # what was read may have waited for its commit
+        def answered(reply: Reply) -> None:  # the state read may have been uncommitted until now
             if reply is OK:
-                takes[-1]()
+                captures[-1]()
                 then()
             else:
                 lost()
@@ -122,53 +130,53 @@ class Spreading:
             Asker(0, answered, lost), self._command().with_handler(read), [[self._name]]
         )
 
-    def _taking(self, keyspace: Keyspace) -> Callable[[], None]:
-        """Return a function that takes over what the keyspace has now, once that is committed."""
-        everywhere = self._of(keyspace)
-        version, packed = everywhere.version, everywhere.pack()
+    def _capture(self, keyspace: Keyspace) -> Callable[[], None]:
+        """Copy the keyspace's state; return a function that adopts the copy after its commit."""
+        state = self._state_of(keyspace)
+        version, packed = state.version, state.pack()
 
-        def take() -> None:
+        def adopt() -> None:
             self._version, self._packed = version, packed
 
-        return take
+        return adopt
 
     def _wait(self, argv: Argv, reply: Reply, client: Client) -> None:
-        if isinstance(reply, CommandError) and not self._is_made(argv):
+        if isinstance(reply, CommandError) and not self._is_applied(argv):
             client.reply(reply)
             return
-        self._waiting.append(_Waiting(client, self._version, self._now_ms() + WAIT_MS_MAX))
-        self._spread()
+        self._waiting.append(_WaitingClient(client, self._version, self._now_ms() + WAIT_MS_MAX))
+        self._propagate()
 
-    def _spread(self) -> None:
-        """Tell the partitions that lack the last change, and answer who waits for no more."""
+    def _propagate(self) -> None:
+        """Send the state to lagging partitions; answer the clients that are done or timed out."""
         lacking = self._lacking(self._version)
-        if lacking - self._told:
+        if lacking - self._in_flight:
             argv = [self._name, b"%d" % self._version, ALL, *self._packed]
             raw = encode_command(argv)
-            for partition in sorted(lacking - self._told):
-                self._tell(partition, argv, raw)
+            for partition in sorted(lacking - self._in_flight):
+                self._send(partition, argv, raw)
         waiting, self._waiting = self._waiting, []
         for each in waiting:
             lacking = self._lacking(each.version)
             if not lacking:
                 each.client.reply(OK)
-            elif each.until_ms <= self._now_ms():
+            elif each.deadline_ms <= self._now_ms():
                 numbers = b", ".join([b"%d" % partition for partition in sorted(lacking)])
                 each.client.reply(
                     CommandError(
-                        b"TRYAGAIN the change is made, but these partitions have not confirmed it "
-                        b"yet: %b. It may be sent again" % numbers
+                        b"TRYAGAIN the change is committed, but these partitions have not "
+                        b"confirmed it yet: %b. It is safe to retry" % numbers
                     )
                 )
             else:
                 self._waiting.append(each)
 
     def _lacking(self, version: int) -> set[int]:
-        """Return the partitions of which nobody knows here that they have this version."""
+        """Return the partitions that are not known to have this version."""
         return {
             partition
             for partition in range(self._view.partitions)
-            if partition != FIRST and self._version_of(partition) < version
+            if partition != SOURCE_PARTITION and self._version_of(partition) < version
         }
 
     def _version_of(self, partition: int) -> int:
@@ -176,51 +184,53 @@ class Spreading:
         known = self._known.get(partition, 0)
         if replica is None or replica.is_ahead:
             return known
-        return max(known, self._of(replica.keyspace).version)
+        return max(known, self._state_of(replica.keyspace).version)
 
-    def _tell(self, partition: int, argv: Argv, raw: bytes) -> None:
+    def _send(self, partition: int, argv: Argv, raw: bytes) -> None:
         version = self._version
 
         def answered(reply: Reply) -> None:
-            self._told.discard(partition)
+            self._in_flight.discard(partition)
             if reply is OK:
                 self._known[partition] = max(version, self._known.get(partition, 0))
-                self._spread()
+                self._propagate()
 
-        asker = Asker(0, answered, lambda: self._told.discard(partition))
-        self._told.add(partition)
+        internal_client = Asker(0, answered, lambda: self._in_flight.discard(partition))
+        self._in_flight.add(partition)
         replica = self._replicas.get(partition)
         if replica is not None and replica.leads:
-            replica.submit_write(asker, self._command(), [argv], raw)
+            replica.submit_write(internal_client, self._command(), [argv], raw)
         else:
-            self._calls.write(partition, argv, asker)
+            self._calls.write(partition, argv, internal_client)
 
     def tick(self) -> None:
-        """Go on with what has not reached all partitions."""
-        replica = self._replicas.get(FIRST)
+        """Retry propagation to the partitions that lack the latest version."""
+        replica = self._replicas.get(SOURCE_PARTITION)
         if replica is not None and replica.leads:
-            if self._of(replica.keyspace).version != self._version:
-                self._read(self._spread, lambda: None)
+            if self._state_of(replica.keyspace).version != self._version:
+                self._read(self._propagate, lambda: None)
             elif self._version:
-                self._spread()
+                self._propagate()
         elif self._waiting:
-            self._spread()  # until their time is over
+            self._propagate()  # until the waiting clients time out
 
     def _command(self) -> Command:
         return resolve_logged([self._name, b"", b""])
 
 
-# Cluster mode: changes of the libraries of functions; see `spreading.py`.
-#
-# In a cluster of Redis each node has libraries of its own, and so clients send a change to all nodes.
-# A node that is asked for what another one has just done therefore answers as if it did it.
+# --- function libraries --------------------------------------------------------------------------
 
-NAMES_MAX: Final = 10_000  # that are remembered, beyond those of the libraries there are
-_NOT_MADE: Final = b"ERR Library"  # begins the errors of changes that may have been made before
+NAMES_MAX: Final = 10_000  # limit on the library names remembered besides those that exist
+_LIBRARY_ERROR: Final = b"ERR Library"  # prefix of "already exists" and "not found"
 
 
 class LibrarySpreading(Spreading):
-    """One node's part of it."""
+    """Propagates function libraries.
+
+    In Redis Cluster each node has its own libraries, so clients send a change to all nodes. A node
+    that is asked for a change that another node has just made therefore replies as if it had made
+    the change itself.
+    """
 
     def __init__(
         self,
@@ -232,54 +242,56 @@ class LibrarySpreading(Spreading):
         super().__init__(
             lambda keyspace: keyspace.libraries, b"RESPKV.LIBRARIES", view, replicas, calls, now_ms
         )
-        self._here: dict[bytes, bool] = {}  # libraries loaded (True) or removed through this node
-        # The rest is used while this node leads the first partition.
-        self._texts: dict[bytes, bytes] = {}
-        self._removed: dict[bytes, None] = {}  # names that were there
+        self._changed_here: dict[
+            bytes, bool
+        ] = {}  # libraries loaded (True) or removed through this node
+        # The remaining fields are used while this node leads partition 0.
+        self._sources: dict[bytes, bytes] = {}
+        self._removed: dict[bytes, None] = {}  # names of deleted libraries
 
     def submit_command(self, argv: Argv, client: Client) -> None:
-        """Have a client's FUNCTION command take effect everywhere; the client gets Redis' reply."""
+        """Apply a client's FUNCTION command cluster-wide, and reply as Redis does."""
         if self._view.semantics < SEMANTICS:
             client.reply(CommandError(NEED_UPGRADE))
             return
-        verb, names = argv[1].upper(), names_changed(argv)
-        loads = verb in (b"LOAD", b"RESTORE")
-        again = any([self._here.get(name) == loads for name in names])
+        subcommand, names = argv[1].upper(), names_changed(argv)
+        loads = subcommand in (b"LOAD", b"RESTORE")
+        is_repeat = any([self._changed_here.get(name) == loads for name in names])
 
         def answered(reply: Reply) -> None:
             if reply is OK:
-                self._note(list(self._here) if verb == b"FLUSH" else names, loads)
-                if verb == b"LOAD":
+                self._note(list(self._changed_here) if subcommand == b"FLUSH" else names, loads)
+                if subcommand == b"LOAD":
                     reply = names[0]
             client.reply(reply)
 
-        self.submit(argv, Asker(0, answered, client.close_unknown), again)
+        self.submit(argv, Asker(0, answered, client.close_unknown), is_repeat)
 
     def _note(self, names: list[bytes], loads: bool) -> None:
-        if len(self._here) > NAMES_MAX:
-            self._here.clear()
-        self._here.update(dict.fromkeys(names, loads))
+        if len(self._changed_here) > NAMES_MAX:
+            self._changed_here.clear()
+        self._changed_here.update(dict.fromkeys(names, loads))
 
-    def _may_be_made(self, refusal: CommandError) -> bool:
-        return refusal.text.startswith(_NOT_MADE)
+    def _may_be_applied(self, refusal: CommandError) -> bool:
+        return refusal.text.startswith(_LIBRARY_ERROR)
 
-    def _is_made(self, argv: Argv) -> bool:
+    def _is_applied(self, argv: Argv) -> bool:
         if argv[1].upper() == b"DELETE":
             return argv[2] in self._removed
         wanted = texts_of(argv)
-        return bool(wanted) and wanted.items() <= self._texts.items()
+        return bool(wanted) and wanted.items() <= self._sources.items()
 
-    def _taking(self, keyspace: Keyspace) -> Callable[[], None]:
-        take_packed = super()._taking(keyspace)
-        texts = {name: library.code for name, library in keyspace.libraries.by_name.items()}
+    def _capture(self, keyspace: Keyspace) -> Callable[[], None]:
+        adopt_packed = super()._capture(keyspace)
+        sources = {name: library.code for name, library in keyspace.libraries.by_name.items()}
 
-        def take() -> None:
-            take_packed()
-            self._removed.update(dict.fromkeys(self._texts.keys() - texts.keys()))
-            for name in texts.keys() & self._removed.keys():
+        def adopt() -> None:
+            adopt_packed()
+            self._removed.update(dict.fromkeys(self._sources.keys() - sources.keys()))
+            for name in sources.keys() & self._removed.keys():
                 del self._removed[name]
             while len(self._removed) > NAMES_MAX:
                 del self._removed[next(iter(self._removed))]
-            self._texts = texts
+            self._sources = sources
 
-        return take
+        return adopt

@@ -1,4 +1,4 @@
-"""One client in cluster mode: a stream of commands to each partition, and the order of replies."""
+"""Cluster mode: merges a client's replies from independent partitions into request order."""
 
 from collections.abc import Callable
 
@@ -11,25 +11,25 @@ from respkv.wire.streamed_reply import Encoded, encode_or_begin
 
 
 class Stream(Client):
-    """One client's commands to one partition."""
+    """Represents one connection to one partition's replica, and buffers that replica's replies."""
 
     def __init__(
         self,
         connection: Session,
-        lane: "Lane",
+        reply_order: "Lane",
         partition: int,
         moved: Callable[[Session, int], CommandError],
     ) -> None:
         super().__init__()
         self.connection = connection
         self.partition = partition
-        self._lane = lane
+        self._reply_order = reply_order
         self._moved = moved
         self.is_broken = False  # the outcome of its next command is unknown
         self.waits_for_slot = 0  # the slot of the last command that may block
 
     def reply(self, reply: Reply) -> None:
-        """Keep a reply until all before it have left; after an unknown outcome, keep none."""
+        """Buffer a reply until all earlier ones are sent; after an unknown outcome, drop it."""
         if self.is_broken:
             return
         if reply is OK:
@@ -46,68 +46,68 @@ class Stream(Client):
         self.connection.count_error(error)
 
     def park(self, wait: Wait) -> None:
-        """The client's last command waits for a key."""
+        """Block the connection: its last command waits for a key."""
         self.connection.park(wait)
 
     def send_replies(self) -> None:
-        """Pass on the replies that are next in the client's order."""
-        self._lane.drain(self.connection)
+        """Flush the replies that are next in request order."""
+        self._reply_order.drain(self.connection)
 
     def close_unknown(self) -> None:
-        """Close the client when this stream's next reply is due."""
+        """Close the connection when this partition's next reply is due."""
         if not self.is_broken:
             self.is_broken = True
-            self._lane.drain(self.connection)
+            self._reply_order.drain(self.connection)
 
 
-# Where the client's next replies come from: a stream and their number, or a reply known already.
+# The source of the next replies: a partition client and a count, or None and a ready reply.
 Awaited = tuple[Stream | None, int, Encoded]
 
 
 class Lane:
-    """What the router knows of one client."""
+    """The router's state for one client: reply order, slot map, held commands and watched slots."""
 
     def __init__(self, masters: frozenset[int]) -> None:
-        self.masters = masters  # when it connected, or asked for a map here ...
-        self.has_map = False  # ... which it has done
+        self.masters = masters  # masters in the slot map that this client saw last
+        self.has_map = False  # False: `masters` is only a guess from when the client connected
         self.streams: dict[int, Stream] = {}
         self.order: list[Awaited] = []
         self.is_gathering = False
-        self.held_since_ms = 0  # a command waits for a leader since then; 0: none does
-        self.has_waited = False  # long enough: its commands are answered now, leader or not
-        self.watches: list[Watched] = []  # that the slots below belong to
+        self.held_since_ms = 0  # when a command began to wait for a leader; 0 if none waits
+        self.has_waited = False  # the hold has timed out: reply now, with or without a leader
+        self.watches: list[Watched] = []  # the WATCH list that `watched_slots` belongs to
         self.watched_slots: set[int] = set()
         self._is_closed = False
 
-    def expect(self, stream: Stream) -> None:
-        """Note that the client's next reply comes from this stream."""
+    def expect(self, source: Stream) -> None:
+        """Record that the client's next reply comes from `source`."""
         order = self.order
-        if order and order[-1][0] is stream:
-            order[-1] = (stream, order[-1][1] + 1, b"")
+        if order and order[-1][0] is source:
+            order[-1] = (source, order[-1][1] + 1, b"")
         else:
-            order.append((stream, 1, b""))
+            order.append((source, 1, b""))
 
     def drain(self, connection: Session) -> None:
-        """Pass on the replies whose turn has come."""
+        """Pass the connection all replies that are ready, up to the first missing one."""
         if self._is_closed:
             return
         order = self.order
         out: list[Encoded] = []
         done = 0
         broken = False
-        for stream, count, reply in order:
-            if stream is None:
+        for source, count, reply in order:
+            if source is None:
                 out.append(reply)
-            elif len(stream.replies) > count:
-                out += stream.replies[:count]
-                del stream.replies[:count]
+            elif len(source.replies) > count:
+                out += source.replies[:count]
+                del source.replies[:count]
             else:
-                missing = count - len(stream.replies)
-                out.extend(stream.replies)
-                stream.replies.clear()
+                missing = count - len(source.replies)
+                out.extend(source.replies)
+                source.replies.clear()
                 if missing:
-                    order[done] = (stream, missing, b"")
-                    broken = stream.is_broken
+                    order[done] = (source, missing, b"")
+                    broken = source.is_broken
                     break
             done += 1
         if done == len(order):
@@ -121,7 +121,7 @@ class Lane:
         connection.send_replies()
 
     def close(self) -> None:
-        """The client is gone. Let go of its streams, which refer to this lane."""
+        """Release the partition clients of a closed connection, which breaks a reference cycle."""
         self._is_closed = True
         self.streams.clear()
         self.order.clear()

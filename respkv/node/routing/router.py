@@ -1,8 +1,8 @@
-"""Cluster mode: each command goes to its partition, and each client's replies keep its order.
+"""Cluster mode: routes each command to its partition, and preserves each client's reply order.
 
-`ClusterRouter` takes the place of a standalone node's one replica. A client has a *stream* for each
-partition it talks to, and that partition's replica sees the stream as its client. The client's own
-queue keeps the order in which replies of different streams leave.
+`ClusterRouter` replaces the single replica of a standalone node. A connection has a
+`PartitionClient` for each partition it uses, which that partition's replica sees as its client. The
+connection's `ReplyOrder` merges their replies back into request order.
 """
 
 from collections.abc import Callable
@@ -27,7 +27,7 @@ from respkv.node.clients.session import Session
 from respkv.node.routing.fan_out import COMBINED, Gathering
 from respkv.node.routing.keyless_scripts import KeylessScripts
 from respkv.node.routing.keys_fan_out import Listing, copy_keys
-from respkv.node.routing.leader_rpc import LeaderCalls
+from respkv.node.routing.leader_rpc import LEADER_RPC_SEMANTICS, LeaderCalls
 from respkv.node.routing.reply_order import Lane, Stream
 from respkv.node.routing.stale_slot_maps import ClientKey, ShownMaps
 from respkv.node.runtime.loop import Loop
@@ -39,11 +39,12 @@ from respkv.wire.run import Argv, encode_command
 from respkv.wire.streamed_reply import encode_or_begin
 
 UNROUTED: Final = -1  # a command without keys
-SHARED: Final = frozenset((b"DBSIZE", b"KEYS", b"SCAN"))  # each master answers for its share
+# Each master covers its own partitions.
+SHARDED_READS: Final = frozenset((b"DBSIZE", b"KEYS", b"SCAN"))
 
 
 class ClusterRouter:
-    """Does for a node in cluster mode what `Replica` does for a standalone one."""
+    """Offers connections the interface of `Replica`, on top of many partitions."""
 
     def __init__(
         self,
@@ -63,28 +64,28 @@ class ClusterRouter:
         self._config = config
         self.replicas = replicas
         self.calls = calls
-        self._shown_maps = ShownMaps()
-        self.redirections = 0  # clients sent elsewhere
-        self._lanes: dict[int, Lane] = {}
+        self._stale_maps = ShownMaps()
+        self.redirections = 0  # MOVED replies sent
+        self._reply_orders: dict[int, Lane] = {}
         self._held: list[Session] = []
 
     # --- what connections call ---------------------------------------------------------------
 
     def begin_input(self) -> None:
-        """Commands that came together follow."""
+        """Do nothing: the router calls `begin_input` on each replica that it reads from."""
 
     def is_idle(self, connection: Session) -> bool:
         """Return whether every command of the client has been answered."""
-        lane = self._lanes.get(connection.id)
-        return lane is None or not (lane.order or lane.is_gathering)
+        reply_order = self._reply_orders.get(connection.id)
+        return reply_order is None or not (reply_order.order or reply_order.is_gathering)
 
     def answer(self, connection: Session, reply: Reply) -> None:
-        """Give a reply that is known already, in its turn."""
-        lane = self._lane(connection)
-        if lane.order:
+        """Queue a ready reply behind the client's outstanding ones."""
+        reply_order = self._reply_order(connection)
+        if reply_order.order:
             if type(reply) is not bytes and isinstance(reply, CommandError):
                 connection.count_error(reply)
-            lane.order.append((None, 1, encode_or_begin(reply, connection.resp)))
+            reply_order.order.append((None, 1, encode_or_begin(reply, connection.resp)))
         else:
             if not connection.replies:
                 self._runtime.replies_ready(connection)
@@ -101,7 +102,7 @@ class ClusterRouter:
         self._submit(connection, command, argvs, b"", logged=False)
 
     def submit_watch(self, connection: Session, watches: list[Watched], argv: Argv) -> None:
-        """Answer WATCH; EXEC behind it waits until `watches` has its keys."""
+        """Submit WATCH; a later EXEC waits until `watches` holds its keys."""
         slots = {slot_of(key) for key in argv[1:]}
         if len(slots) > 1:
             self.answer(connection, CrossSlot())
@@ -113,11 +114,11 @@ class ClusterRouter:
             if not (isinstance(refusal, SlotNotServed) and self._hold(connection, [argv])):
                 self.answer(connection, refusal)
             return
-        lane = self._lane(connection)
-        if lane.watches is not watches:
-            lane.watches, lane.watched_slots = watches, set()
-        lane.watched_slots.add(slot)  # known now; the rest only once the read is served
-        replica.submit_watch(self._expecting(connection, lane, replica), watches, argv)
+        reply_order = self._reply_order(connection)
+        if reply_order.watches is not watches:
+            reply_order.watches, reply_order.watched_slots = watches, set()
+        reply_order.watched_slots.add(slot)  # the slot is known now, the keys only after the read
+        replica.submit_watch(self._expecting(connection, reply_order, replica), watches, argv)
 
     def submit_transaction(
         self,
@@ -140,20 +141,22 @@ class ClusterRouter:
             replica = self._leading(slot)
             follower = None if replica is not None or raws else self._following(connection, slot)
             if follower is not None:
-                stream = self._expecting(connection, self._lane(connection), follower)
-                follower.submit_stale_read(stream, transaction, [argv])
+                source = self._expecting(connection, self._reply_order(connection), follower)
+                follower.submit_stale_read(source, transaction, [argv])
                 return
             if replica is None:
                 self.answer(connection, self.redirection(connection, slot))
                 return
-            stream = self._expecting(connection, self._lane(connection), replica)
-            replica.submit_transaction(stream, transaction, raws, argv, changes_db)
+            source = self._expecting(connection, self._reply_order(connection), replica)
+            replica.submit_transaction(source, transaction, raws, argv, changes_db)
 
     def _slots_of(self, connection: Session, transaction: Transaction) -> set[int]:
         if transaction.slots is not None:
             return transaction.slots
-        lane = self._lane(connection)
-        slots = set(lane.watched_slots) if lane.watches is transaction.watches else set()
+        reply_order = self._reply_order(connection)
+        slots = (
+            set(reply_order.watched_slots) if reply_order.watches is transaction.watches else set()
+        )
         for _, command_argv, _ in transaction.commands:
             command = resolve_logged(command_argv)
             if is_routed(command):
@@ -165,11 +168,11 @@ class ClusterRouter:
     def holds_queued(self, connection: Session, command: Command, argv: Argv) -> bool:
         """Check a command that MULTI queues, so that EXEC does not fail later.
 
-        Return whether it waits for a leader, and is queued again later.
+        Return whether the command is held until its slot has a leader; it is then queued again.
 
         Raises:
-            CommandError: its keys are in several slots, another node leads theirs, or it is one
-                for all partitions.
+            CommandError: its keys span several slots, another node leads their slot, or the
+                command needs a fan-out.
         """
         if command.name in COMBINED:
             raise KeylessInTransaction
@@ -181,10 +184,10 @@ class ClusterRouter:
         return self._waits_for_leader(connection, slot, argv)
 
     def replica_for(self, connection: Session, argv: Argv) -> Replica | None:
-        """Return the replica that serves the keys; None: the command waits for a leader.
+        """Return the replica that serves a command's keys, or None if it is held for a leader.
 
         Raises:
-            CommandError: they are in several slots, or another node leads theirs.
+            CommandError: the keys span several slots, or another node leads their slot.
         """
         slot = slot_of_command(resolve(argv), argv)
         if self._waits_for_leader(connection, slot, argv):
@@ -192,7 +195,7 @@ class ClusterRouter:
         return self._leading(slot)
 
     def holds_exec(self, connection: Session, transaction: Transaction, argv: Argv) -> bool:
-        """Return whether EXEC waits for a leader; a redirection is left to the submission."""
+        """Return whether EXEC is held for a leader; `submit_transaction` handles redirects."""
         slots = self._slots_of(connection, transaction)
         if len(slots) != 1:
             return False
@@ -213,15 +216,15 @@ class ClusterRouter:
         raise error
 
     def copies(self, connection: Session) -> tuple[int, bool]:
-        """Return how many other nodes hold the client's writes on disk, and if more may follow.
+        """Return how many peers hold the client's writes on disk, and whether that may still rise.
 
-        Once this node no longer leads one of the partitions, it learns of no further copies there.
-        For a client that wrote nothing, the nodes that could hold a copy are counted.
+        Once this node stops leading one of the partitions, it sees no further acknowledgements
+        there. For a client that wrote nothing, the peers that could hold a replica are counted.
         """
         written = [
-            (self.replicas.get(partition), stream.written_index)
-            for partition, stream in self._lane(connection).streams.items()
-            if stream.written_index
+            (self.replicas.get(partition), source.written_index)
+            for partition, source in self._reply_order(connection).streams.items()
+            if source.written_index
         ]
         if not written:
             others = [
@@ -230,7 +233,7 @@ class ClusterRouter:
                 if number != self.view.own_number
             ]
             return min(self.view.replication_factor - 1, sum(others)), True
-        majority = self.view.replication_factor // 2  # has what a copy held that has left
+        majority = self.view.replication_factor // 2  # lower bound if the replica has moved away
         return (
             min([majority if each is None else each.copies(index) for each, index in written]),
             all([each is not None and each.leads for each, _ in written]),
@@ -239,19 +242,19 @@ class ClusterRouter:
     def client_closed(self, connection: Session) -> None:
         """Cancel the client's blocking command if that is not applied yet, and refuse later ones."""
         connection.has_closed = True
-        lane = self._lanes.get(connection.id)
-        for partition, stream in () if lane is None else lane.streams.items():
+        reply_order = self._reply_orders.get(connection.id)
+        for partition, source in () if reply_order is None else reply_order.streams.items():
             if partition in self.replicas:
-                self.replicas[partition].client_closed(stream)
+                self.replicas[partition].client_closed(source)
 
     def forget(self, connection: Session) -> None:
-        """The client is gone; what it proposed goes on without it."""
-        lane = self._lanes.pop(connection.id, None)
-        if lane is not None:
-            lane.close()
-            is_short = not lane.masters.issuperset(self.view.preferred)
-            if lane.has_map and connection.library and is_short:
-                self._shown_maps.leave(_client_key(connection), lane.masters)
+        """Drop a closed client's state; writes that it has proposed still commit."""
+        reply_order = self._reply_orders.pop(connection.id, None)
+        if reply_order is not None:
+            reply_order.close()
+            lacks_master = not reply_order.masters.issuperset(self.view.preferred)
+            if reply_order.has_map and connection.library and lacks_master:
+                self._stale_maps.leave(_client_key(connection), reply_order.masters)
         if connection in self._held:
             self._held.remove(connection)
 
@@ -266,7 +269,7 @@ class ClusterRouter:
         logged: bool,
     ) -> None:
         shares: dict[Stream, list[Argv]] = {}
-        lane = self._lane(connection)
+        reply_order = self._reply_order(connection)
         routed = 0
         for position, argv in enumerate(argvs):
             try:
@@ -281,54 +284,54 @@ class ClusterRouter:
                     if not scripts.run(connection, command.handler, argv, following):
                         break
                     continue
-                if command.name not in COMBINED:  # OBJECT HELP: it looks at no keyspace
+                if command.name not in COMBINED:  # such as OBJECT HELP, which needs no keyspace
                     self.answer(
                         connection, execute(command.handler, self._keyless.keyspace(), argv)
                     )
                     continue
                 self._submit_shares(command, shares, b"", logged)
-                self._gather(connection, command, argvs[position:])
+                self._fan_out(connection, command, argvs[position:])
                 return
             replica = self._leading(slot)
             if replica is None and not command.flags & WRITE:
                 replica = self._following(connection, slot)
             if replica is not None:
-                stream = self._expecting(connection, lane, replica)
+                source = self._expecting(connection, reply_order, replica)
                 if command.flags & BLOCKING:
-                    stream.waits_for_slot = slot
-                    stream.has_closed = connection.has_closed
+                    source.waits_for_slot = slot
+                    source.has_closed = connection.has_closed
                 if len(argvs) == 1:
-                    self._submit_share(stream, command, argvs, raw, logged)
+                    self._submit_share(source, command, argvs, raw, logged)
                     return
-                shares.setdefault(stream, []).append(argv)
+                shares.setdefault(source, []).append(argv)
                 routed += 1
                 continue
             refusal = self.redirection(connection, slot)
             if isinstance(refusal, SlotNotServed) and self._hold(connection, argvs[position:]):
                 break
             self.answer(connection, refusal)
-        is_whole = len(shares) == 1 and routed == len(argvs)
-        self._submit_shares(command, shares, raw if is_whole else b"", logged)
+        is_one_partition = len(shares) == 1 and routed == len(argvs)
+        self._submit_shares(command, shares, raw if is_one_partition else b"", logged)
 
     def _submit_shares(
         self, command: Command, shares: dict[Stream, list[Argv]], raw: bytes, logged: bool
     ) -> None:
-        for stream, argvs in shares.items():
-            self._submit_share(stream, command, argvs, raw, logged)
+        for source, argvs in shares.items():
+            self._submit_share(source, command, argvs, raw, logged)
 
     def _submit_share(
-        self, stream: Stream, command: Command, argvs: list[Argv], raw: bytes, logged: bool
+        self, source: Stream, command: Command, argvs: list[Argv], raw: bytes, logged: bool
     ) -> None:
-        """Submit one partition's commands; `raw` is theirs, or empty."""
-        replica = self.replicas[stream.partition]
+        """Submit one partition's commands; `raw` is their RESP form, or empty to encode them."""
+        replica = self.replicas[source.partition]
         if logged:
             raw = raw or b"".join([encode_command(argv) for argv in argvs])
-            replica.submit_write(stream, command, argvs, raw)
+            replica.submit_write(source, command, argvs, raw)
         elif replica.leads:
             replica.begin_input()
-            replica.submit_read(stream, command, argvs)
+            replica.submit_read(source, command, argvs)
         else:
-            replica.submit_stale_read(stream, command.handler, argvs)
+            replica.submit_stale_read(source, command.handler, argvs)
 
     def redirection(self, connection: Session, slot: int, to_itself: bool = False) -> CommandError:
         """Return the error for a command that this node cannot serve; see `redirect`."""
@@ -338,10 +341,11 @@ class ClusterRouter:
         return error
 
     def _moved(self, connection: Session, slot: int) -> CommandError:
-        """Return the error for a client whose blocking call ended with this node's leadership.
+        """Return the redirect for a client whose blocking command ended with this node's
+        leadership.
 
-        The client got nothing, and has to wait at the new leader. Redis does the same when a slot
-        moves away.
+        The client received nothing, and must block again on the new leader. Redis does the same
+        when a slot moves away.
         """
         return self.redirection(connection, slot, to_itself=True)
 
@@ -350,92 +354,98 @@ class ClusterRouter:
         return self._leading(slot_of(key)) is not None
 
     def _leading(self, slot: int) -> Replica | None:
-        """Return the replica that serves a slot; None when none on this node leads it."""
+        """Return the local replica that leads a slot, or None."""
         replica = self.replicas.get(self._partition_of_slot[slot])
         return replica if replica is not None and replica.leads else None
 
     def _following(self, connection: Session, slot: int) -> Replica | None:
-        """Return the follower here that a READONLY client may read a slot from; None for none."""
+        """Return the local follower that a READONLY client may read a slot from, or None."""
         if not connection.reads_followers:
             return None
         replica = self.replicas.get(self._partition_of_slot[slot])
         return replica if replica is not None and replica.follows else None
 
-    def _lane(self, connection: Session) -> Lane:
-        lane = self._lanes.get(connection.id)
-        if lane is None:
-            lane = self._lanes[connection.id] = Lane(self.view.telling())
-        return lane
+    def _reply_order(self, connection: Session) -> Lane:
+        reply_order = self._reply_orders.get(connection.id)
+        if reply_order is None:
+            reply_order = self._reply_orders[connection.id] = Lane(self.view.telling())
+        return reply_order
 
-    def _stream(self, connection: Session, lane: Lane, partition: int) -> Stream:
-        stream = lane.streams.get(partition)
-        if stream is None:
-            stream = lane.streams[partition] = Stream(connection, lane, partition, self._moved)
-        stream.author = connection.author
-        return stream
+    def _partition_client(self, connection: Session, reply_order: Lane, partition: int) -> Stream:
+        source = reply_order.streams.get(partition)
+        if source is None:
+            source = reply_order.streams[partition] = Stream(
+                connection, reply_order, partition, self._moved
+            )
+        source.author = connection.author
+        return source
 
-    def _expecting(self, connection: Session, lane: Lane, replica: Replica) -> Stream:
-        """Return the stream to a replica; the client's next reply will come from there."""
-        stream = self._stream(connection, lane, replica.partition)
-        lane.expect(stream)
-        return stream
+    def _expecting(self, connection: Session, reply_order: Lane, replica: Replica) -> Stream:
+        """Return the partition client for a replica, and record it as the next reply's source."""
+        source = self._partition_client(connection, reply_order, replica.partition)
+        reply_order.expect(source)
+        return source
 
     # --- commands that wait for a leader ------------------------------------------------------
 
     def _hold(self, connection: Session, argvs: list[Argv]) -> bool:
-        """Keep commands until their slot has a leader; False when they have waited long enough."""
-        lane = self._lane(connection)
-        if lane.has_waited:
+        """Hold commands until their slot has a leader; return False if the hold has timed out."""
+        reply_order = self._reply_order(connection)
+        if reply_order.has_waited:
             return False
-        if not lane.held_since_ms:
-            lane.held_since_ms = self._runtime.monotonic_ms()
+        if not reply_order.held_since_ms:
+            reply_order.held_since_ms = self._runtime.monotonic_ms()
         connection.wait_with(argvs)
         if connection not in self._held:
             self._held.append(connection)
         return True
 
     def retry_held(self) -> None:
-        """Try commands again that wait for a leader: one may be known, or they waited too long."""
+        """Retry held commands: a leader may have been elected, or the hold may have timed out."""
         held, self._held = self._held, []
         for connection in held:
-            if connection.id not in self._lanes:
-                continue  # closed while an earlier one went on
-            lane = self._lanes[connection.id]
-            waited_ms = self._runtime.monotonic_ms() - lane.held_since_ms
-            lane.has_waited = waited_ms >= self._config["cluster-hold-ms"]
+            if connection.id not in self._reply_orders:
+                continue  # closed while an earlier connection was resumed
+            reply_order = self._reply_orders[connection.id]
+            waited_ms = self._runtime.monotonic_ms() - reply_order.held_since_ms
+            reply_order.has_waited = waited_ms >= self._config["cluster-hold-ms"]
             connection.go_on()
-            lane.has_waited = False
+            reply_order.has_waited = False
             if connection not in self._held:
-                lane.held_since_ms = 0
+                reply_order.held_since_ms = 0
 
-    # --- commands for all keys ---------------------------------------------------------------
+    # --- fan-out -----------------------------------------------------------------------------
 
     def map_shown(self, connection: Session) -> None:
-        """The client has asked who the masters are."""
-        lane = self._lane(connection)
-        lane.masters, lane.has_map = self.view.telling(), True
+        """Record that the client has fetched the current slot map."""
+        reply_order = self._reply_order(connection)
+        reply_order.masters, reply_order.has_map = self.view.telling(), True
 
-    def _has_old_map(self, connection: Session, lane: Lane) -> bool:
-        """Return, once, whether the client may not know a master that answers for a share now."""
-        if not lane.has_map:
-            lane.has_map = True
-            lane.masters &= self._shown_maps.take(_client_key(connection)) or lane.masters
+    def _has_stale_map(self, connection: Session, reply_order: Lane) -> bool:
+        """Return whether the client's slot map may lack a master; true only once per change."""
+        if not reply_order.has_map:
+            reply_order.has_map = True
+            reply_order.masters &= (
+                self._stale_maps.take(_client_key(connection)) or reply_order.masters
+            )
         masters = self.view.telling()
-        is_old = self.view.semantics >= 4 and not masters <= lane.masters
-        if is_old:
-            lane.masters = masters
-        return is_old
+        is_stale = (
+            self.view.semantics >= LEADER_RPC_SEMANTICS and not masters <= reply_order.masters
+        )
+        if is_stale:
+            reply_order.masters = masters
+        return is_stale
 
     def _partitions_for(self, command: Command) -> list[int]:
-        """Return the partitions that a command for all keys covers when it is sent to this node.
+        """Return the partitions that a keyspace-wide command covers when sent to this node.
 
         A command that changes or picks keys covers every partition it can, so it does not matter
-        which nodes the client knows. Replies to KEYS, SCAN and DBSIZE are put together by the
-        client, so one node answers for each partition, whichever node leads it meanwhile.
+        which nodes the client knows. The client merges the replies to KEYS, SCAN and DBSIZE, so
+        exactly one node must answer for each partition, whichever node leads it meanwhile.
 
-        By semantics 3 a node can ask no other, so it answers for what it leads.
+        Without leader RPCs (semantics 3), a node covers the partitions that it leads.
         """
-        if self.view.semantics < 4:
+        if self.view.semantics < LEADER_RPC_SEMANTICS:
             return [number for number, replica in sorted(self.replicas.items()) if replica.leads]
         if command.flags & WRITE:
             return list(range(self.view.partitions))
@@ -447,8 +457,8 @@ class ClusterRouter:
             if self.view.teller(number, replica.raft.voters) == self.view.own_number
         ]
 
-    def _gather(self, connection: Session, command: Command, argvs: list[Argv]) -> None:
-        """Run a command on all partitions that it covers; the client's other commands wait."""
+    def _fan_out(self, connection: Session, command: Command, argvs: list[Argv]) -> None:
+        """Run a command on all partitions that it covers; the client's later commands wait."""
         if not self.is_idle(connection):
             connection.wait_with(argvs)
             connection.call_when_answered(lambda: None)
@@ -460,51 +470,53 @@ class ClusterRouter:
                 for _ in argvs:
                     self.answer(connection, SlotNotServed())
             return
-        lane = self._lane(connection)
-        if command.name in SHARED and self._has_old_map(connection, lane):
+        reply_order = self._reply_order(connection)
+        if command.name in SHARDED_READS and self._has_stale_map(connection, reply_order):
             self.answer(connection, MapIsOld())
             if argvs[1:]:
-                self._gather(connection, command, argvs[1:])
+                self._fan_out(connection, command, argvs[1:])
             return
-        lane.is_gathering = True
+        reply_order.is_gathering = True
 
         def done(reply: Reply) -> None:
-            lane.is_gathering = False
-            if self._lanes.get(connection.id) is not lane:
+            reply_order.is_gathering = False
+            if self._reply_orders.get(connection.id) is not reply_order:
                 return  # the client is gone
-            if gathering.has_unknown and command.flags & WRITE:
+            if fan_out.has_unknown and command.flags & WRITE:
                 connection.close_unknown()
                 return
-            for number, part in gathering.parts.items():
+            for number, part in fan_out.parts.items():
                 if part.written_index:
-                    self._stream(connection, lane, number).written_index = part.written_index
+                    self._partition_client(
+                        connection, reply_order, number
+                    ).written_index = part.written_index
             self.answer(connection, reply)
             self._loop.call_soon(connection.go_on)
 
         connection.wait_with(argvs[1:])
         copies_keys = command.name == b"KEYS"
-        gathering = Gathering(
+        fan_out = Gathering(
             self.replicas,
             wanted,
             self.calls,
             command.with_handler(copy_keys) if copies_keys else command,
             argvs[0],
             COMBINED[command.name],
-            self._listing(connection, argvs[0], done) if copies_keys else done,
+            self._keys_callback(connection, argvs[0], done) if copies_keys else done,
         )
-        gathering.start(self.view.partitions, self._runtime.chance)
+        fan_out.start(self.view.partitions, self._runtime.chance)
 
-    def _listing(
+    def _keys_callback(
         self,
         connection: Session,
         argv: Argv,
         done: Callable[[Reply], None],
     ) -> Callable[[Reply], None]:
-        """Return a function that sends the keys that KEYS has copied; `done` gets errors."""
-        lane = self._lane(connection)
+        """Return the callback that builds the KEYS reply from copied keys; `done` gets errors."""
+        reply_order = self._reply_order(connection)
 
         def listed(encoded: bytes) -> None:
-            lane.is_gathering = False
+            reply_order.is_gathering = False
             self._runtime.replies_ready(connection)
             connection.take_encoded([encoded])
             self._loop.call_soon(connection.go_on)
@@ -513,24 +525,24 @@ class ClusterRouter:
             if isinstance(reply, CommandError):
                 done(reply)
                 return
-            listing = Listing(
+            builder = Listing(
                 self.replicas,
                 argv[1],
                 self._loop.call_soon,
-                lambda: self._lanes.get(connection.id) is lane,
+                lambda: self._reply_orders.get(connection.id) is reply_order,
                 listed,
             )
-            listing.start(reply)
+            builder.start(reply)
 
         return copied
 
     # --- replies -----------------------------------------------------------------------------
 
     def drain(self, connection: Session) -> None:
-        """Pass on the replies whose turn has come."""
-        lane = self._lanes.get(connection.id)
-        if lane is not None:
-            lane.drain(connection)
+        """Pass the connection the replies that are next in request order."""
+        reply_order = self._reply_orders.get(connection.id)
+        if reply_order is not None:
+            reply_order.drain(connection)
 
 
 def _client_key(connection: Session) -> ClientKey:

@@ -1,27 +1,27 @@
-"""Remembers which masters clients were shown on connections that are closed now.
+"""Remembers the incomplete slot maps that were sent on connections that have since closed.
 
-Many clients ask for the cluster's map on one connection, and open others for commands later. A new
-connection from the same address and library is taken for the same client's. So the client is told
-if a master was missing in its map. If it is another client after all, it only asks for the map
-without need.
+Many clients fetch the slot map on one connection, and later open others for commands. A new
+connection with the same address and library is assumed to belong to the same client, so that the
+client can be notified if its map lacks a master. If the guess is wrong, the only cost is one
+needless refresh of the map.
 """
 
 from typing import Final
 
 CLIENTS_MAX: Final = 1_000
-MAPS_MAX: Final = 8  # of one client
+MAPS_MAX: Final = 8  # per client
 
 ClientKey = tuple[str, bytes]  # address and library
 
 
 class ShownMaps:
-    """The maps that lack a master, and whose clients have not been told."""
+    """The slot maps that lack a master, and whose clients have not been notified yet."""
 
     def __init__(self) -> None:
         self._maps: dict[ClientKey, list[frozenset[int]]] = {}
 
     def leave(self, client: ClientKey, masters: frozenset[int]) -> None:
-        """A connection that was shown these masters is closed; forget old maps if there are many."""
+        """Store the masters that a closed connection was shown; evict the oldest maps if needed."""
         maps = self._maps.setdefault(client, [])
         maps.append(masters)
         del maps[:-MAPS_MAX]
@@ -29,7 +29,7 @@ class ShownMaps:
             del self._maps[next(iter(self._maps))]
 
     def take(self, client: ClientKey) -> frozenset[int] | None:
-        """Return the masters that a new connection's client may have seen; None: not known."""
+        """Remove and return the masters that a new connection's client may have seen, if known."""
         maps = self._maps.get(client)
         if maps is None:
             return None
