@@ -1,8 +1,8 @@
-"""Who the clients of a node are, and what they may do.
+"""Authentication and authorization of a node's clients.
 
-The users are part of the data. What a client with limited rights sends is checked against the users
-as of that moment: a leader that no other can have replaced knows them, and any other node asks first.
-So once a change has been acknowledged, no node goes by what was before.
+ACL users are replicated state. A restricted client's commands are checked against the current ACL:
+a leader with a valid lease knows it, and any other node confirms it with a leader first. So once an
+ACL change is acknowledged, no node enforces the old rules.
 """
 
 import logging
@@ -36,13 +36,14 @@ from respkv.wire.reply import Reply
 
 logger = logging.getLogger("respkv")
 
-# Kept beside the users' rules: the digest of the file that the node had last, and one of the path of
-# the configuration if its lines were that file. A node without a mark has never known the users.
-MARK: Final = b""
+# The name of the marker that is persisted with the users' rules. It holds the digest of the ACL
+# file that the node loaded last and, if the users came from `user` lines, a digest of the
+# configuration file's path. A node without a marker has never known the cluster's users.
+MARKER: Final = b""
 NO_FILE: Final = b"-"
 HTTP_CLIENT: Final = b"respkv-http"  # the name of the connections of `respkv http`
-ASKING_TICKS: Final = 10  # between two questions of a node that has no copy
-ALL_RIGHTS: Final = b"~* &* +@all"
+FETCH_TICKS: Final = 10  # interval at which a node without replicas fetches the ACL
+ALL_PERMISSIONS: Final = b"~* &* +@all"
 CHANGED: Final = (
     b"NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. "
     b"This command is no longer allowed for the following reason: %b"
@@ -52,24 +53,25 @@ REASONS_IN_EXEC: Final = {
     KEY: b"no permission to touch the specified keys",
     CHANNEL: b"no permission to access one of the channels used as arguments",
 }
-AHEAD_SECONDS: Final = 0.005  # until it looks again
+COMMIT_POLL_SECONDS: Final = 0.005  # while a replica has applied entries that are not committed yet
 NOT_CURRENT: Final = (
-    b"TRYAGAIN no leader has confirmed what this user may do now, and nothing was done"
+    b"TRYAGAIN no leader has confirmed this user's permissions; the command was not run"
 )
 EMPTY_FILE: Final = "aclfile %s declares no users: loading it removes all users"
 EMPTY_FILE_OPENS: Final = (
-    "aclfile {path} declares no users: loading it would remove all users, and let anybody in "
+    "aclfile {path} declares no users: loading it would remove all users, and allow access "
     "without a password. Restore the file, or start without aclfile to keep the stored users. To "
     "remove them on purpose, write this line into it: user default on nopass ~* &* +@all"
 )
 NOW_OPEN: Final = (
-    "the users have changed, and the user default no longer needs a password: whoever reaches this "
-    "port is let in. If that is a mistake, set a password with ACL SETUSER default or in the aclfile"
+    "the users have changed, and the user default no longer needs a password: any client that can "
+    "connect has access. If that is a mistake, set a password with ACL SETUSER default or in the "
+    "aclfile"
 )
 
 
 class NodeUsers:
-    """One node's view of the users; `rules` are those of each by name."""
+    """The ACL in effect on one node; `rules` maps each user name to its rules."""
 
     def __init__(
         self,
@@ -81,24 +83,24 @@ class NodeUsers:
         confirm: Callable[[Callable[[bool], None]], None],
         change: Callable[[Argv, Client], None],
         close: Callable[[Session], None],
-        doubt_changed: Callable[[], None],
+        on_unverified_changed: Callable[[], None],
     ) -> None:
-        """`confirm` calls back once a copy here has all that was committed before."""
+        """`confirm` calls back once a local replica has applied everything committed so far."""
         self.rules: dict[bytes, bytes] = {}
         self.log = RefusalLog()
         self.keep: Callable[[dict[bytes, bytes]], None] = lambda _: None  # for the next start
-        self.are_in_doubt = False  # `rules` never were those of the data: even `default` waits
-        self._mark = b""
-        self._file: Declared | None = None  # of this start, until the data is known to have had it
+        self.are_in_doubt = False  # `rules` not yet checked against the log: even `default` waits
+        self._marker = b""
+        self._file: Declared | None = None  # read at startup; None once the log has recorded it
         self._waiting_for_file: list[Callable[[bool], None]] = []
         self._file_refusal = b""
-        self._told: list[Users] = []  # by another node, if any
+        self._fetched: list[Users] = []  # the newest ACL fetched from a peer, if any
         self._logins = 0
-        self._logins_confirmed = 0  # up to this one they were right by the users of their time
+        self._logins_confirmed = 0  # logins up to this one were checked against a current ACL
         self._loads = 0
         self._ticks = 0
-        self._is_kept = True
-        self._awaits_data = False  # `rules` are those of the last run
+        self._is_persisted = True
+        self._awaits_data = False  # `rules` still come from the previous run
         self._version = 0
         self._config = config
         self._clients = clients
@@ -107,22 +109,22 @@ class NodeUsers:
         self._now_ms = now_ms
         self.confirm = confirm
         self._change = change
-        self._doubt_changed = doubt_changed
+        self._on_unverified_changed = on_unverified_changed
         self._close = close
 
     # --- users -------------------------------------------------------------------------------
 
     def names(self) -> list[bytes]:
-        """Return the names of all users in order."""
+        """Return the names of all users, sorted."""
         return sorted({DEFAULT, *self.rules})
 
     def rules_of(self, name: bytes) -> bytes | None:
-        """Return a user's rules; `default` has requirepass and all rights until it is changed."""
+        """Return a user's rules; until changed, `default` has requirepass and all permissions."""
         rules = self.rules.get(name)
         if rules is None and name == DEFAULT:
             password = to_bytes(self._config["requirepass"])
             first = b"#" + hash_of(password) if password else b"nopass"
-            return b"on %b %b" % (first, ALL_RIGHTS)
+            return b"on %b %b" % (first, ALL_PERMISSIONS)
         return rules
 
     def lines(self, names: list[bytes]) -> list[bytes]:
@@ -130,13 +132,13 @@ class NodeUsers:
         return [b"user %b %b" % (name, self.rules_of(name) or b"") for name in names]
 
     def find(self, name: bytes) -> User | None:
-        """Return a user; None: there is none of that name."""
+        """Return the user with this name, or None."""
         rules = self.rules_of(name)
         return None if rules is None else user_of(rules)
 
     @property
     def asks_password(self) -> bool:
-        """Whether a client has to say who it is before it may do anything."""
+        """Whether clients must authenticate before they can run commands."""
         if DEFAULT not in self.rules:
             return bool(self._config["requirepass"])
         return not user_of(self.rules[DEFAULT]).is_open
@@ -148,7 +150,7 @@ class NodeUsers:
         return OPEN if self._file is None else OPEN_BY_FILE
 
     def begin(self, client: Session) -> None:
-        """Have a client be `default`, as everybody is at first."""
+        """Assign the user `default` to a new or reset client."""
         user = self.find(DEFAULT)
         if user is not None:
             self._log_in(client, DEFAULT, user, b"")
@@ -156,27 +158,31 @@ class NodeUsers:
     def _log_in(self, client: Session, name: bytes, user: User, hashed: bytes) -> None:
         self._logins += 1
         client.login, client.password = self._logins, hashed
-        client.become(self._author(name), user)
+        client.become(self._principal(name), user)
 
-    def _author(self, name: bytes) -> Author:
-        """A file that the log does not have yet holds here, whatever users the log has."""
+    def _principal(self, name: bytes) -> Author:
+        """Return the principal that a user's commands are logged with.
+
+        Until it is committed, this node's ACL file overrides the replicated ACL.
+        """
         by_file = self.are_in_doubt and self._file is not None
         return Author(name, FOR_GOOD if by_file else max(self._version, 0))
 
-    # --- the start ---------------------------------------------------------------------------
+    # --- startup -----------------------------------------------------------------------------
 
-    def begin_with(self, kept: dict[bytes, bytes]) -> None:
-        """Go by the users of the last run, or of a file that is new here, until the data's are known.
+    def begin_with(self, persisted: dict[bytes, bytes]) -> None:
+        """Enforce the previous run's users, or a changed ACL file, until the log has been read.
 
         Raises:
-            ConfigError: the file is wrong, or it is empty and would remove the password.
+            ConfigError: the file is invalid, or it is empty and would remove the password.
         """
-        self.rules = dict(kept)
-        self._mark = self.rules.pop(MARK, b"")
+        self.rules = dict(persisted)
+        self._marker = self.rules.pop(MARKER, b"")
         self._awaits_data = True
-        self._version = -1  # whatever the data has is newer
-        digest, _, place = self._mark.partition(b" ")
-        if place and place == self._place_of_lines():  # also if the last of them was removed
+        self._version = -1  # any version in the log is newer
+        digest, _, path_digest = self._marker.partition(b" ")
+        # The `user` lines remain the source even if the last one was removed.
+        if path_digest and path_digest == self._config_path_digest():
             self._config.declares_users = True
         self._file = declared_users(self._config)
         if self._file is not None and self._file.digest != digest:
@@ -191,90 +197,94 @@ class NodeUsers:
             elif opens:
                 logger.warning(NOW_OPEN)
 
-    def _place_of_lines(self) -> bytes:
+    def _config_path_digest(self) -> bytes:
         path = self._config.path
         return b"" if self._config["aclfile"] or not path else hash_of(to_bytes(path))[:16]
 
     def doubt_if_new(self) -> None:
-        """This node has joined others: unless it has known their users before, it trusts nobody."""
-        if self._awaits_data and not self._mark:
+        """Mark the ACL unverified on a joined node that has never known the cluster's users."""
+        if self._awaits_data and not self._marker:
             self.are_in_doubt = True
             for client in list(self._clients.values()):
                 if client.subscriptions is not None or client.monitors:
                     self._close(client)
 
     def has_file(self, digest: bytes) -> None:
-        """This node's file is now one that the data has had."""
-        self._mark = b"%b %b" % (digest, self._place_of_lines())
+        """Record that the log has seen the ACL file with this digest, which this node now has."""
+        self._marker = b"%b %b" % (digest, self._config_path_digest())
         self._file = None
-        self._is_kept = False
+        self._is_persisted = False
         self.look()
 
     def _load_file(self, file: Declared, done: Callable[[bool], None]) -> None:
-        """Make the file of this start the users of all nodes, unless it has been before."""
-        is_edited = self._mark.partition(b" ")[0] not in (b"", NO_FILE, file.digest)
+        """Commit the ACL file read at startup for all nodes, unless the log has already seen it."""
+        is_edited = self._marker.partition(b" ")[0] not in (b"", NO_FILE, file.digest)
         users = self.newest()
         if users is not None and users.has_had(file.digest, is_edited):
             self.has_file(file.digest)
-            self._ask(done)
+            self._synchronize(done)
             return
 
         def answered(reply: Reply) -> None:
             waiting, self._waiting_for_file = self._waiting_for_file, []
             if isinstance(reply, CommandError):
-                # Until the log can take the file, it holds here: an operator has to get in.
-                lasts = reply.text.startswith((NEED_UPGRADE, b"MISCONF"))
-                if lasts and reply.text != self._file_refusal:
+                # Enforce the file locally until the log accepts it, so that an operator can log in.
+                is_lasting = reply.text.startswith((NEED_UPGRADE, b"MISCONF"))
+                if is_lasting and reply.text != self._file_refusal:
                     self._file_refusal = reply.text
-                    logger.warning("the users hold on this node only: %s", reply.text.decode())
+                    logger.warning(
+                        "the ACL file is in effect on this node only: %s", reply.text.decode()
+                    )
                 for each in waiting:
-                    each(lasts)
+                    each(is_lasting)
                 return
-            logger.info("the users are now those of %s", self._config["aclfile"] or "'user' lines")
+            logger.info(
+                "the users are now loaded from %s", self._config["aclfile"] or "'user' lines"
+            )
             self.has_file(file.digest)
             for each in waiting:
-                self._ask(each)
+                self._synchronize(each)
 
         def soon(reply: Reply) -> None:
             self._loop.call_soon(lambda: answered(reply))
 
         self._waiting_for_file.append(done)
         if len(self._waiting_for_file) == 1:
-            asker = Asker(0, soon, lambda: soon(CommandError(NOT_CURRENT)))
-            self._change(loading(file, EDITED if is_edited else STARTED), asker)
+            internal_client = Asker(0, soon, lambda: soon(CommandError(NOT_CURRENT)))
+            self._change(loading(file, EDITED if is_edited else STARTED), internal_client)
 
     # --- changes -----------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Go by what the data has, also if nobody has told of a change."""
+        """Pick up committed ACL changes, even if no notification has arrived."""
         self._ticks += 1
-        if self._awaits_data or (self._ticks % ASKING_TICKS == 0 and not self._replicas()):
+        if self._awaits_data or (self._ticks % FETCH_TICKS == 0 and not self._replicas()):
             self.refresh(lambda: None)
         else:
             self.look()
 
     def learn(self, users: Users) -> None:
-        """Another node has told which users there are."""
-        self._told = [max([users, *self._told], key=lambda each: each.version)]
+        """Store an ACL fetched from a peer, unless a newer one is known."""
+        self._fetched = [max([users, *self._fetched], key=lambda each: each.version)]
 
     def newest(self) -> Users | None:
-        """Return the latest committed users that are known here."""
+        """Return the newest committed ACL that this node knows."""
         users = [replica.keyspace.users for replica in self._replicas() if not replica.is_ahead]
-        return max(users + self._told, key=lambda each: each.version, default=None)
+        return max(users + self._fetched, key=lambda each: each.version, default=None)
 
     def look(self) -> None:
-        """Take over what the copies here know, as far as it is committed."""
+        """Apply and persist the newest committed ACL that this node knows."""
         if self._awaits_data:
             return
         newest = self.newest()
         if newest is not None and newest.version > self._version:
-            self._take(newest)
-        if not (self._is_kept or self.are_in_doubt):
-            with suppress(OSError):  # a full disk, perhaps: the next look tries again
-                self.keep({**self.rules, MARK: self._mark or NO_FILE})
-                self._is_kept = True
+            self._apply(newest)
+        if not (self._is_persisted or self.are_in_doubt):
+            with suppress(OSError):  # perhaps a full disk: the next poll retries
+                self.keep({**self.rules, MARKER: self._marker or NO_FILE})
+                self._is_persisted = True
 
-    def _take(self, users: Users) -> None:
+    def _apply(self, users: Users) -> None:
         is_first = self._version < 0
         is_loaded = users.loads != self._loads and not is_first
         if users.version > self._version + 1:  # a user may have been deleted in between
@@ -284,18 +294,20 @@ class NodeUsers:
         if asked_password and not self.asks_password:
             logger.warning(NOW_OPEN)
         self._version, self._loads = users.version, users.loads
-        self._is_kept = self._is_kept and before == self.rules and not self.are_in_doubt
+        self._is_persisted = self._is_persisted and before == self.rules and not self.are_in_doubt
         self.are_in_doubt = False
-        self._doubt_changed()
+        self._on_unverified_changed()
         for client in list(self._clients.values()):
             name = client.user_name
             user = self.find(name)
             is_changed = before.get(name) != self.rules.get(name)
             stays = not (is_loaded and name != DEFAULT) and self.may_stay(client)
-            if client.changes_users or (stays and not (is_changed and self._is_shut_out(client))):
-                client.become(self._author(name), user or User())
+            if client.changes_users or (
+                stays and not (is_changed and self._has_stale_login(client))
+            ):
+                client.become(self._principal(name), user or User())
             else:
-                client.become(self._author(name), User())  # for what it has sent already
+                client.become(self._principal(name), User())  # denies the commands already sent
                 self._close(client)
         if is_first:
             self._warn_of_requirepass()
@@ -303,13 +315,14 @@ class NodeUsers:
     def _warn_of_requirepass(self) -> None:
         password, default = self._config["requirepass"], self.find(DEFAULT)
         if password and default and hash_of(to_bytes(password)) not in default.passwords:
-            logger.warning("requirepass has no effect: the user default has rules of its own")
+            logger.warning("requirepass has no effect: the user default has its own ACL rules")
 
-    def _is_shut_out(self, client: Session) -> bool:
-        """Return whether a client could not log in any more, and its login does not outlast that.
+    def _has_stale_login(self, client: Session) -> bool:
+        """Return whether a client must be closed because its credentials are no longer valid.
 
-        In Redis each one does. But this node may have let the client in after the change, unaware
-        of it. And a connection of HTTP serves ever new people.
+        In Redis an existing login survives a password change. Here there are two exceptions: this
+        node may have accepted the login after the change, unaware of it; and a connection of the
+        HTTP server is reused for new callers.
         """
         if client.login <= self._logins_confirmed and client.name != HTTP_CLIENT:
             return False
@@ -317,41 +330,44 @@ class NodeUsers:
         return client.authenticated and (user is None or not user.accepts(client.password))
 
     def password_changed(self) -> None:
-        """CONFIG SET has changed requirepass."""
+        """Close HTTP connections whose password CONFIG SET requirepass has invalidated."""
         for client in list(self._clients.values()):
             self.close_outdated_http(client)
 
     def close_outdated_http(self, client: Session) -> None:
-        """Close a connection of HTTP that could not log in any more; it says its name after that."""
-        if client.name == HTTP_CLIENT and self._is_shut_out(client):
+        """Close a connection of the HTTP server if its credentials are no longer valid.
+
+        Also called when a client sets its name, because the HTTP server does that after AUTH.
+        """
+        if client.name == HTTP_CLIENT and self._has_stale_login(client):
             self._close(client)
 
     def may_stay(self, client: Session) -> bool:
-        """Return whether a client's user exists, and may hear all that it has subscribed to."""
+        """Return whether a client's user exists and may access all its subscribed channels."""
         user = self.find(client.user_name)
         return user is not None and _may_listen(client, user)
 
     def changed(self) -> None:
-        """A copy here has learnt of a change; it may be committed only a moment later."""
-        self._loop.call_soon(self._look_until_committed)
+        """Handle an ACL change that a local replica has applied, but may not have committed yet."""
+        self._loop.call_soon(self._poll_until_committed)
 
-    def _look_until_committed(self) -> None:
+    def _poll_until_committed(self) -> None:
         self.look()
         if any([replica.is_ahead for replica in self._replicas()]):
-            self._loop.call_later(AHEAD_SECONDS, self._look_until_committed)
+            self._loop.call_later(COMMIT_POLL_SECONDS, self._poll_until_committed)
 
     def refresh(self, then: Callable[[], None]) -> None:
-        """Take over all changes there are; then call `then`."""
-        self._ask(lambda _: then())
+        """Load all committed ACL changes, then call `then`."""
+        self._synchronize(lambda _: then())
 
-    def _ask(self, done: Callable[[bool], None]) -> None:
-        """Take over all changes; `done` is told whether a leader has confirmed that these are all."""
+    def _synchronize(self, done: Callable[[bool], None]) -> None:
+        """Load all ACL changes; `done` gets whether a leader has confirmed that none is missing."""
         file, logins = self._file, self._logins
 
         def confirmed(are_current: bool) -> None:
             if are_current and file is not None:
                 self._loop.call_soon(
-                    lambda: self._load_file(file, done) if self._file else self._ask(done)
+                    lambda: self._load_file(file, done) if self._file else self._synchronize(done)
                 )
                 return
             self._awaits_data = self._awaits_data and not are_current
@@ -363,7 +379,7 @@ class NodeUsers:
         self.confirm(confirmed)
 
     def must_wait(self, client: Session) -> bool:
-        """Return whether a client has to wait until this node has all changes; it goes on itself."""
+        """Return whether a client must wait until the ACL is confirmed; it is resumed then."""
         if client.users_are != UNKNOWN:
             return False
         waits = False
@@ -373,14 +389,14 @@ class NodeUsers:
             if waits:
                 self._loop.call_soon(client.go_on)
 
-        self._ask(confirmed)
+        self._synchronize(confirmed)
         waits = client.users_are == UNKNOWN
         return waits
 
-    # --- what clients may do -----------------------------------------------------------------
+    # --- permission checks -------------------------------------------------------------------
 
     def authenticate(self, client: Session, name: bytes, password: bytes, command: bytes) -> bool:
-        """Have a client be a user from now on; return False if the password is wrong."""
+        """Log a client in as a user; return False if the credentials are wrong."""
         user, hashed = self.find(name), hash_of(password)
         if user is None or not user.accepts(hashed):
             self.refused(client, PASSWORD, b"toplevel", command, name)
@@ -390,10 +406,10 @@ class NodeUsers:
         return True
 
     def check(self, client: Session, command: Command, argv: Argv) -> None:
-        """Let a client's command pass.
+        """Check a command against the client's permissions.
 
         Raises:
-            CommandError: its user may not call it, or not with these arguments.
+            CommandError: the user may not run it with these arguments, or the ACL is unconfirmed.
         """
         user = client.rights
         if command.flags & NO_AUTH:
@@ -403,7 +419,8 @@ class NodeUsers:
         if user is None:
             return
         if self.are_in_doubt and client.limited_user and command.flags & SCRIPT:
-            raise CommandError(NOT_CURRENT)  # it would run with the rights that the data has
+            # The script would be checked against the replicated ACL.
+            raise CommandError(NOT_CURRENT)
         refusal = user.refusal(command, argv)
         if refusal is not None:
             client.last_command = command.display_name
@@ -411,11 +428,11 @@ class NodeUsers:
             self.refused(client, refusal.kind, context, refusal.thing, client.user_name)
             raise CommandError(refusal.text())
         sorting = sort_refusal(user, command, argv)
-        if sorting and client.transaction is None:  # else EXEC says so, as in Redis
+        if sorting and client.transaction is None:  # otherwise EXEC reports it, as in Redis
             raise CommandError(sorting)
 
     def refusal_in_exec(self, client: Session, argv: Argv) -> CommandError | None:
-        """Return why a command that MULTI has queued may not be run any more; None: it may."""
+        """Return the error for a queued command that is no longer permitted, or None."""
         user = client.rights
         if user is None:
             return None
@@ -427,22 +444,22 @@ class NodeUsers:
         return CommandError(sorting) if sorting else None
 
     def refused(
-        self, client: Session, kind: int, context: bytes, thing: bytes, user: bytes
+        self, client: Session, kind: int, context: bytes, target: bytes, user: bytes
     ) -> None:
-        """Note a refusal for ACL LOG."""
-        self._note((kind, context, thing, user), describe(client, self._now_ms() / 1000))
+        """Record a denial in ACL LOG."""
+        self._note((kind, context, target, user), describe(client, self._now_ms() / 1000))
 
-    def script_refused(self, user: bytes, kind: int, thing: bytes) -> None:
-        """Note what a script was not allowed to do; who has sent it may be a client elsewhere."""
-        self._note((kind, b"lua", thing, user), "")
+    def script_refused(self, user: bytes, kind: int, target: bytes) -> None:
+        """Record a script's denial in ACL LOG; the calling client may be on another node."""
+        self._note((kind, b"lua", target, user), "")
 
-    def _note(self, what: tuple[int, bytes, bytes, bytes], client: str) -> None:
-        refused = Refused(what, self._now_ms(), client.encode())
+    def _note(self, key: tuple[int, bytes, bytes, bytes], client: str) -> None:
+        refused = Refused(key, self._now_ms(), client.encode())
         self.log.add(refused, self._config["acllog-max-len"])
 
 
 def _may_listen(client: Session, user: User) -> bool:
-    """Return whether a user may hear all that the client has subscribed to."""
+    """Return whether a user may access all channels and patterns that a client subscribes to."""
     subscriptions = client.subscriptions
     return subscriptions is None or all(
         [

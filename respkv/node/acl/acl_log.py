@@ -1,4 +1,4 @@
-"""What ACL LOG shows: commands, keys, channels and passwords that were refused."""
+"""ACL LOG: recent denials of commands, keys and channels, and failed logins."""
 
 from collections import deque
 from itertools import islice
@@ -8,41 +8,41 @@ from respkv.acl.denial import CHANNEL, COMMAND, KEY
 
 PASSWORD: Final = 3
 REASONS: Final = {COMMAND: b"command", KEY: b"key", CHANNEL: b"channel", PASSWORD: b"auth"}
-SAME_MS: Final = 60_000  # within which equal refusals are counted as one entry
-COMPARED: Final = 10  # of the latest entries
+MERGE_WINDOW_MS: Final = 60_000  # equal denials within this time share one entry
+MERGE_CANDIDATES: Final = 10  # how many of the latest entries are searched for an equal one
 
 
 class Refused:
-    """One entry; `context` tells where it happened, `client` describes who was refused last."""
+    """One ACL LOG entry; `client` describes the client that was denied most recently."""
 
-    def __init__(self, what: tuple[int, bytes, bytes, bytes], time_ms: int, client: bytes) -> None:
-        self.kind, self.context, self.thing, self.user = self.what = what
+    def __init__(self, key: tuple[int, bytes, bytes, bytes], time_ms: int, client: bytes) -> None:
+        self.kind, self.context, self.thing, self.user = self.key = key
         self.time_ms = time_ms
         self.client = client
         self.count = 1
 
 
 class RefusalLog:
-    """The last refusals, the latest first."""
+    """The most recent denials, newest first."""
 
     def __init__(self) -> None:
         self._entries: deque[Refused] = deque()
 
-    def add(self, refused: Refused, most: int) -> None:
-        """Add an entry, or count it with an equal one; drop the oldest above `most`."""
-        for entry in islice(self._entries, COMPARED):
-            if entry.what == refused.what and refused.time_ms - entry.time_ms <= SAME_MS:
-                refused.count += entry.count
+    def add(self, denial: Refused, max_length: int) -> None:
+        """Add an entry or merge it with an equal one; drop the oldest beyond `max_length`."""
+        for entry in islice(self._entries, MERGE_CANDIDATES):
+            if entry.key == denial.key and denial.time_ms - entry.time_ms <= MERGE_WINDOW_MS:
+                denial.count += entry.count
                 self._entries.remove(entry)
                 break
-        self._entries.appendleft(refused)
-        while len(self._entries) > most:
+        self._entries.appendleft(denial)
+        while len(self._entries) > max_length:
             self._entries.pop()
 
     def latest(self, count: int) -> list[Refused]:
-        """Return so many of the latest."""
+        """Return the newest `count` entries."""
         return list(islice(self._entries, max(0, count)))
 
     def clear(self) -> None:
-        """Forget all."""
+        """Remove all entries."""
         self._entries.clear()

@@ -1,4 +1,4 @@
-"""The users that a node's options declare: in an `aclfile`, or in `user` lines."""
+"""ACL files: the users declared in `aclfile` or `user` lines, and the node's ACL cache."""
 
 from typing import Final
 
@@ -11,10 +11,10 @@ from respkv.log.files import FileSystem, join, replace_file
 
 
 def declared_users(config: Config) -> Declared | None:
-    """Return what the options declare; None: they say nothing about users.
+    """Return the users that the configuration declares, or None if it does not mention users.
 
     Raises:
-        ConfigError: a line is wrong, or the file cannot be read.
+        ConfigError: a line is invalid, or the file cannot be read.
     """
     if config["aclfile"]:
         declared = read_acl_file(config)
@@ -31,33 +31,34 @@ def declared_users(config: Config) -> Declared | None:
 
 
 def read_acl_file(config: Config) -> Declared:
-    """Return what the aclfile has now, errors included.
+    """Parse the aclfile; the result includes any syntax errors.
 
     Raises:
-        ConfigError: it cannot be read, or is no text.
+        ConfigError: the file cannot be read, or is not a text file.
     """
     return read_acl_text(to_bytes(config["aclfile"]), file_text(config.acl_path))
 
 
-# The users as this node last knew them, for the time until its data is loaded.
-#
-# Without them a start would let everybody be `default` for a while. The file has lines as ACL LIST
-# shows them. If one is broken, nobody may be `default` for that time: it might have said so. The line
-# without a name is a `NodeUsers` mark.
+# --- the ACL cache in the data directory ---------------------------------------------------------
 
 NAME: Final = "users"
-_BEGINS: Final = b"user "
+_LINE_PREFIX: Final = b"user "
 
 
 class UsersFile:
-    """The file in one data directory."""
+    """Caches the ACL in the data directory, for the time from startup until the data is loaded.
+
+    Without the cache, any client could act as `default` during that time. The lines have the format
+    of ACL LIST. If one is damaged, `default` is disabled for that time, because the line may have
+    restricted it. The line without a name is the marker of `AccessControl`.
+    """
 
     def __init__(self, fs: FileSystem, directory: str) -> None:
         self._fs = fs
         self._directory = directory
 
     def read(self) -> dict[bytes, bytes]:
-        """Return each user's rules by name; none if there is no file."""
+        """Return each user's rules by name; empty if the file does not exist."""
         if NAME not in self._fs.names(self._directory):
             return {}
         file = self._fs.open(join(self._directory, NAME))
@@ -67,8 +68,8 @@ class UsersFile:
             file.close()
         users: dict[bytes, bytes] = {}
         for line in lines:
-            if line.startswith(_BEGINS):
-                name, _, rules = line.removeprefix(_BEGINS).partition(b" ")
+            if line.startswith(_LINE_PREFIX):
+                name, _, rules = line.removeprefix(_LINE_PREFIX).partition(b" ")
                 users[name] = rules
             else:
                 rest = line
@@ -78,5 +79,5 @@ class UsersFile:
 
     def write(self, users: dict[bytes, bytes]) -> None:
         """Replace the file."""
-        lines = [_BEGINS + name + b" " + rules + b"\n" for name, rules in users.items()]
+        lines = [_LINE_PREFIX + name + b" " + rules + b"\n" for name, rules in users.items()]
         replace_file(self._fs, self._directory, NAME, b"".join(lines))

@@ -1,4 +1,4 @@
-"""What nodes and connections are asked for. Importing this package declares its commands."""
+"""Commands that act on the node or the connection. Importing this package declares them."""
 
 from respkv.node.commands import (
     acl,

@@ -1,4 +1,4 @@
-"""ACL: users and what they may do (as in Redis 7.0)."""
+"""The ACL command: manages users and their permissions (as in Redis 7.0)."""
 
 import logging
 import secrets
@@ -77,7 +77,7 @@ def _check_length(argv: Argv, longest: int) -> None:
 
 
 def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Reply:
-    """Have users changed; once all nodes go by it, the client gets what `finish` returns."""
+    """Commit an ACL change; reply with the result of `finish` once reachable nodes enforce it."""
     node = session.node
     if node.loading:
         raise CommandError(LOADING_TEXT)
@@ -87,7 +87,7 @@ def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Rep
         node.call_soon(lambda: node.users.refresh(lambda: node.tell_of_users(then)))
 
     def submit() -> None:
-        if session.id in node.clients:  # else its own user may be gone by now
+        if session.id in node.clients:  # otherwise the client's own user may be gone by now
             session.changes_users = True
             node.change_users(argv, Asker(0, answered, session.close_unknown))
 
@@ -106,14 +106,17 @@ def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Rep
 
     session.wait()
     if is_load or argv[0] == b"RESPKV.SETUSER":
-        refresh_all(submit)  # so nodes know who had logged in before a password changes
+        refresh_all(submit)  # so that nodes know which logins precede a password change
     else:
         submit()
     return LATER
 
 
 def save_users(session: Connection, lines: list[bytes], write: Callable[[], Reply]) -> Reply:
-    """Have `write` put these lines into the node's file, once the log says that this is no edit."""
+    """Log the digest of `lines`, then have `write` save them to the node's file.
+
+    Because of the logged digest, the next start does not mistake the file for an operator's edit.
+    """
     digest = read_acl_text(b"", b"\n".join(lines)).digest
 
     def finish() -> Reply:
@@ -137,8 +140,8 @@ def deluser(session: Connection, argv: Argv) -> Reply:
 @command(name="ACL|SETUSER", arity=-3, flags=_ADMIN, group="server")
 def setuser(session: Connection, argv: Argv) -> Reply:
     name = argv[2]
-    if not name:  # it stands for nobody in particular, who has all rights
-        raise CommandError(b"ERR a user needs a name")
+    if not name:  # the empty name denotes the unrestricted internal principal
+        raise CommandError(b"ERR the username must not be empty")
     if has_blanks(name):
         raise CommandError(b"ERR Usernames can't contain spaces or null characters")
     first = session.node.users.rules_of(name) if name == DEFAULT else b""
@@ -151,12 +154,12 @@ def dryrun(session: Connection, argv: Argv) -> Reply:
     if user is None:
         raise CommandError(b"ERR User '%b' not found" % quoted(argv[2]))
     called = argv[3:]
-    asked = find_called(called)
-    if asked is None:
+    found = find_called(called)
+    if found is None:
         raise CommandError(b"ERR Command '%b' not found" % quoted(called[0]))
-    if not asked.accepts(len(called)):
-        raise WrongArity(asked.display_name.encode())
-    refusal = user.refusal(asked, called)
+    if not found.accepts(len(called)):
+        raise WrongArity(found.display_name.encode())
+    refusal = user.refusal(found, called)
     return OK if refusal is None else _DRY_RUN[refusal.kind] % refusal.thing
 
 
@@ -209,8 +212,8 @@ def load(session: Connection, argv: Argv) -> Reply:
         file = read_acl_file(config)
     except ConfigError as error:
         why = str(error).removeprefix(config.acl_path)
-        text = f"ERR Error loading ACLs, opening file '{config['aclfile']}'{why}"
-        raise CommandError(to_bytes(text)) from None
+        message = f"ERR Error loading ACLs, opening file '{config['aclfile']}'{why}"
+        raise CommandError(to_bytes(message)) from None
     if file.errors:
         raise CommandError(_NOT_LOADED % file.errors)
 
@@ -250,10 +253,10 @@ def log(session: Connection, argv: Argv) -> Reply:
         return OK
     count = parse_int64(argv[2]) if len(argv) == 3 else 10
     now_ms = session.node.runtime.now_ms()
-    return [_shown(entry, now_ms) for entry in users.log.latest(count)]
+    return [_log_entry_reply(entry, now_ms) for entry in users.log.latest(count)]
 
 
-def _shown(entry: Refused, now_ms: int) -> Reply:
+def _log_entry_reply(entry: Refused, now_ms: int) -> Reply:
     return {
         b"count": entry.count,
         b"reason": REASONS[entry.kind],

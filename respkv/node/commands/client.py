@@ -1,4 +1,4 @@
-"""CLIENT: naming, muting, pausing connections (as in Redis 7.0)."""
+"""CLIENT subcommands that name, mute, pause and unblock connections (as in Redis 7.0)."""
 
 import time
 from typing import Final
@@ -22,13 +22,13 @@ container("CLIENT", flags=CONNECTION, group="connection")
 
 @command(name="CLIENT|ID", arity=2, flags=_ALWAYS, group="connection")
 def client_id(session: Connection, argv: Argv) -> Reply:
-    """The number this connection was given."""
+    """Return the connection's id."""
     return session.id
 
 
 @command(name="CLIENT|SETNAME", arity=3, flags=_ALWAYS, group="connection")
 def client_setname(session: Connection, argv: Argv) -> Reply:
-    """Name this connection, for CLIENT LIST."""
+    """Set the connection's name, which CLIENT LIST shows."""
     session.name = checked_name(argv[2])
     session.node.users.close_outdated_http(session)
     return OK
@@ -36,13 +36,13 @@ def client_setname(session: Connection, argv: Argv) -> Reply:
 
 @command(name="CLIENT|GETNAME", arity=2, flags=_ALWAYS, group="connection")
 def client_getname(session: Connection, argv: Argv) -> Reply:
-    """The name CLIENT SETNAME gave."""
+    """Return the name set by CLIENT SETNAME."""
     return session.name or None
 
 
 @command(name="CLIENT|SETINFO", arity=4, flags=_ALWAYS, group="connection")
 def client_setinfo(session: Connection, argv: Argv) -> Reply:
-    """Library name and version (of Redis 7.2, since today's clients send it)."""
+    """Record the client library's name or version (from Redis 7.2; current clients send it)."""
     attribute = argv[2].lower()
     if attribute == b"lib-name":
         session.library = checked_name(argv[3], b"lib-name")
@@ -61,7 +61,7 @@ def _reply_in_transaction(session: Connection, argv: Argv) -> Reply:
 @command(name="CLIENT|REPLY", arity=3, flags=_ALWAYS, group="connection",
          in_transaction=_reply_in_transaction)  # fmt: skip
 def client_reply(session: Connection, argv: Argv) -> Reply:
-    """Mute this connection, or only its next reply."""
+    """Turn the connection's replies on or off, or skip the next one."""
     mode = argv[2].upper()
     if mode == b"ON":
         session.muted = False
@@ -77,7 +77,7 @@ def client_reply(session: Connection, argv: Argv) -> Reply:
 
 @command(name="CLIENT|NO-EVICT", arity=3, flags=_ALWAYS | ADMIN, group="connection")
 def client_no_evict(session: Connection, argv: Argv) -> Reply:
-    """Clients are never evicted here; CLIENT LIST shows the flag."""
+    """Set the flag that CLIENT LIST shows; respkv never evicts clients."""
     session.no_evict = _on_off(argv[2])
     return OK
 
@@ -89,15 +89,15 @@ def client_no_touch(session: Connection, argv: Argv) -> Reply:
     return OK
 
 
-def _on_off(text: bytes) -> bool:
-    if text.upper() not in (b"ON", b"OFF"):
+def _on_off(value: bytes) -> bool:
+    if value.upper() not in (b"ON", b"OFF"):
         raise BadSyntax()
-    return text.upper() == b"ON"
+    return value.upper() == b"ON"
 
 
 @command(name="CLIENT|PAUSE", arity=-3, flags=_ALWAYS | ADMIN, group="connection")
 def client_pause(session: Connection, argv: Argv) -> Reply:
-    """Let commands, or those that write, wait for some milliseconds."""
+    """Suspend all commands, or only writes, for a number of milliseconds."""
     if len(argv) > 4:
         raise _wrong_call(argv[1])
     mode = argv[3].upper() if len(argv) == 4 else b"ALL"
@@ -110,34 +110,34 @@ def client_pause(session: Connection, argv: Argv) -> Reply:
 
 @command(name="CLIENT|UNPAUSE", arity=2, flags=_ALWAYS | ADMIN, group="connection")
 def client_unpause(session: Connection, argv: Argv) -> Reply:
-    """End a CLIENT PAUSE WRITE (ALL keeps this command waiting as well)."""
+    """End a CLIENT PAUSE WRITE; a pause of ALL suspends this command too."""
     session.node.call_soon(session.node.pause.end)
     return OK
 
 
 def _unblock_in_transaction(session: Connection, argv: Argv) -> Reply:
-    """Do the same in a transaction, which cannot wait for the outcome: 1 if it is open."""
-    unblocking = _unblocking(session, argv)
-    outcome = 0 if unblocking is None else unblocking.outcome()
-    if unblocking is None or outcome is not None:
+    """Run CLIENT UNBLOCK in a transaction, which cannot wait: a pending outcome counts as 1."""
+    request = _parse_unblock(session, argv)
+    outcome = 0 if request is None else request.outcome()
+    if request is None or outcome is not None:
         return outcome
-    unblocking.see_to_it(lambda _: None)
+    request.see_to_it(lambda _: None)
     return 1
 
 
 @command(name="CLIENT|UNBLOCK", arity=-3, flags=_ALWAYS | ADMIN, group="connection",
          in_transaction=_unblock_in_transaction)  # fmt: skip
 def client_unblock(session: Connection, argv: Argv) -> Reply:
-    """End a client's wait for a key as if its time were up, or with an error."""
-    unblocking = _unblocking(session, argv)
-    outcome = None if unblocking is None else unblocking.outcome()
-    if unblocking is None or outcome is not None:
+    """Unblock a blocked client, as if it had timed out or with an error."""
+    request = _parse_unblock(session, argv)
+    outcome = None if request is None else request.outcome()
+    if request is None or outcome is not None:
         return outcome or 0
-    unblocking.answer_later()
+    request.answer_later()
     return LATER
 
 
-def _unblocking(session: Connection, argv: Argv) -> Unblocking | None:
+def _parse_unblock(session: Connection, argv: Argv) -> Unblocking | None:
     if len(argv) > 4:
         raise _wrong_call(argv[1])
     if len(argv) == 4 and argv[3].upper() not in (b"TIMEOUT", b"ERROR"):

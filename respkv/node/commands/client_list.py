@@ -1,4 +1,4 @@
-"""CLIENT LIST, INFO and KILL: which connections there are, and closing some (as in Redis 7.0)."""
+"""CLIENT LIST, INFO and KILL: list and close connections (as in Redis 7.0)."""
 
 from collections.abc import Iterable
 from typing import Final
@@ -17,16 +17,16 @@ _ALWAYS: Final = CONNECTION | NOSCRIPT | LOADING | STALE
 
 @command(name="CLIENT|INFO", arity=2, flags=_ALWAYS, group="connection", tips=VARIES)
 def client_info(session: Connection, argv: Argv) -> Reply:
-    """One line about this connection."""
+    """Describe this connection in one line."""
     return Verbatim((describe(session, session.node.turn_time) + "\n").encode())
 
 
 @command(name="CLIENT|LIST", arity=-2, flags=_ALWAYS | ADMIN, group="connection", tips=VARIES)
 def client_list(session: Connection, argv: Argv) -> Reply:
-    """One line about each connection."""
+    """Describe each matching connection in one line."""
     clients = session.node.clients
     if len(argv) > 3 and argv[2].upper() == b"ID":
-        wanted = {_client_id(text) for text in argv[3:]}
+        wanted = {_client_id(argument) for argument in argv[3:]}
         chosen = [client for client in clients.values() if client.id in wanted]
     elif len(argv) == 4 and argv[2].upper() == b"TYPE":
         chosen = _of_type(clients.values(), argv[3])
@@ -39,19 +39,19 @@ def client_list(session: Connection, argv: Argv) -> Reply:
     )
 
 
-def _of_type(clients: Iterable[Session], text: bytes) -> list[Session]:
-    kind = text.lower()
+def _of_type(clients: Iterable[Session], argument: bytes) -> list[Session]:
+    kind = argument.lower()
     if kind not in (b"normal", b"master", b"replica", b"slave", b"pubsub"):
-        raise CommandError(b"ERR Unknown client type '%b'" % quoted(text))
+        raise CommandError(b"ERR Unknown client type '%b'" % quoted(argument))
     if kind not in (b"normal", b"pubsub"):
         return []
     subscribed = kind == b"pubsub"
     return [client for client in clients if (client.subscriptions is not None) == subscribed]
 
 
-def _client_id(text: bytes) -> int:
+def _client_id(argument: bytes) -> int:
     try:
-        return parse_int64(text)
+        return parse_int64(argument)
     except CommandError:
         raise CommandError(b"ERR Invalid client ID") from None
 
@@ -98,9 +98,10 @@ def client_kill(session: Connection, argv: Argv) -> Reply:
 
 def _close(client: Session, caller: Connection) -> None:
     if client is caller:
-        client.node.call_soon(client.quit)  # behind its own reply
+        client.node.call_soon(client.quit)  # after its own reply
     else:
         node = caller.node
         node.close_soon(client)
-        if client.submitted_call is not None:  # its end commits first, so no later push reaches it
+        # Commit the cancellation first, so no later push serves it.
+        if client.submitted_call is not None:
             node.replica.answer_after_batch(caller)

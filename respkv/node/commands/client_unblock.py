@@ -1,4 +1,4 @@
-"""CLIENT UNBLOCK: ends another client's wait, and answers once it is known whether it did."""
+"""CLIENT UNBLOCK: cancels another client's blocking command, and reports whether that worked."""
 
 from collections.abc import Callable
 from typing import Final
@@ -8,31 +8,34 @@ from respkv.node.clients.session import Session
 from respkv.node.frontend.connection import Connection
 from respkv.replica.client import Wait
 
-LOOK_SECONDS: Final = 0.001  # until it looks again
+POLL_SECONDS: Final = 0.001
 
 
 class Unblocking:
-    """One call. The other client's last command may still be on its way to the log, and so may the
-    end of its wait. In between, the client may still get what it waits for.
+    """One CLIENT UNBLOCK in progress.
+
+    The outcome is not known at once. The target's blocking command may still be on its way to the
+    log, and so may the cancellation. In between, the target may still be served.
     """
 
-    def __init__(self, asker: Connection, client: Session, reason: bytes) -> None:
-        self._asker = asker
+    def __init__(self, caller: Connection, client: Session, reason: bytes) -> None:
+        self._caller = caller
         self._client = client
         self._reason = reason
         self._ended: Wait | None = None
-        self._behind = client.requests_waiting()  # its requests that wait: a new list for each wait
+        # A new list per wait, so it identifies this wait.
+        self._queued_requests = client.requests_waiting()
 
     def outcome(self) -> int | None:
-        """Return 1 if the client was unblocked by this, 0 if not, and None while that is open."""
-        client, node = self._client, self._asker.node
+        """Return 1 if this request unblocked the client, 0 if not, and None while unknown."""
+        client, node = self._client, self._caller.node
         if client.closing:
             return 0
         if self._ended is None:
-            if client.blocked is None or client.requests_waiting() is not self._behind:
+            if client.blocked is None or client.requests_waiting() is not self._queued_requests:
                 if node.waiting.end(client, self._reason):
                     return 1
-                return None if self._is_about_to_wait() else 0
+                return None if self._may_yet_block() else 0
             self._ended = client.blocked
             self._ended.end(self._reason)
         if not self._ended.is_over:
@@ -40,28 +43,28 @@ class Unblocking:
         return int(not self._ended.was_served)
 
     def answer_later(self) -> None:
-        """Have the asker's next commands wait for the outcome."""
-        self._asker.wait()
+        """Suspend the caller until the outcome is known, then reply."""
+        self._caller.wait()
         self.see_to_it(self._answer)
 
-    def see_to_it(self, told: Callable[[int], None]) -> None:
-        """Ask again until the outcome is known."""
+    def see_to_it(self, done: Callable[[int], None]) -> None:
+        """Poll until the outcome is known, and pass it to `done`."""
         outcome = self.outcome()
         if outcome is None:
-            self._asker.node.call_later(LOOK_SECONDS, lambda: self.see_to_it(told))
+            self._caller.node.call_later(POLL_SECONDS, lambda: self.see_to_it(done))
         else:
-            told(outcome)
+            done(outcome)
 
     def _answer(self, outcome: int) -> None:
-        if not self._asker.closing:
-            self._asker.node.router.answer(self._asker, outcome)
-            self._asker.go_on()
+        if not self._caller.closing:
+            self._caller.node.router.answer(self._caller, outcome)
+            self._caller.go_on()
 
-    def _is_about_to_wait(self) -> bool:
-        """Return whether it is not known yet if the client's last command will wait."""
+    def _may_yet_block(self) -> bool:
+        """Return whether the client's last command is in flight and may yet block."""
         client = self._client
-        if self._behind is None or client.requests_waiting() is not self._behind:
+        if self._queued_requests is None or client.requests_waiting() is not self._queued_requests:
             return False
         command = lookup(client.last_command.encode())
         may_wait = command is not None and (command.flags & BLOCKING or command.name == b"WAIT")
-        return bool(may_wait) and not self._asker.node.pause.holds(client)
+        return bool(may_wait) and not self._caller.node.pause.holds(client)

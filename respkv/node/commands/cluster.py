@@ -1,4 +1,4 @@
-"""CLUSTER's reports and CLUSTER FAILOVER, READONLY, READWRITE and ASKING (as in Redis 7.0)."""
+"""Read-only CLUSTER subcommands, CLUSTER FAILOVER, READONLY, READWRITE and ASKING (Redis 7.0)."""
 
 from collections.abc import Iterator
 from itertools import islice
@@ -26,16 +26,16 @@ from respkv.node.routing.router import ClusterRouter
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
-_ASKED: Final = CONNECTION | STALE
+_QUERY: Final = CONNECTION | STALE
 _ADMIN: Final = CONNECTION | STALE | ADMIN
 _CHANGES: Final = _ADMIN | NO_ASYNC_LOADING
 
 
 def cluster_of(session: Connection) -> ClusterService:
-    """Return the node's cluster.
+    """Return the node's cluster service.
 
     Raises:
-        ClusterDisabled: it is not in one, or its nodes look like one server.
+        ClusterDisabled: the node is in standalone or replicated mode.
     """
     cluster = session.node.cluster
     if cluster is None or not session.node.in_cluster_mode:
@@ -46,11 +46,11 @@ def cluster_of(session: Connection) -> ClusterService:
 container("CLUSTER", flags=CONNECTION, group="cluster")
 
 
-# --- what is seen of the cluster -----------------------------------------------------------------
+# --- cluster state -------------------------------------------------------------------------------
 
 
 def _map_for(session: Connection) -> ClusterService:
-    """Return the cluster, and note that the client now learns who the masters are."""
+    """Return the cluster service, and record that the client is fetching the slot map."""
     cluster = cluster_of(session)
     router = session.node.router
     if isinstance(router, ClusterRouter):
@@ -58,56 +58,56 @@ def _map_for(session: Connection) -> ClusterService:
     return cluster
 
 
-@command(name="CLUSTER|SLOTS", arity=2, flags=_ASKED, group="cluster", tips=VARIES)
+@command(name="CLUSTER|SLOTS", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_slots(session: Connection, argv: Argv) -> Reply:
-    """Who leads which range of slots."""
+    """Return each slot range and its master."""
     view = _map_for(session).view
     followers: bool = session.node.config["cluster-announce-replicas"]
     return replies.slots_reply(view, session.entrance, _preferred(session), followers)
 
 
-@command(name="CLUSTER|SHARDS", arity=2, flags=_ASKED, group="cluster", tips=VARIES)
+@command(name="CLUSTER|SHARDS", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_shards(session: Connection, argv: Argv) -> Reply:
-    """What each node leads."""
+    """Return one shard per node, with the slot ranges that the node leads."""
     return replies.shards_reply(_map_for(session), session.entrance, _preferred(session))
 
 
-@command(name="CLUSTER|NODES", arity=2, flags=_ASKED, group="cluster", tips=VARIES)
+@command(name="CLUSTER|NODES", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_nodes(session: Connection, argv: Argv) -> Reply:
-    """A line per node."""
+    """Describe each node in one line."""
     return Verbatim(replies.nodes_text(_map_for(session), session.entrance).encode())
 
 
-@command(name="CLUSTER|INFO", arity=2, flags=_ASKED, group="cluster", tips=VARIES)
+@command(name="CLUSTER|INFO", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_info(session: Connection, argv: Argv) -> Reply:
-    """Whether every slot has a leader, and some counters."""
+    """Report whether every slot has a leader, and the cluster's counters."""
     return Verbatim(replies.info_text(cluster_of(session)).encode())
 
 
-@command(name="CLUSTER|LINKS", arity=2, flags=_ASKED, group="cluster", tips=VARIES)
+@command(name="CLUSTER|LINKS", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_links(session: Connection, argv: Argv) -> Reply:
-    """The open connections with other nodes."""
+    """List the open peer connections."""
     cluster = cluster_of(session)
     return replies.links_reply(cluster.view, cluster.links())
 
 
-@command(name="CLUSTER|MYID", arity=2, flags=_ASKED, group="cluster")
+@command(name="CLUSTER|MYID", arity=2, flags=_QUERY, group="cluster")
 def cluster_myid(session: Connection, argv: Argv) -> Reply:
-    """40 hexadecimal digits that this node keeps for ever."""
+    """Return this node's permanent id: 40 hexadecimal digits."""
     return cluster_of(session).view.own.node_id.encode()
 
 
 @command(name="CLUSTER|SLAVES", arity=3, flags=_ADMIN, group="cluster", tips=VARIES)
 @command(name="CLUSTER|REPLICAS", arity=3, flags=_ADMIN, group="cluster", tips=VARIES)
 def cluster_replicas(session: Connection, argv: Argv) -> Reply:
-    """None: each node is shown as a master of what it leads."""
+    """Return an empty list: every node is shown as the master of the slots it leads."""
     _node_number(cluster_of(session), argv[2])
     return []
 
 
 @command(name="CLUSTER|COUNT-FAILURE-REPORTS", arity=3, flags=_ADMIN, group="cluster", tips=VARIES)
 def cluster_count_failure_reports(session: Connection, argv: Argv) -> Reply:
-    """1 for a node that this one does not reach; other nodes' reports are not collected."""
+    """Return 1 if this node cannot reach the given one; peers' reports are not collected."""
     cluster = cluster_of(session)
     return int(not cluster.view.nodes[_node_number(cluster, argv[2])].up)
 
@@ -127,18 +127,18 @@ def _preferred(session: Connection) -> str:
 # --- keys and their slots ------------------------------------------------------------------------
 
 
-@command(name="CLUSTER|KEYSLOT", arity=3, flags=_ASKED, group="cluster")
+@command(name="CLUSTER|KEYSLOT", arity=3, flags=_QUERY, group="cluster")
 def cluster_keyslot(session: Connection, argv: Argv) -> Reply:
-    """The slot of a key or of its hash tag."""
+    """Return the slot of a key, honoring its hash tag."""
     cluster_of(session)
     return slot_of(argv[2])
 
 
-@command(name="CLUSTER|COUNTKEYSINSLOT", arity=3, flags=_ASKED, group="cluster")
+@command(name="CLUSTER|COUNTKEYSINSLOT", arity=3, flags=_QUERY, group="cluster")
 def cluster_countkeysinslot(session: Connection, argv: Argv) -> Reply:
-    """Count in this node's copy, as far as it has applied; 0 where it has none.
+    """Count a slot's keys in the local replica, which may lag; 0 without a local replica.
 
-    All keys of the partition are looked at: keeping a list for each slot would slow every write.
+    This scans all keys of the partition: an index per slot would slow down every write.
     """
     cluster = cluster_of(session)
     slot = parse_int64(argv[2])
@@ -147,9 +147,9 @@ def cluster_countkeysinslot(session: Connection, argv: Argv) -> Reply:
     return sum([1 for _ in _keys_in_slot(cluster, slot)])
 
 
-@command(name="CLUSTER|GETKEYSINSLOT", arity=4, flags=_ASKED, group="cluster", tips=VARIES)
+@command(name="CLUSTER|GETKEYSINSLOT", arity=4, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_getkeysinslot(session: Connection, argv: Argv) -> Reply:
-    """Up to so many keys of a slot; as CLUSTER COUNTKEYSINSLOT."""
+    """Return up to `count` keys of a slot, by the same scan as CLUSTER COUNTKEYSINSLOT."""
     cluster = cluster_of(session)
     slot, count = parse_int64(argv[2]), parse_int64(argv[3])
     if not 0 <= slot < SLOTS or count < 0:
@@ -171,8 +171,8 @@ def _keys_in_slot(cluster: ClusterService, slot: int) -> Iterator[bytes]:
 def cluster_failover(session: Connection, argv: Argv) -> Reply:
     """Make this node the leader of every partition that it votes in and does not lead.
 
-    Leaders hand over once this node has their log, without a lost write; with FORCE, for leaders
-    that do not answer, an election is called at once. OK means that this has begun.
+    Each leader transfers leadership once this node has its whole log, so no write is lost. FORCE,
+    for unresponsive leaders, starts an election at once. OK means that the failover has begun.
     """
     cluster = cluster_of(session)
     if len(argv) > 3:
@@ -186,7 +186,7 @@ def cluster_failover(session: Connection, argv: Argv) -> Reply:
         raise CommandError(b"ERR You should send CLUSTER FAILOVER to a replica")
     if option == b"TAKEOVER":
         raise CommandError(
-            b"ERR CLUSTER FAILOVER TAKEOVER would not ask the majority and could lose "
+            b"ERR CLUSTER FAILOVER TAKEOVER would bypass the quorum and could lose "
             b"acknowledged writes: use CLUSTER FAILOVER, or FORCE when a leader does not answer"
         )
     forced = option == b"FORCE"
@@ -203,7 +203,7 @@ def cluster_failover(session: Connection, argv: Argv) -> Reply:
     arity=1, flags=CONNECTION | FAST | LOADING | STALE, group="cluster", categories=("connection",)
 )
 def readonly(session: Connection, argv: Argv) -> Reply:
-    """Let this connection read what followers have applied, which may be old."""
+    """Allow this connection to read from followers, which may return stale data."""
     if session.node.cluster is None:
         raise ClusterDisabled()
     session.reads_followers = True
@@ -214,7 +214,7 @@ def readonly(session: Connection, argv: Argv) -> Reply:
     arity=1, flags=CONNECTION | FAST | LOADING | STALE, group="cluster", categories=("connection",)
 )
 def readwrite(session: Connection, argv: Argv) -> Reply:
-    """Linearizable reads again."""
+    """Restore linearizable reads for this connection."""
     if session.node.cluster is None:
         raise ClusterDisabled()
     session.reads_followers = False
@@ -223,7 +223,7 @@ def readwrite(session: Connection, argv: Argv) -> Reply:
 
 @command(arity=1, flags=CONNECTION | FAST, group="cluster", categories=("connection",))
 def asking(session: Connection, argv: Argv) -> Reply:
-    """Nothing: a slot never has two owners here, so -ASK is never sent."""
+    """Do nothing: a slot never has two owners, so respkv never sends -ASK."""
     cluster_of(session)
     return OK
 

@@ -13,52 +13,56 @@ from respkv.wire.reply import Reply
 
 
 def slots_reply(
-    view: ClusterView, entrance: Entrance, preferred: str, followers: bool = False
+    view: ClusterView, client_endpoint: Entrance, preferred: str, followers: bool = False
 ) -> Reply:
-    """Return a row per range: first and last slot, and the node that leads it.
+    """Return the CLUSTER SLOTS reply: for each range, its first and last slot and its master.
 
-    With `followers`, these come after the leader, as replicas do in Redis. A node that should lead
-    nothing is always named: a client that did not know it could lose every node it knows.
+    With `followers`, the followers come after the master, as replicas do in Redis. A node that
+    should lead nothing is always listed: a client unaware of it could lose every node it knows.
     """
-    rows = {number: _slots_node(node, entrance, preferred) for number, node in view.nodes.items()}
+    rows = {
+        number: _slots_node(node, client_endpoint, preferred) for number, node in view.nodes.items()
+    }
     return [
-        [first, last, *[rows[number] for number in by]]
-        for first, last, by in view.shown_ranges(followers)
+        [first, last, *[rows[number] for number in numbers]]
+        for first, last, numbers in view.shown_ranges(followers)
     ]
 
 
-def _slots_node(node: NodeInfo, entrance: Entrance, preferred: str) -> Reply:
-    address = address_of(node, entrance)
+def _slots_node(node: NodeInfo, client_endpoint: Entrance, preferred: str) -> Reply:
+    address = address_of(node, client_endpoint)
     endpoint = endpoint_of(address, preferred)
-    more: dict[bytes, Reply] = {}  # what is known beside the endpoint
+    metadata: dict[bytes, Reply] = {}  # networking metadata besides the endpoint
     if preferred != "ip":
-        more[b"ip"] = address.host.encode()
+        metadata[b"ip"] = address.host.encode()
     if preferred != "hostname" and address.hostname:
-        more[b"hostname"] = address.hostname.encode()
+        metadata[b"hostname"] = address.hostname.encode()
     name = None if preferred == "unknown-endpoint" else endpoint.encode()
-    return [name, address.port, node.node_id.encode(), more]
+    return [name, address.port, node.node_id.encode(), metadata]
 
 
-def shards_reply(cluster: ClusterService, entrance: Entrance, preferred: str) -> Reply:
-    """Return a shard per node: its ranges, and itself as their only node."""
+def shards_reply(cluster: ClusterService, client_endpoint: Entrance, preferred: str) -> Reply:
+    """Return the CLUSTER SHARDS reply: one shard per node, with that node as its only member."""
     return [
         {
             b"slots": [slot for slots in cluster.view.ranges_of(number) for slot in slots],
-            b"nodes": [_shards_node(cluster, number, entrance, preferred)],
+            b"nodes": [_shards_node(cluster, number, client_endpoint, preferred)],
         }
         for number in sorted(cluster.view.nodes)
     ]
 
 
-def _shards_node(cluster: ClusterService, number: int, entrance: Entrance, preferred: str) -> Reply:
+def _shards_node(
+    cluster: ClusterService, number: int, client_endpoint: Entrance, preferred: str
+) -> Reply:
     node = cluster.view.nodes[number]
-    address = address_of(node, entrance)
+    address = address_of(node, client_endpoint)
     fields: dict[bytes, Reply] = {b"id": node.node_id.encode()}
     if address.port != node.tls_port:
         fields[b"port"] = address.port
     elif node.port != node.tls_port:
         fields[b"port"] = node.port
-    if node.tls_port and not entrance.listener:
+    if node.tls_port and not client_endpoint.listener:
         fields[b"tls-port"] = node.tls_port
     fields[b"ip"] = address.host.encode()
     fields[b"endpoint"] = endpoint_of(address, preferred).encode()
@@ -70,24 +74,24 @@ def _shards_node(cluster: ClusterService, number: int, entrance: Entrance, prefe
     return fields
 
 
-def nodes_text(cluster: ClusterService, entrance: Entrance) -> str:
-    """Return a line per node."""
+def nodes_text(cluster: ClusterService, client_endpoint: Entrance) -> str:
+    """Return the CLUSTER NODES reply: one line per node."""
     numbers = sorted(cluster.view.nodes)
-    return "".join([_node_line(cluster, number, entrance) + "\n" for number in numbers])
+    return "".join([_node_line(cluster, number, client_endpoint) + "\n" for number in numbers])
 
 
-def _node_line(cluster: ClusterService, number: int, entrance: Entrance) -> str:
+def _node_line(cluster: ClusterService, number: int, client_endpoint: Entrance) -> str:
     view = cluster.view
     node = view.nodes[number]
-    address = address_of(node, entrance)
+    address = address_of(node, client_endpoint)
     flags = "myself,master" if number == view.own_number else "master"
     words = [
         node.node_id,
         f"{address.host}:{address.port}@{node.bus_port}"
         + (f",{address.hostname}" if address.hostname else ""),
         flags if node.up else flags + ",fail",
-        "-",  # whose replica it is
-        "0",  # the ping that is under way
+        "-",  # master id, for replicas
+        "0",  # ping-sent
         str(cluster.heard_ms(number)),
         str(view.epoch_of(number)),
         "connected" if node.up else "disconnected",
@@ -119,7 +123,7 @@ def info_text(cluster: ClusterService) -> str:
 
 
 def links_reply(view: ClusterView, links: list[Link]) -> Reply:
-    """Return a map per link."""
+    """Return the CLUSTER LINKS reply: one map per link."""
     return [
         {
             b"direction": b"to" if link.to else b"from",

@@ -1,7 +1,7 @@
-"""CLUSTER's subcommands that set by hand what consensus decides here: all are refused.
+"""Unsupported CLUSTER subcommands: those that set by hand what consensus decides in respkv.
 
-Administrators of Redis Cluster assign slots and raise epochs with them. Each refusal says what to do
-instead.
+Redis Cluster administrators assign slots and raise epochs with them. Each error names the
+alternative.
 """
 
 from typing import Final
@@ -23,48 +23,47 @@ from respkv.wire.run import Argv
 
 _ADMIN: Final = CONNECTION | STALE | ADMIN
 _CHANGES: Final = _ADMIN | NO_ASYNC_LOADING
-_MEMBERS = "nodes are members by consensus, not by command: "
+_MEMBERS = "membership is decided by consensus: "
 _PLACEMENT = (
-    "single slots do not move, copies of partitions do: see 'respkv cluster rebalance' and "
+    "respkv moves whole partitions, not single slots: see 'respkv cluster rebalance' and "
     "'respkv cluster move'"
 )
-_TERMS = "terms rise with each election: use CLUSTER FAILOVER to move leadership to a node"
+_TERMS = "epochs are Raft terms: use CLUSTER FAILOVER to move leadership to a node"
 
 
-def _refused(
+def _declare_unsupported(
     name: str, arity: int, instead: str, *, flags: int = _CHANGES, tips: tuple[str, ...] = ()
 ) -> None:
-    text = f"ERR CLUSTER {name} is not taken here: {instead}".encode()
+    message = f"ERR CLUSTER {name} is not supported: {instead}".encode()
 
     def handler(session: Connection, argv: Argv) -> Reply:
         cluster_of(session)
-        raise CommandError(text)
+        raise CommandError(message)
 
     command(name=f"CLUSTER|{name}", arity=arity, flags=flags, group="cluster", tips=tips)(handler)
 
 
-_refused(
+_declare_unsupported(
     "RESET",
     -2,
-    _MEMBERS + "use FLUSHALL to remove all keys, and 'respkv cluster replace' for a new node "
-    "in place of this one",
+    _MEMBERS + "use FLUSHALL to remove all keys, and 'respkv cluster replace' to replace this node",
     flags=_ADMIN | NOSCRIPT,
 )
-_refused(
+_declare_unsupported(
     "REPLICATE",
     3,
-    "every node follows the partitions placed on it: see cluster-replication-factor",
+    "replicas are placed automatically, per partition: see cluster-replication-factor",
 )
-_refused("ADDSLOTS", -3, _PLACEMENT)
-_refused("ADDSLOTSRANGE", -4, _PLACEMENT)
-_refused("DELSLOTS", -3, _PLACEMENT)
-_refused("DELSLOTSRANGE", -4, _PLACEMENT)
-_refused("FLUSHSLOTS", 2, _PLACEMENT)
-_refused("SETSLOT", -4, _PLACEMENT)
-_refused("BUMPEPOCH", 2, _TERMS, tips=VARIES)
-_refused("SET-CONFIG-EPOCH", 3, _TERMS)
-_refused(
+_declare_unsupported("ADDSLOTS", -3, _PLACEMENT)
+_declare_unsupported("ADDSLOTSRANGE", -4, _PLACEMENT)
+_declare_unsupported("DELSLOTS", -3, _PLACEMENT)
+_declare_unsupported("DELSLOTSRANGE", -4, _PLACEMENT)
+_declare_unsupported("FLUSHSLOTS", 2, _PLACEMENT)
+_declare_unsupported("SETSLOT", -4, _PLACEMENT)
+_declare_unsupported("BUMPEPOCH", 2, _TERMS, tips=VARIES)
+_declare_unsupported("SET-CONFIG-EPOCH", 3, _TERMS)
+_declare_unsupported(
     "SAVECONFIG",
     2,
-    "nothing waits to be saved: what the cluster agrees on is on disk before it holds",
+    "the cluster configuration is always saved before it takes effect",
 )

@@ -1,4 +1,4 @@
-"""Commands that act on the connection: handshake, transactions, CLIENT (as in Redis 7.0)."""
+"""Commands that act on the connection: handshake, SELECT, transactions, WAIT (as in Redis 7.0)."""
 
 from typing import Final
 
@@ -29,7 +29,7 @@ _ALWAYS: Final = CONNECTION | NOSCRIPT | LOADING | STALE
 @command(arity=-1, flags=CONNECTION | FAST, group="connection",
          tips=("request_policy:all_shards", "response_policy:all_succeeded"))  # fmt: skip
 def ping(session: Connection, argv: Argv) -> Reply:
-    """PONG, or the message given."""
+    """Return PONG, or the given message."""
     if len(argv) > 2:
         raise WrongArity(b"ping")
     if session.hears_messages_only:
@@ -39,18 +39,20 @@ def ping(session: Connection, argv: Argv) -> Reply:
 
 @command(arity=2, flags=CONNECTION | FAST | LOADING | STALE, group="connection")
 def echo(session: Connection, argv: Argv) -> Reply:
-    """The message given."""
+    """Return the given message."""
     return argv[1]
 
 
-def checked_name(name: bytes, of: bytes = b"Client names") -> bytes:
-    """Return a name that CLIENT LIST can print.
+def checked_name(name: bytes, subject: bytes = b"Client names") -> bytes:
+    """Validate a name that CLIENT LIST will print, and return it.
 
     Raises:
-        CommandError: it holds blanks or unprintable bytes.
+        CommandError: the name contains spaces or unprintable bytes.
     """
     if any(byte < 0x21 or byte > 0x7E for byte in name):
-        raise CommandError(b"ERR %b cannot contain spaces, newlines or special characters." % of)
+        raise CommandError(
+            b"ERR %b cannot contain spaces, newlines or special characters." % subject
+        )
     return name
 
 
@@ -62,7 +64,7 @@ def _authenticate(session: Connection, argv: Argv, user: bytes, password: bytes)
 
 @command(arity=-2, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY, group="connection")
 def auth(session: Connection, argv: Argv) -> Reply:
-    """AUTH [username] password."""
+    """Authenticate the connection: AUTH [username] password."""
     if len(argv) > 3:
         raise BadSyntax()
     if len(argv) == 2:
@@ -80,7 +82,7 @@ def auth(session: Connection, argv: Argv) -> Reply:
 
 @command(arity=-1, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY, group="connection")
 def hello(session: Connection, argv: Argv) -> Reply:
-    """Choose the protocol version, and return facts about the server and the connection."""
+    """Select the protocol version, and describe the server and the connection."""
     version = session.resp
     if len(argv) > 1:
         try:
@@ -121,7 +123,7 @@ def hello(session: Connection, argv: Argv) -> Reply:
 
 @command(arity=2, flags=CONNECTION | FAST | LOADING | STALE, group="connection")
 def select(session: Connection, argv: Argv) -> Reply:
-    """Make later commands of this connection run in another database; a cluster has one."""
+    """Select the connection's database; cluster mode has only database 0."""
     if session.node.in_cluster_mode:
         try:
             database_number(argv, 1)
@@ -133,33 +135,33 @@ def select(session: Connection, argv: Argv) -> Reply:
 
 @command(arity=-1, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY, group="connection")
 def quit(session: Connection, argv: Argv) -> Reply:  # noqa: A001
-    """Only here to be declared: the connection itself closes once all has been answered."""
+    """Declare QUIT; the connection closes itself once all replies are sent."""
     return OK
 
 
 @command(arity=1, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY, group="connection")
 def reset(session: Connection, argv: Argv) -> Reply:
-    """As if newly connected."""
+    """Reset the connection to its initial state."""
     session.reset()
     return "RESET"
 
 
 @command(arity=1, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions")
 def multi(session: Connection, argv: Argv) -> Reply:
-    """Queue what follows until EXEC."""
+    """Start a transaction: queue commands until EXEC."""
     session.begin_transaction()
     return OK
 
 
 @command(arity=1, flags=_ALWAYS | SKIP_SLOWLOG, group="transactions")
 def exec(session: Connection, argv: Argv) -> Reply:  # noqa: A001
-    """Only here to be declared: the connection itself runs the transaction."""
+    """Declare EXEC; the connection runs the transaction itself."""
     raise CommandError(b"ERR EXEC without MULTI")
 
 
 @command(arity=1, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions")
 def discard(session: Connection, argv: Argv) -> Reply:
-    """Forget what MULTI has queued."""
+    """Discard the queued transaction."""
     if session.transaction is None:
         raise CommandError(b"ERR DISCARD without MULTI")
     session.end_transaction()
@@ -170,19 +172,19 @@ def discard(session: Connection, argv: Argv) -> Reply:
     arity=-2, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions", keys=(1, -1, 1), access="RO"
 )
 def watch(session: Connection, argv: Argv) -> Reply:
-    """Only here to be declared: the replica reads the keys' modification counters."""
+    """Declare WATCH; the replica reads the keys' modification counters itself."""
     raise BadSyntax()
 
 
 @command(arity=1, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions")
 def unwatch(session: Connection, argv: Argv) -> Reply:
-    """Forget what WATCH has read."""
+    """Stop watching all keys."""
     session.unwatch()
     return OK
 
 
 def _wait_in_transaction(session: Connection, argv: Argv) -> Reply:
-    """Return how many copies there are now: a transaction does not wait."""
+    """Return the current number of acknowledging replicas: WAIT does not block in a transaction."""
     _wait_arguments(argv)
     return session.node.waiting.copies(session)[0]
 
@@ -192,7 +194,7 @@ def _wait_in_transaction(session: Connection, argv: Argv) -> Reply:
          tips=("request_policy:all_shards", "response_policy:agg_min"),
          in_transaction=_wait_in_transaction)  # fmt: skip
 def wait(session: Connection, argv: Argv) -> Reply:
-    """How many other nodes have on disk what this connection wrote; waits until so many do."""
+    """Block until enough peers have this connection's writes on disk; return how many do."""
     wanted, timeout_ms = _wait_arguments(argv)
     session.node.waiting.begin(session, wanted, timeout_ms)
     return LATER

@@ -1,7 +1,7 @@
-"""DEBUG: what test suites of Redis and of its clients use of it.
+"""DEBUG: the subcommands that the test suites of Redis and its clients use.
 
-SLEEP delays only its own client; in Redis it stops the whole server. Subcommands that look at the
-data run once all earlier commands have been answered, and see only what this node has applied.
+SLEEP delays only its own client; in Redis it stops the whole server. Subcommands that inspect data
+run once all earlier commands have been answered, and see only what this node has applied.
 """
 
 import logging
@@ -41,22 +41,22 @@ RELOAD_OPTIONS: Final = frozenset((b"MERGE", b"NOFLUSH", b"NOSAVE"))
 
 
 def _debug_in_transaction(session: Connection, argv: Argv) -> Reply:
-    """Run a subcommand between others of EXEC."""
+    """Run a DEBUG subcommand inside EXEC."""
     name = argv[1].upper()
     if name in (b"SLEEP", b"POPULATE", b"RELOAD", b"LOADAOF", b"PROTOCOL"):
-        raise CommandError(b"ERR DEBUG %b is not there inside a transaction" % name)
+        raise CommandError(b"ERR DEBUG %b is not allowed in a transaction" % name)
     return _reply_to(session, argv)
 
 
 @command(arity=-2, flags=CONNECTION | ADMIN | NOSCRIPT | LOADING | STALE, group="server",
          in_transaction=_debug_in_transaction)  # fmt: skip
 def debug(session: Connection, argv: Argv) -> Reply:
-    """Run a subcommand once all before it has been answered."""
+    """Run a DEBUG subcommand once all earlier commands have been answered."""
     name = argv[1].upper()
     if name == b"SLEEP" and len(argv) == 3:
         session.wait()
         seconds = max(0.0, _seconds(argv[2]))  # 0 for NaN
-        session.node.call_later(seconds, lambda: _answer_and_go_on(session, OK))
+        session.node.call_later(seconds, lambda: _answer_and_resume(session, OK))
         return LATER
     if name == b"POPULATE" and len(argv) in (3, 4, 5):
         _populate(session, argv)
@@ -74,15 +74,15 @@ def _answer(session: Connection, argv: Argv) -> None:
         session.node.router.answer(session, reply)
 
 
-def _answer_and_go_on(session: Connection, reply: Reply) -> None:
+def _answer_and_resume(session: Connection, reply: Reply) -> None:
     if not session.closing:
         session.node.router.answer(session, reply)
         session.go_on()
 
 
-def _seconds(text: bytes) -> float:
+def _seconds(value: bytes) -> float:
     try:
-        return float(text)
+        return float(value)
     except ValueError:
         return 0.0
 
@@ -102,7 +102,7 @@ def _unknown(argv: Argv) -> CommandError:
     )
 
 
-# --- what looks at the data -------------------------------------------------------------------
+# --- subcommands that inspect or load data ----------------------------------------------------
 
 
 def _keyspace(session: Connection, key: bytes) -> Keyspace | None:
@@ -153,7 +153,7 @@ def _quicklist(session: Connection, argv: Argv) -> Reply:
 
 
 def _digest(session: Connection, argv: Argv) -> Reply:
-    """Return the digest of the partitions led here; without a cluster, of everything."""
+    """Return the digest of the partitions that this node leads; in standalone mode, of all data."""
     keyspaces = [replica.keyspace for replica in session.node.replicas() if replica.leads]
 
     def keys_of(db: int) -> list[tuple[bytes, Value, bool]]:
@@ -200,13 +200,13 @@ def _reload(session: Connection, argv: Argv) -> Reply:
 
 
 def _populate(session: Connection, argv: Argv) -> None:
-    """Have one log entry create the keys."""
+    """Create the keys of DEBUG POPULATE with a single log entry."""
     count, size = int64_or_none(argv[2]), int64_or_none(argv[4]) if len(argv) > 4 else 0
     refusal = b""
     if count is None or size is None or count < 0 or size < 0:
         refusal = b"ERR value is out of range, must be positive"
     elif isinstance(session.node.router, ClusterRouter):
-        refusal = b"ERR DEBUG POPULATE is not there in cluster mode"
+        refusal = b"ERR DEBUG POPULATE is not supported in cluster mode"
     if refusal:
         session.node.router.answer(session, CommandError(refusal))
         return
@@ -224,7 +224,7 @@ def _internal(name: bytes) -> Command:
     return found
 
 
-# --- the rest ---------------------------------------------------------------------------------
+# --- other subcommands ------------------------------------------------------------------------
 
 
 def _protocol(session: Connection, argv: Argv) -> Reply:
@@ -281,15 +281,15 @@ def _structsize(session: Connection, argv: Argv) -> Reply:
     return b"bits:64 robj:16 dictentry:24 sdshdr5:1 sdshdr8:3 sdshdr16:5 sdshdr32:9 sdshdr64:17 "
 
 
-def _taken(session: Connection, argv: Argv) -> Reply:
+def _ignored(session: Connection, argv: Argv) -> Reply:
     return OK
 
 
 def _reply_buffer(session: Connection, argv: Argv) -> Reply:
-    what, value = argv[2].upper(), argv[3].upper()
-    if what == b"PEAK-RESET-TIME" and value not in (b"NEVER", b"RESET"):
+    option, value = argv[2].upper(), argv[3].upper()
+    if option == b"PEAK-RESET-TIME" and value not in (b"NEVER", b"RESET"):
         parse_int64(value)
-    elif what not in (b"PEAK-RESET-TIME", b"RESIZING"):
+    elif option not in (b"PEAK-RESET-TIME", b"RESIZING"):
         raise _unknown(argv)
     return OK
 
@@ -322,30 +322,30 @@ _IN_RESP3: Final = {
 }
 _UNKNOWN: Final = object()
 
-# Least and most arguments, and what runs.
-_Run = Callable[[Connection, Argv], Reply]
-_SUBCOMMANDS: Final[dict[bytes, tuple[int, int, _Run]]] = {
-    b"AOF-FLUSH-SLEEP": (1, 1, _taken),
+# By subcommand: the minimum and maximum number of arguments, and the handler.
+_Handler = Callable[[Connection, Argv], Reply]
+_SUBCOMMANDS: Final[dict[bytes, tuple[int, int, _Handler]]] = {
+    b"AOF-FLUSH-SLEEP": (1, 1, _ignored),
     b"CHANGE-REPL-ID": (0, 0, _change_repl_id),
     b"DIGEST": (0, 0, _digest),
     b"DIGEST-VALUE": (0, 1 << 30, _digest_value),
     b"ERROR": (1, 1, _error),
     b"HELP": (0, 0, _help),
     b"HTSTATS": (1, 1, _htstats),
-    b"LEAK": (1, 1, _taken),
+    b"LEAK": (1, 1, _ignored),
     b"LISTPACK": (1, 1, _listpack),
     b"LOADAOF": (0, 0, _reload),
     b"LOG": (1, 1, _log),
     b"OBJECT": (1, 2, _object),
-    b"PAUSE-CRON": (1, 1, _taken),
+    b"PAUSE-CRON": (1, 1, _ignored),
     b"PROTOCOL": (1, 1, _protocol),
     b"QUICKLIST": (1, 2, _quicklist),
     b"QUICKLIST-PACKED-THRESHOLD": (1, 1, _packed_threshold),
     b"RELOAD": (0, 1 << 30, _reload),
     b"REPLYBUFFER": (2, 2, _reply_buffer),
     b"SET-ACTIVE-EXPIRE": (1, 1, _set_active_expire),
-    b"SET-DISABLE-DENY-SCRIPTS": (1, 1, _taken),
-    b"SET-SKIP-CHECKSUM-VALIDATION": (1, 1, _taken),
+    b"SET-DISABLE-DENY-SCRIPTS": (1, 1, _ignored),
+    b"SET-SKIP-CHECKSUM-VALIDATION": (1, 1, _ignored),
     b"STRINGMATCH-LEN": (2, 2, _stringmatch_len),
     b"STRUCTSIZE": (0, 0, _structsize),
 }

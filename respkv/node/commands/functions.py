@@ -1,4 +1,4 @@
-"""FUNCTION STATS and KILL: what runs on this node. The others are in respkv.scripts."""
+"""FUNCTION STATS and KILL, which act on this node; the other subcommands are in respkv.scripts."""
 
 from respkv.acl.visibility import stats_shown_to
 from respkv.commands.table import ALLOW_BUSY, CONNECTION, NOSCRIPT, VARIES, command

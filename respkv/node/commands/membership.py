@@ -1,4 +1,4 @@
-"""What nodes and operators ask about a cluster's members: forming, replacing and upgrading them."""
+"""Membership commands: bootstrap, adding, removing and replacing nodes, and upgrades."""
 
 import json
 from collections.abc import Callable
@@ -33,18 +33,18 @@ from respkv.wire.reply import OK, Reply, Verbatim
 
 _CHANGES: Final = CONNECTION | STALE | ADMIN | NO_ASYNC_LOADING
 
-LEADER_SECONDS: Final = 0.1  # until it is looked again whether the metadata group has a leader
+LEADER_POLL_SECONDS: Final = 0.1  # between checks for a leader of the metadata group
 LEADER_ATTEMPTS: Final = 50
-_NOT_FORMED: Final = b"ERR this node is not part of a cluster that has formed"
+_NOT_BOOTSTRAPPED: Final = b"ERR this node is not part of a cluster, or bootstrap has not finished"
 
 
 @command(name="RESPKV.FORM", arity=5, flags=CONNECTION | INTERNAL | NO_AUTH | LOADING | STALE,
          group="cluster")  # fmt: skip
 def answer(session: Connection, argv: Argv) -> Reply:
-    """What nodes ask each other while a cluster forms: only between nodes, and signed."""
+    """Handle a signed bootstrap or join request from another node."""
     cluster = session.node.cluster
     if not isinstance(cluster, Cluster):
-        raise CommandError(b"ERR it has cluster-enabled no")
+        raise CommandError(b"ERR the node runs standalone, with cluster-enabled no")
     host = session.peer.rpartition(":")[0]
     fields: Reply = cluster.forming.answer(argv, session.node.runtime.monotonic_ms(), host)
     return fields or OK
@@ -54,30 +54,35 @@ def answer(session: Connection, argv: Argv) -> Reply:
     name="RESPKV.CLUSTER", arity=-2, flags=CONNECTION | INTERNAL | LOADING | STALE, group="cluster"
 )
 def members(session: Connection, argv: Argv) -> Reply:
-    """CLUSTER INFO, NODES and KEYSLOT, also where the nodes look like one server to clients."""
+    """Answer CLUSTER INFO, NODES and KEYSLOT, in replicated mode too."""
     cluster = session.node.cluster
     if cluster is None:
         raise ClusterDisabled()
-    what = [word.upper() for word in argv[1:2]]
-    if what == [b"INFO"]:
+    subcommand = [word.upper() for word in argv[1:2]]
+    if subcommand == [b"INFO"]:
         return Verbatim(replies.info_text(cluster).encode())
-    if what == [b"NODES"]:
+    if subcommand == [b"NODES"]:
         return Verbatim(replies.nodes_text(cluster, session.entrance).encode())
-    if what == [b"KEYSLOT"] and len(argv) == 3:
+    if subcommand == [b"KEYSLOT"] and len(argv) == 3:
         return slot_of(argv[2])
     raise CommandError(b"ERR RESPKV.CLUSTER takes INFO, NODES or KEYSLOT key")
 
 
-def _formed(session: Connection) -> Cluster:
+def _bootstrapped_cluster(session: Connection) -> Cluster:
     cluster = session.node.cluster
     if not isinstance(cluster, Cluster) or cluster.replacing is None:
-        raise CommandError(_NOT_FORMED)
+        raise CommandError(_NOT_BOOTSTRAPPED)
     return cluster
 
 
-def order(session: Connection, argv: Argv, show: Callable[[Reply], Reply] | None = None) -> Any:
-    """Have the metadata group carry out an order; the client waits, and gets what `show` returns."""
-    cluster = _formed(session)
+def _submit_admin_request(
+    session: Connection, argv: Argv, format_reply: Callable[[Reply], Reply] | None = None
+) -> Any:
+    """Submit an admin request to the metadata group; suspend the client until the reply.
+
+    `format_reply`, if given, converts a successful JSON reply.
+    """
+    cluster = _bootstrapped_cluster(session)
     if cluster.view.semantics < METADATA_SEMANTICS:
         raise CommandError(
             b"ERR nodes cannot be added, removed or moved yet: run respkv cluster upgrade first"
@@ -85,18 +90,18 @@ def order(session: Connection, argv: Argv, show: Callable[[Reply], Reply] | None
     session.wait()
 
     def answered(reply: Reply) -> None:
-        if show is not None and isinstance(reply, bytes):
-            reply = show(reply)
+        if format_reply is not None and isinstance(reply, bytes):
+            reply = format_reply(reply)
         session.node.router.answer(session, reply)
         session.node.call_soon(session.go_on)
 
-    def give(attempts: int) -> None:
+    def submit(attempts: int) -> None:
         if cluster.partitions.metadata_leader or not attempts:
             cluster.metadata.order(argv, answered)
-        else:  # the cluster has just formed, or the group elects
-            session.node.call_later(LEADER_SECONDS, lambda: give(attempts - 1))
+        else:  # just after bootstrap, or during an election
+            session.node.call_later(LEADER_POLL_SECONDS, lambda: submit(attempts - 1))
 
-    give(LEADER_ATTEMPTS)
+    submit(LEADER_ATTEMPTS)
     return LATER
 
 
@@ -104,30 +109,32 @@ def order(session: Connection, argv: Argv, show: Callable[[Reply], Reply] | None
     name="RESPKV.MEMBERS", arity=-1, flags=CONNECTION | INTERNAL | ADMIN | STALE, group="cluster"
 )
 def orders(session: Connection, argv: Argv) -> Any:
-    """The members, who waits to join, and what moves, as JSON; or an order that changes them.
+    """Report members, joining nodes and moves as JSON, or run a subcommand that changes them.
 
-    Orders: ADD node, REMOVE node, DRAIN node, COPIES number, MOVE partition node, REBALANCE, CANCEL.
-    PLAN tells what REBALANCE would do.
+    Subcommands: ADD node, REMOVE node, DRAIN node, COPIES number, MOVE partition node, REBALANCE,
+    CANCEL. PLAN shows what REBALANCE would do.
     """
     if [word.upper() for word in argv[1:]] == [b"PLAN"]:
-        return json.dumps(plan_of(_formed(session).register)).encode()
+        return json.dumps(plan_of(_bootstrapped_cluster(session).register)).encode()
     if len(argv) > 1:
-        return order(session, [argv[1].upper(), *argv[2:]])
-    told = members_told(_formed(session), session.entrance)
-    return json.dumps({**told, "has_secret": bool(session.node.config["cluster-secret"])}).encode()
+        return _submit_admin_request(session, [argv[1].upper(), *argv[2:]])
+    status = members_told(_bootstrapped_cluster(session), session.entrance)
+    return json.dumps(
+        {**status, "has_secret": bool(session.node.config["cluster-secret"])}
+    ).encode()
 
 
 @command(
     name="RESPKV.REPLACE", arity=3, flags=CONNECTION | INTERNAL | ADMIN | STALE, group="cluster"
 )
 def replace(session: Connection, argv: Argv) -> Any:
-    """Give a node's place to another one, for good.
+    """Permanently replace a member with a joining node.
 
-    `respkv cluster replace` asks the leader of partition 0; the reply is JSON.
+    `respkv cluster replace` sends this to the leader of partition 0; the reply is JSON.
     """
-    cluster = _formed(session)
+    cluster = _bootstrapped_cluster(session)
     if cluster.register.version or cluster.replacing is None:
-        return order(session, [b"REPLACE", *argv[1:]])
+        return _submit_admin_request(session, [b"REPLACE", *argv[1:]])
     found = cluster.replacing.decide(to_text(argv[1]), to_text(argv[2]), session.entrance)
     return json.dumps(found).encode()
 
@@ -136,58 +143,58 @@ def replace(session: Connection, argv: Argv) -> Any:
     name="RESPKV.REPLACEMENT", arity=2, flags=CONNECTION | INTERNAL | ADMIN | STALE, group="cluster"
 )
 def replacement(session: Connection, argv: Argv) -> Reply:
-    """How far a replacement is in the partitions led here.
+    """Report the progress of a replacement in the partitions that this node leads.
 
-    `respkv cluster replace` asks every node; the reply is JSON.
+    `respkv cluster replace` sends this to every node; the reply is JSON.
     """
-    return json.dumps(replaced(_formed(session), to_text(argv[1]))).encode()
+    return json.dumps(replaced(_bootstrapped_cluster(session), to_text(argv[1]))).encode()
 
 
 @command(
     name="RESPKV.SEMANTICS", arity=1, flags=CONNECTION | INTERNAL | ADMIN | STALE, group="cluster"
 )
 def semantics(session: Connection, argv: Argv) -> Reply:
-    """Which semantics the cluster uses, and what each node runs.
+    """Report the cluster's active semantics and each node's release.
 
-    `respkv cluster status` asks any node; the reply is JSON.
+    `respkv cluster status` sends this to any node; the reply is JSON.
     """
-    return json.dumps(_formed(session).upgrading.facts()).encode()
+    return json.dumps(_bootstrapped_cluster(session).upgrading.facts()).encode()
 
 
 @command(
     name="RESPKV.UPGRADE", arity=1, flags=CONNECTION | INTERNAL | ADMIN | STALE, group="cluster"
 )
 def upgrade(session: Connection, argv: Argv) -> Reply:
-    """Use the newest semantics, for good.
+    """Enable the newest semantics; this cannot be undone.
 
-    `respkv cluster upgrade` asks any node; the reply is that to RESPKV.SEMANTICS.
+    `respkv cluster upgrade` sends this to any node; the reply is that of RESPKV.SEMANTICS.
     """
-    return json.dumps(_formed(session).upgrading.switch_on()).encode()
+    return json.dumps(_bootstrapped_cluster(session).upgrading.switch_on()).encode()
 
 
 @command(name="CLUSTER|MEET", arity=-4, flags=_CHANGES, group="cluster")
 def meet(session: Connection, argv: Argv) -> Any:
-    """Take in the node that waits to join at this address, as `respkv cluster add` does."""
+    """Add the node that is waiting to join at this address, as `respkv cluster add` does."""
     cluster_of(session)
-    return order(session, [b"ADD", argv[2] + b":" + argv[3]], lambda _: OK)
+    return _submit_admin_request(session, [b"ADD", argv[2] + b":" + argv[3]], lambda _: OK)
 
 
 @command(name="CLUSTER|FORGET", arity=3, flags=_CHANGES, group="cluster")
 def forget(session: Connection, argv: Argv) -> Any:
-    """Take a node out for good, as `respkv cluster remove` does."""
+    """Remove a node permanently, as `respkv cluster remove` does."""
     cluster_of(session)
-    return order(session, [b"REMOVE", argv[2]], lambda _: OK)
+    return _submit_admin_request(session, [b"REMOVE", argv[2]], lambda _: OK)
 
 
 @command(name="RESPKV.GROW", arity=1, flags=_CHANGES | INTERNAL | NO_MULTI, group="cluster")
 def grow(session: Connection, argv: Argv) -> str:
-    """Make this server the first of several that still look like one; data and clients stay."""
+    """Switch a standalone server to replicated mode, keeping its data and clients."""
     node = session.node
     if node.cluster is not None:
-        raise CommandError(b"ERR this server is one of several nodes already")
+        raise CommandError(b"ERR this server is already in replicated or cluster mode")
     port = bus_port(node.config)
     if port > PORT_MAX or not node.config["bind"]:
-        raise CommandError(b"ERR other nodes need a port: start this server with --cluster-port")
+        raise CommandError(b"ERR no cluster bus port is available: restart with --cluster-port")
     try:
         refuse_taken(node.config["bind"].split()[0], port, "--cluster-port or --bind")
     except OSError as error:

@@ -1,4 +1,4 @@
-"""MEMORY's subcommands about the whole process: DOCTOR, STATS, MALLOC-STATS, PURGE."""
+"""MEMORY subcommands that concern the whole process: DOCTOR, STATS, MALLOC-STATS, PURGE."""
 
 from typing import Final
 
@@ -36,7 +36,7 @@ def memory_doctor(session: Connection, argv: Argv) -> Reply:
 
 @command(name="MEMORY|STATS", arity=2, flags=CONNECTION, group="server", tips=_SPECIAL)
 def memory_stats(session: Connection, argv: Argv) -> Reply:
-    """Redis' fields, as far as they apply here; buffers are not in these numbers."""
+    """Report those of Redis' memory fields that apply to respkv; buffers are not counted."""
     node = session.node
     used = node.memory.used_bytes()
     peak = max(node.memory.peak_bytes, used)
@@ -77,14 +77,14 @@ def memory_stats(session: Connection, argv: Argv) -> Reply:
 
 @command(name="MEMORY|MALLOC-STATS", arity=2, flags=CONNECTION, group="server", tips=_SPECIAL)
 def memory_malloc_stats(session: Connection, argv: Argv) -> Reply:
-    """What Redis says when it was built without jemalloc."""
+    """Reply as a Redis built without jemalloc does."""
     return Verbatim(b"Stats not supported for the current allocator")
 
 
 @command(name="MEMORY|PURGE", arity=2, flags=CONNECTION, group="server",
          tips=("request_policy:all_shards", "response_policy:all_succeeded"))  # fmt: skip
 def memory_purge(session: Connection, argv: Argv) -> Reply:
-    """Freed memory goes back by itself, as far as it can."""
+    """Do nothing: freed memory returns to the operating system by itself where possible."""
     return OK
 
 

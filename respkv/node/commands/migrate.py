@@ -1,8 +1,8 @@
-"""MIGRATE: copies keys to another server, and deletes them here once that has acknowledged them.
+"""MIGRATE: copies keys to another server, and deletes them once the target has acknowledged them.
 
 Other clients are served meanwhile, so a key may change while it is sent. It is deleted only if its
-modification counter is still the one that was read with the value. Each call opens a connection of
-its own; Redis keeps connections for ten seconds.
+modification counter is still the one that was read with the value. Each call opens its own
+connection; Redis caches connections for ten seconds.
 """
 
 import asyncio
@@ -32,19 +32,19 @@ TIMEOUT_MS: Final = 1000  # if the given timeout is not positive
 KEYS_PER_READ: Final = 16
 REPLY_BYTES_MAX: Final = 64 << 10
 
-# A key on its way: its name, the payload, milliseconds to live (0: for ever), and what tells
-# whether it has changed since.
-Parcel = tuple[bytes, bytes, int, Watched]
+# A key to migrate: its name, its DUMP payload, its TTL in milliseconds (0: none), and the WATCH
+# state that detects later changes.
+DumpedKey = tuple[bytes, bytes, int, Watched]
 
 
-class Migration:
-    """What a MIGRATE asks for."""
+class MigrateOptions:
+    """The parsed arguments of MIGRATE."""
 
     def __init__(self, argv: Argv) -> None:
         self.host = argv[1]
         self.port = argv[2]
         self.keys: list[bytes] = [argv[3]]
-        self.copies = False
+        self.is_copy = False
         self.replaces = False
         self.credentials: list[bytes] = []
         self._parse_options(argv)
@@ -59,7 +59,7 @@ class Migration:
             option = argv[position].upper()
             position += 1
             if option == b"COPY":
-                self.copies = True
+                self.is_copy = True
             elif option == b"REPLACE":
                 self.replaces = True
             elif option == b"AUTH" and position < len(argv):
@@ -84,12 +84,12 @@ _SKIPPED: Final = {b"AUTH": 1, b"AUTH2": 2}
 
 
 def single_key(argv: Argv) -> list[int]:
-    """Return where the key is, unless KEYS lists others."""
+    """Return the position of the key argument, unless the KEYS option is given."""
     return [] if _after_keys(argv) else [3]
 
 
 def listed_keys(argv: Argv) -> list[int]:
-    """Return where the keys are that KEYS lists; it goes with an empty single key only."""
+    """Return the positions of the keys after KEYS, which requires an empty key argument."""
     first = _after_keys(argv)
     return list(range(first, len(argv))) if first and not argv[3] else []
 
@@ -110,25 +110,25 @@ def _after_keys(argv: Argv) -> int:
                 KeySpec("RW access delete incomplete", (-2, -1, 1), keyword="KEYS", finder=listed_keys)),
          categories=("dangerous",), tips=VARIES)  # fmt: skip
 def migrate(session: Connection, argv: Argv) -> Reply:
-    """Run once the client's earlier commands have been answered; its later ones wait."""
-    migration = Migration(argv)
+    """Start the migration once the client's earlier commands are answered; later ones wait."""
+    options = MigrateOptions(argv)
     router = session.node.router
     replica = router.replica_for(session, argv) if isinstance(router, ClusterRouter) else router
     if replica is None:
         return LATER  # the command waits for a leader, and is run again then
-    errand = Errand(session, replica, migration)
-    session.park_when_answered(lambda: session.node.spawn(errand.run()))
+    task = MigrationTask(session, replica, options)
+    session.park_when_answered(lambda: session.node.spawn(task.run()))
     return LATER
 
 
-class Errand:
-    """One MIGRATE under way."""
+class MigrationTask:
+    """One MIGRATE in flight: dumps the keys, restores them on the target, and deletes them."""
 
-    def __init__(self, session: Connection, replica: Replica, migration: Migration) -> None:
-        self._asker = Asker(session.db, self._answered, self._lost)
+    def __init__(self, session: Connection, replica: Replica, options: MigrateOptions) -> None:
+        self._client = Asker(session.db, self._answered, self._lost)
         self._session = session
         self._replica = replica
-        self._migration = migration
+        self._options = options
         self._answer: asyncio.Future[Any] | None = None
 
     def _answered(self, reply: Reply) -> None:
@@ -140,7 +140,7 @@ class Errand:
             self._answer.set_exception(OutcomeUnknown())
 
     async def run(self) -> None:
-        """Do it, answer, and let the client go on."""
+        """Migrate the keys, send the reply, and resume the client."""
         session = self._session
         try:
             reply = await self._reply()
@@ -153,82 +153,84 @@ class Errand:
 
     async def _reply(self) -> Reply:
         try:
-            parcels = await self._parcels()
-            if not parcels:
+            dumped_keys = await self._dump_keys()
+            if not dumped_keys:
                 return "NOKEY"
-            sent, refusal = await self._send(parcels)
-            if not self._migration.copies:
+            sent, refusal = await self._send(dumped_keys)
+            if not self._options.is_copy:
                 refusal = await self._delete(sent) or refusal
             return refusal or OK
         except CommandError as error:
             return error
 
-    async def _parcels(self) -> list[Parcel]:
-        parcels: list[Parcel] = []
-        keys = self._migration.keys
+    async def _dump_keys(self) -> list[DumpedKey]:
+        dumped_keys: list[DumpedKey] = []
+        keys = self._options.keys
         for start in range(0, len(keys), KEYS_PER_READ):
-            parcels += await self._read(keys[start : start + KEYS_PER_READ])
-        return parcels
+            dumped_keys += await self._read(keys[start : start + KEYS_PER_READ])
+        return dumped_keys
 
-    async def _read(self, keys: list[bytes]) -> list[Parcel]:
+    async def _read(self, keys: list[bytes]) -> list[DumpedKey]:
         self._replica.begin_input()
-        parcels: list[Parcel] = await self._asked(
-            lambda: self._replica.submit_read(self._asker, READING, [[b"DUMP", *keys]])
+        dumped_keys: list[DumpedKey] = await self._await_reply(
+            lambda: self._replica.submit_read(self._client, DUMP_KEYS, [[b"DUMP", *keys]])
         )
-        return parcels
+        return dumped_keys
 
-    async def _send(self, parcels: list[Parcel]) -> tuple[list[Parcel], CommandError | None]:
-        """Return which were acknowledged, and why not all.
+    async def _send(
+        self, dumped_keys: list[DumpedKey]
+    ) -> tuple[list[DumpedKey], CommandError | None]:
+        """Send the keys; return those that the target acknowledged, and the first error.
 
         Raises:
-            CommandError: none was.
+            CommandError: the connection to the target failed.
         """
-        migration = self._migration
-        seconds = migration.timeout_ms / 1000
+        options = self._options
+        seconds = options.timeout_ms / 1000
         node = self._session.node
         context = node.certificates.links.dialing if node.config["tls-cluster"] else None
         try:
             async with asyncio.timeout(seconds):
                 reader, writer = await asyncio.open_connection(
-                    migration.host.decode(errors="replace"), _port(migration.port), ssl=context
+                    options.host.decode(errors="replace"), _port(options.port), ssl=context
                 )
         except ConnectionRefusedError:  # Redis notices it at the first write
             raise CommandError(b"IOERR error or timeout writing to target instance") from None
         except (OSError, ValueError, OverflowError):
             raise CommandError(b"IOERR error or timeout connecting to the client") from None
         try:
-            return await self._converse(reader, writer, parcels, seconds)
+            return await self._restore_on_target(reader, writer, dumped_keys, seconds)
         finally:
             writer.transport.abort()
 
-    async def _converse(
+    async def _restore_on_target(
         self,
         reader: asyncio.StreamReader,
         writer: asyncio.StreamWriter,
-        parcels: list[Parcel],
+        dumped_keys: list[DumpedKey],
         seconds: float,
-    ) -> tuple[list[Parcel], CommandError | None]:
-        greetings = self._greetings()
-        sent: list[Parcel] = []
+    ) -> tuple[list[DumpedKey], CommandError | None]:
+        handshake = self._handshake()
+        sent: list[DumpedKey] = []
         refusal: bytes | None = None
         doing = b"writing to"
         try:
-            for greeting in greetings:
-                send_request(writer, encode_command(greeting))
-            for parcel in parcels:
-                send_request(writer, encode_command(self._restore(parcel)))
+            for argv in handshake:
+                send_request(writer, encode_command(argv))
+            for dumped in dumped_keys:
+                send_request(writer, encode_command(self._restore(dumped)))
                 async with asyncio.timeout(seconds):
                     await writer.drain()
             doing = b"reading from"
             replies = ReplyReader(REPLY_BYTES_MAX)
-            for _ in greetings:
-                refused = await _refusal(reader, replies, seconds)
+            for _ in handshake:
+                refused = await _read_error(reader, replies, seconds)
                 refusal = refused if refusal is None else refusal
             is_admitted = refusal is None
-            for parcel in parcels:
-                refused = await _refusal(reader, replies, seconds)
+            for dumped in dumped_keys:
+                refused = await _read_error(reader, replies, seconds)
                 if refused is None and is_admitted:
-                    sent.append(parcel)
+                    sent.append(dumped)
                 elif refusal is None:
                     refusal = refused
         except (OSError, EOFError, ValueError):
@@ -237,50 +239,50 @@ class Errand:
             return sent, None
         return sent, CommandError(b"ERR Target instance replied with error: " + refusal)
 
-    def _greetings(self) -> list[Argv]:
-        credentials = self._migration.credentials
-        select = [b"SELECT", b"%d" % self._migration.db]
+    def _handshake(self) -> list[Argv]:
+        credentials = self._options.credentials
+        select = [b"SELECT", b"%d" % self._options.db]
         return [[b"AUTH", *credentials], select] if credentials else [select]
 
-    def _restore(self, parcel: Parcel) -> Argv:
-        key, payload, ttl_ms, _ = parcel
+    def _restore(self, dumped: DumpedKey) -> Argv:
+        key, payload, ttl_ms, _ = dumped
         in_cluster = self._session.node.in_cluster_mode
         name = b"RESTORE-ASKING" if in_cluster else b"RESTORE"
         argv = [name, key, b"%d" % ttl_ms, payload]
-        return [*argv, b"REPLACE"] if self._migration.replaces else argv
+        return [*argv, b"REPLACE"] if self._options.replaces else argv
 
-    async def _delete(self, parcels: list[Parcel]) -> CommandError | None:
-        """Delete the keys if none has changed; else try each alone, and keep those that have."""
-        if not parcels or await self._delete_unchanged(parcels):
+    async def _delete(self, dumped_keys: list[DumpedKey]) -> CommandError | None:
+        """Delete the keys in one transaction; if any has changed, delete the others one by one."""
+        if not dumped_keys or await self._delete_unchanged(dumped_keys):
             return None
-        kept = 0
-        for parcel in parcels:
-            kept += not await self._delete_unchanged([parcel])
-        if not kept:
+        changed = 0
+        for dumped in dumped_keys:
+            changed += not await self._delete_unchanged([dumped])
+        if not changed:
             return None
         return CommandError(
-            b"ERR %d of the keys changed while they were migrated and were not deleted" % kept
+            b"ERR %d of the keys changed while they were migrated and were not deleted" % changed
         )
 
-    async def _delete_unchanged(self, parcels: list[Parcel]) -> bool:
+    async def _delete_unchanged(self, dumped_keys: list[DumpedKey]) -> bool:
         transaction = Transaction()
-        argv = [b"DEL", *[key for key, _, _, _ in parcels]]
+        argv = [b"DEL", *[key for key, _, _, _ in dumped_keys]]
         transaction.commands.append((del_, argv, False))
-        transaction.watches = [watched for *_, watched in parcels]
+        transaction.watches = [watched for *_, watched in dumped_keys]
         transaction.writes = True
-        await self._asked(
+        await self._await_reply(
             lambda: self._replica.submit_transaction(
-                self._asker, transaction, [encode_command(argv)], [b"EXEC"]
+                self._client, transaction, [encode_command(argv)], [b"EXEC"]
             )
         )
         return transaction.ran
 
-    async def _asked(self, submit: Callable[[], None]) -> Any:
-        """Return the replica's answer.
+    async def _await_reply(self, submit: Callable[[], None]) -> Any:
+        """Call `submit`, and await the replica's reply.
 
         Raises:
-            CommandError: that is the answer.
-            OutcomeUnknown: the replica cannot tell.
+            CommandError: the reply is an error.
+            OutcomeUnknown: the replica does not know whether the command ran.
         """
         self._answer = asyncio.get_running_loop().create_future()
         submit()
@@ -294,40 +296,40 @@ class OutcomeUnknown(Exception):
     """A transaction that may or may not have run."""
 
 
-def read_parcels(keyspace: Keyspace, argv: Argv) -> Any:
-    """Return parcels of the keys in argv[1:] that exist."""
-    parcels: list[Parcel] = []
+def dump_keys(keyspace: Keyspace, argv: Argv) -> Any:
+    """Dump the existing keys among argv[1:], with their TTLs and WATCH states."""
+    dumped_keys: list[DumpedKey] = []
     for key in dict.fromkeys(argv[1:]):
         payload = dump(keyspace, [b"DUMP", key])
         if payload is not None:
             deadline_ms = keyspace.deadline(key)
             ttl_ms = 0 if deadline_ms is None else max(deadline_ms - keyspace.leader_ms, 1)
-            parcels.append((key, payload, ttl_ms, keyspace.watched(keyspace.db_index, key)))
-    return parcels
+            dumped_keys.append((key, payload, ttl_ms, keyspace.watched(keyspace.db_index, key)))
+    return dumped_keys
 
 
-READING: Final = TABLE[b"DUMP"].with_handler(read_parcels)
+DUMP_KEYS: Final = TABLE[b"DUMP"].with_handler(dump_keys)
 
 
-def _port(text: bytes) -> int:
-    """Return the number of a port; sockets take any number, modulo 65,536.
+def _port(value: bytes) -> int:
+    """Parse a port and check its range, because sockets accept any number modulo 65,536.
 
     Raises:
-        ValueError: there is no such port.
+        ValueError: the port is invalid.
     """
-    port = int(text) if text.isdigit() else -1
+    port = int(value) if value.isdigit() else -1
     if not 0 <= port <= 65_535:
         raise ValueError("no port")
     return port
 
 
-async def _refusal(
+async def _read_error(
     stream: asyncio.StreamReader, replies: ReplyReader, seconds: float
 ) -> bytes | None:
-    """Return why the target refuses the next command, None when it has done it.
+    """Read the target's next reply; return its error message, or None for OK.
 
     Raises:
-        ValueError: it answers in another way than Redis does.
+        ValueError: the reply is neither OK nor an error.
     """
     async with asyncio.timeout(seconds):
         reply = await read_reply(stream, replies)

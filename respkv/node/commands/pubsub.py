@@ -25,13 +25,13 @@ from respkv.wire.reply import Reply, Several
 from respkv.wire.run import Argv
 
 _ALWAYS: Final = CONNECTION | PUBSUB | LOADING | STALE
-_SHARD_CHANNEL: Final = "not_key"  # a shard channel has a slot like a key, but is none
+_SHARD_CHANNEL: Final = "not_key"  # a shard channel hashes to a slot, but is not a key
 
 
 def _subscribe(session: Connection, kind: Kind, names: list[bytes]) -> Reply:
     pubsub = session.node.pubsub
     if session.id not in session.node.clients:
-        return Several([])  # it left before EXEC ran
+        return Several([])  # the client disconnected before EXEC ran
     return Several([pubsub.subscribe(session, kind, name) for name in names])
 
 
@@ -44,19 +44,19 @@ def _unsubscribe(session: Connection, kind: Kind, names: list[bytes]) -> Reply:
 
 @command(arity=-2, flags=_ALWAYS | NOSCRIPT, group="pubsub")
 def subscribe(session: Connection, argv: Argv) -> Reply:
-    """Get the messages of these channels from now on."""
+    """Subscribe to channels."""
     return _subscribe(session, CHANNEL, argv[1:])
 
 
 @command(arity=-1, flags=_ALWAYS | NOSCRIPT, group="pubsub")
 def unsubscribe(session: Connection, argv: Argv) -> Reply:
-    """Get no more messages of these channels, or of any."""
+    """Unsubscribe from the given channels, or from all."""
     return _unsubscribe(session, CHANNEL, argv[1:])
 
 
 @command(arity=-2, flags=_ALWAYS | NOSCRIPT, group="pubsub")
 def psubscribe(session: Connection, argv: Argv) -> Reply:
-    """Get the messages of channels that match from now on."""
+    """Subscribe to channel patterns."""
     for pattern in argv[1:]:
         check_length(pattern)
     return _subscribe(session, PATTERN, argv[1:])
@@ -64,13 +64,13 @@ def psubscribe(session: Connection, argv: Argv) -> Reply:
 
 @command(arity=-1, flags=_ALWAYS | NOSCRIPT, group="pubsub")
 def punsubscribe(session: Connection, argv: Argv) -> Reply:
-    """Get no more messages by these patterns, or by any."""
+    """Unsubscribe from the given patterns, or from all."""
     return _unsubscribe(session, PATTERN, argv[1:])
 
 
 @command(arity=3, flags=_ALWAYS | FAST | MAY_REPLICATE, group="pubsub")
 def publish(session: Connection, argv: Argv) -> Reply:
-    """Send a message, and return how many clients it was sent to (cluster: of this node)."""
+    """Publish a message; return the number of receivers (in cluster mode, on this node only)."""
     return session.node.pubsub.publish(argv[1], argv[2])
 
 
@@ -79,10 +79,10 @@ def publish(session: Connection, argv: Argv) -> Reply:
 
 
 def _is_served(session: Connection, argv: Argv) -> bool:
-    """Return whether the channels' slot is led here; if not, the command waits for a leader.
+    """Return whether this node leads the channels' slot; False: the command is held for a leader.
 
     Raises:
-        CommandError: another node leads it, or there are several slots.
+        CommandError: another node leads the slot, or the channels span several slots.
     """
     router = session.node.router
     if isinstance(router, ClusterRouter):
@@ -99,7 +99,7 @@ def _ssubscribe_in_transaction(session: Connection, argv: Argv) -> Reply:
 @command(arity=-2, flags=_ALWAYS | NOSCRIPT, group="pubsub", keys=(1, -1, 1), access=_SHARD_CHANNEL,
          in_transaction=_ssubscribe_in_transaction)  # fmt: skip
 def ssubscribe(session: Connection, argv: Argv) -> Reply:
-    """Get the messages of these shard channels from now on, as long as their slot is led here."""
+    """Subscribe to shard channels, for as long as this node leads their slot."""
     return _subscribe(session, SHARD, argv[1:]) if _is_served(session, argv) else LATER
 
 
@@ -110,7 +110,7 @@ def _sunsubscribe_here(session: Connection, argv: Argv) -> Reply:
 @command(arity=-1, flags=_ALWAYS | NOSCRIPT, group="pubsub", keys=(1, -1, 1), access=_SHARD_CHANNEL,
          in_transaction=_sunsubscribe_here)  # fmt: skip
 def sunsubscribe(session: Connection, argv: Argv) -> Reply:
-    """Get no more messages of these shard channels, or of any."""
+    """Unsubscribe from the given shard channels, or from all."""
     if len(argv) > 1 and not _is_served(session, argv):
         return LATER
     return _unsubscribe(session, SHARD, argv[1:])
@@ -123,7 +123,7 @@ def _spublish_here(session: Connection, argv: Argv) -> Reply:
 @command(arity=3, flags=_ALWAYS | FAST | MAY_REPLICATE, group="pubsub", keys=(1, 1, 1),
          access=_SHARD_CHANNEL, in_transaction=_spublish_here)  # fmt: skip
 def spublish(session: Connection, argv: Argv) -> Reply:
-    """Send a message to a shard channel, and return how many clients got it."""
+    """Publish a message to a shard channel; return the number of receivers."""
     return _spublish_here(session, argv) if _is_served(session, argv) else LATER
 
 
@@ -154,31 +154,31 @@ def _counts(session: Connection, kind: Kind, argv: Argv) -> Reply:
 
 @command(name="PUBSUB|CHANNELS", arity=-2, flags=_ALWAYS, group="pubsub")
 def pubsub_channels(session: Connection, argv: Argv) -> Reply:
-    """The channels that clients of this node have subscribed to."""
+    """List the channels that have subscribers; in cluster mode, on this node only."""
     return _active(session, CHANNEL, argv)
 
 
 @command(name="PUBSUB|NUMSUB", arity=-2, flags=_ALWAYS, group="pubsub")
 def pubsub_numsub(session: Connection, argv: Argv) -> Reply:
-    """How many clients of this node have subscribed to each."""
+    """Count each channel's subscribers; in cluster mode, on this node only."""
     return _counts(session, CHANNEL, argv)
 
 
 @command(name="PUBSUB|NUMPAT", arity=2, flags=_ALWAYS, group="pubsub")
 def pubsub_numpat(session: Connection, argv: Argv) -> Reply:
-    """How many patterns clients of this node have subscribed to."""
+    """Count the subscribed patterns; in cluster mode, on this node only."""
     return len(session.node.pubsub.names(PATTERN))
 
 
 @command(name="PUBSUB|SHARDCHANNELS", arity=-2, flags=_ALWAYS, group="pubsub")
 def pubsub_shardchannels(session: Connection, argv: Argv) -> Reply:
-    """The shard channels that clients of this node have subscribed to."""
+    """List the shard channels that have subscribers; in cluster mode, on this node only."""
     return _active(session, SHARD, argv)
 
 
 @command(name="PUBSUB|SHARDNUMSUB", arity=-2, flags=_ALWAYS, group="pubsub")
 def pubsub_shardnumsub(session: Connection, argv: Argv) -> Reply:
-    """How many clients of this node have subscribed to each shard channel."""
+    """Count each shard channel's subscribers; in cluster mode, on this node only."""
     return _counts(session, SHARD, argv)
 
 

@@ -1,4 +1,4 @@
-"""SCRIPT: the scripts a node knows (as in Redis 7.0). EVAL and EVALSHA are in respkv.scripts."""
+"""SCRIPT: manages a node's script cache (as in Redis 7.0). EVAL is in respkv.scripts."""
 
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import ALLOW_BUSY, CONNECTION, NOSCRIPT, STALE, command, container
@@ -45,7 +45,7 @@ def script_debug(session: Connection, argv: Argv) -> Reply:
     if argv[2].upper() == b"NO":
         return OK
     if argv[2].upper() in (b"YES", b"SYNC"):
-        raise CommandError(b"ERR there is no debugger for scripts here")
+        raise CommandError(b"ERR the Lua debugger is not supported")
     raise CommandError(b"ERR Use SCRIPT DEBUG YES/SYNC/NO")
 
 

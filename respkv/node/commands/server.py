@@ -42,7 +42,7 @@ from respkv.wire.run import Argv
 logger = logging.getLogger("respkv")
 
 _ALWAYS = CONNECTION | LOADING | STALE
-# Why CONFIG SET refuses these when the server cannot listen there.
+# The errors of CONFIG SET for these options when the server cannot bind the new address.
 _NOT_LISTENING: Final = {
     "port": "Unable to listen on this port. Check server logs.",
     "bind": "Failed to bind to specified addresses.",
@@ -58,14 +58,14 @@ _TOO_MANY_CLIENTS: Final = (
 @command(arity=-1, flags=_ALWAYS, group="server", categories=("dangerous",),
          tips=("nondeterministic_output", "request_policy:all_shards", "response_policy:special"))  # fmt: skip
 def info(session: Connection, argv: Argv) -> Reply:
-    """Facts about the server, in sections."""
+    """Return the requested INFO sections."""
     sections = [section.decode(errors="replace").lower() for section in argv[1:]]
     return Verbatim(info_text(session.node, sections).encode())
 
 
 @command(arity=1, flags=_ALWAYS | FAST, group="server", tips=VARIES)
 def time_(session: Connection, argv: Argv) -> Reply:
-    """Seconds and microseconds of the wall clock."""
+    """Return the wall clock as seconds and microseconds."""
     seconds, nanoseconds = divmod(time.time_ns(), 1_000_000_000)
     return [b"%d" % seconds, b"%d" % (nanoseconds // 1000)]
 
@@ -75,15 +75,15 @@ container("CONFIG", flags=CONNECTION, group="server")
 
 @command(name="CONFIG|GET", arity=-3, flags=_ALWAYS | ADMIN | NOSCRIPT, group="server")
 def config_get(session: Connection, argv: Argv) -> Reply:
-    """The directives that match the patterns."""
+    """Return the directives that match the patterns, with their values."""
     found = session.node.config.matching(argv[2:], matcher)
-    return {name.encode(): to_bytes(text) for name, text in found.items()}
+    return {name.encode(): to_bytes(value) for name, value in found.items()}
 
 
 @command(name="CONFIG|SET", arity=-4, flags=_ALWAYS | ADMIN | NOSCRIPT, group="server",
          tips=("request_policy:all_nodes", "response_policy:all_succeeded"))  # fmt: skip
 def config_set(session: Connection, argv: Argv) -> Reply:
-    """Change directives that can change while the server runs."""
+    """Change mutable directives: all of the given ones, or none."""
     if len(argv) % 2:
         raise BadSyntax()
     changes: list[tuple[Option, str]] = []
@@ -108,7 +108,7 @@ def config_set(session: Connection, argv: Argv) -> Reply:
         changes.append((option, to_text(value)))
     if "requirepass" in names and DEFAULT in session.node.users.rules:
         refusal = refusal or _not_set(
-            "requirepass", "the user default has a password of its own: ACL SETUSER changes it"
+            "requirepass", "the user default has its own ACL rules: use ACL SETUSER instead"
         )
     if refusal is not None:
         raise refusal
@@ -134,10 +134,10 @@ def config_set(session: Connection, argv: Argv) -> Reply:
 
 
 def _apply(session: Connection, names: list[str], before: list[tuple[Option, str]]) -> None:
-    """Listen and use certificates as the changed options say, or take them back.
+    """Rebind listeners and reload certificates for the changed options; roll back on failure.
 
     Raises:
-        CommandError: that cannot be had.
+        CommandError: an address cannot be bound, or the certificates cannot be loaded.
     """
     node = session.node
     reasons = _NOT_LISTENING
@@ -159,14 +159,14 @@ def _may_change_protected(session: Connection) -> bool:
     return allowed == "yes" or (allowed == "local" and session.is_local)
 
 
-def _not_set(name: str, why: str) -> CommandError:
-    text = f"ERR CONFIG SET failed (possibly related to argument '{name}') - {why}"
-    return CommandError(to_bytes(text))
+def _not_set(name: str, reason: str) -> CommandError:
+    message = f"ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}"
+    return CommandError(to_bytes(message))
 
 
 @command(name="CONFIG|REWRITE", arity=2, flags=_ALWAYS | ADMIN | NOSCRIPT, group="server")
 def config_rewrite(session: Connection, argv: Argv) -> Reply:
-    """Write the options in force to the file they came from, and keep its comments."""
+    """Write the current options to the configuration file, preserving its comments."""
     config, users = session.node.config, session.node.users
     if not config.rewrites_users:
         return _rewrite(config, None)
@@ -182,14 +182,14 @@ def _rewrite(config: Config, users: list[bytes] | None) -> Reply:
     try:
         rewrite_config(config, config.path, users)
     except OSError as error:
-        why = error.strerror or str(error)
-        return CommandError(b"ERR Rewriting config file: %b" % why.encode())
+        reason = error.strerror or str(error)
+        return CommandError(b"ERR Rewriting config file: %b" % reason.encode())
     return OK
 
 
 @command(name="CONFIG|RESETSTAT", arity=2, flags=_ALWAYS | ADMIN | NOSCRIPT, group="server")
 def config_resetstat(session: Connection, argv: Argv) -> Reply:
-    """Start counting anew."""
+    """Reset the statistics that INFO reports."""
     session.node.reset_statistics()
     return OK
 
@@ -201,16 +201,16 @@ def _command(session: Connection, argv: Argv) -> Reply:
     return describe.info_reply(None)
 
 
-_OF_COMMAND = ("connection",)  # COMMAND is of the group server, and in this category
+_CATEGORIES = ("connection",)  # the ACL category of COMMAND, although its group is server
 
-container("COMMAND", arity=-1, flags=_ALWAYS, group="server", categories=_OF_COMMAND,
+container("COMMAND", arity=-1, flags=_ALWAYS, group="server", categories=_CATEGORIES,
           tips=UNORDERED, handler=_command)  # fmt: skip
 
 
 @command(arity=1, flags=CONNECTION | NOSCRIPT | FAST | LOADING | STALE, group="server",
          categories=("admin", "dangerous"))  # fmt: skip
 def role(session: Connection, argv: Argv) -> Reply:
-    """Whether this node is the master: the leader, where the nodes look like one server."""
+    """Report the replication role; in replicated mode, only the leader is the master."""
     node = session.node
     master = master_of(node)
     if master is not None:
@@ -219,56 +219,60 @@ def role(session: Connection, argv: Argv) -> Reply:
         state = b"connected" if is_up else b"connect"
         return [b"slave", address.host.encode(), address.port, state, offset]
     replicas = [
-        [place.host.encode(), b"%d" % place.port, b"%d" % offset]
-        for place, offset, _ in replicas_of(node)
+        [replica.host.encode(), b"%d" % replica.port, b"%d" % offset]
+        for replica, offset, _ in replicas_of(node)
     ]
     return [b"master", led_entries(node), replicas]
 
 
 @command(arity=-1, flags=CONNECTION | INTERNAL | LOADING | STALE, group="server")
 def sentinel(session: Connection, argv: Argv) -> Reply:
-    """What Redis Sentinel would answer; `sentinel-port` is for clients that give no password."""
+    """Answer as Redis Sentinel would; clients without a password use `sentinel-port` instead."""
     return session.node.ask_sentinel(argv, session.entrance)
 
 
-@command(name="COMMAND|INFO", arity=-2, flags=_ALWAYS, group="server", categories=_OF_COMMAND,
+@command(name="COMMAND|INFO", arity=-2, flags=_ALWAYS, group="server", categories=_CATEGORIES,
          tips=UNORDERED)  # fmt: skip
 def command_info(session: Connection, argv: Argv) -> Reply:
-    """Arity, flags, keys, categories."""
+    """Return the arity, flags, key specifications and ACL categories of commands."""
     return describe.info_reply(argv[2:] or None)
 
 
-@command(name="COMMAND|COUNT", arity=2, flags=_ALWAYS, group="server", categories=_OF_COMMAND)
+@command(name="COMMAND|COUNT", arity=2, flags=_ALWAYS, group="server", categories=_CATEGORIES)
 def command_count(session: Connection, argv: Argv) -> Reply:
-    """How many commands there are."""
+    """Return the number of commands."""
     return describe.count_reply()
 
 
-@command(name="COMMAND|DOCS", arity=-2, flags=_ALWAYS, group="server", categories=_OF_COMMAND,
+@command(name="COMMAND|DOCS", arity=-2, flags=_ALWAYS, group="server", categories=_CATEGORIES,
          tips=UNORDERED)  # fmt: skip
 def command_docs(session: Connection, argv: Argv) -> Reply:
-    """Summary, arguments, history."""
+    """Return the summary, arguments and history of commands."""
     return describe.docs_reply(argv[2:])
 
 
-@command(name="COMMAND|GETKEYS", arity=-4, flags=_ALWAYS, group="server", categories=_OF_COMMAND)
+@command(name="COMMAND|GETKEYS", arity=-4, flags=_ALWAYS, group="server", categories=_CATEGORIES)
 def command_getkeys(session: Connection, argv: Argv) -> Reply:
-    """The keys among a command's arguments."""
+    """Return the keys among a command's arguments."""
     return describe.getkeys_reply(argv[2:])
 
 
 @command(
-    name="COMMAND|GETKEYSANDFLAGS", arity=-4, flags=_ALWAYS, group="server", categories=_OF_COMMAND
+    name="COMMAND|GETKEYSANDFLAGS",
+    arity=-4,
+    flags=_ALWAYS,
+    group="server",
+    categories=_CATEGORIES,
 )
 def command_getkeysandflags(session: Connection, argv: Argv) -> Reply:
-    """The keys, and what the command does to them."""
+    """Return the keys among a command's arguments, with their access flags."""
     return describe.getkeys_and_flags_reply(argv[2:])
 
 
-@command(name="COMMAND|LIST", arity=-2, flags=_ALWAYS, group="server", categories=_OF_COMMAND,
+@command(name="COMMAND|LIST", arity=-2, flags=_ALWAYS, group="server", categories=_CATEGORIES,
          tips=UNORDERED)  # fmt: skip
 def command_list(session: Connection, argv: Argv) -> Reply:
-    """The names, all or filtered."""
+    """Return the command names, optionally filtered."""
     if len(argv) == 2:
         return describe.list_reply()
     if len(argv) != 5 or argv[2].upper() != b"FILTERBY":
@@ -283,21 +287,21 @@ def command_list(session: Connection, argv: Argv) -> Reply:
     raise BadSyntax()
 
 
-declare_help("COMMAND", flags=CONNECTION, group="server", categories=_OF_COMMAND)
+declare_help("COMMAND", flags=CONNECTION, group="server", categories=_CATEGORIES)
 
 
 @command(
     arity=1, flags=_ALWAYS | FAST, group="server", categories=("admin", "dangerous"), tips=VARIES
 )
 def lastsave(session: Connection, argv: Argv) -> Reply:
-    """When the last snapshot was finished (or the server started), Unix seconds."""
+    """Return the Unix time of the last completed snapshot, or else of startup."""
     return int(session.node.snapshots.last_time)
 
 
 @command(arity=1, flags=CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI, group="server")
 def save(session: Connection, argv: Argv) -> Reply:
-    """Like BGSAVE, but this client waits for the end; others are served meanwhile."""
-    if session.node.snapshots.is_requested:  # one that began by itself is waited for
+    """Take a snapshot like BGSAVE, and block this client until it ends; others are still served."""
+    if session.node.snapshots.is_requested:  # an automatic snapshot is awaited instead
         raise CommandError(b"ERR Background save already in progress")
     session.wait()
 
@@ -312,7 +316,7 @@ def save(session: Connection, argv: Argv) -> Reply:
 
 @command(arity=-1, flags=CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING, group="server")
 def bgsave(session: Connection, argv: Argv) -> Reply:
-    """Start a snapshot in a process of its own; SCHEDULE changes nothing."""
+    """Start a snapshot in a child process; SCHEDULE is ignored."""
     if len(argv) > 1 and (len(argv) != 2 or argv[1].upper() != b"SCHEDULE"):
         raise BadSyntax()
     if session.node.snapshots.running:
@@ -323,7 +327,7 @@ def bgsave(session: Connection, argv: Argv) -> Reply:
 
 @command(arity=-1, flags=_ALWAYS | ADMIN | NOSCRIPT | NO_MULTI | ALLOW_BUSY, group="server")
 def shutdown(session: Connection, argv: Argv) -> Reply:
-    """Finish what is under way, sync the log and exit; its connection ends without a reply."""
+    """Finish requests in flight, sync the log and exit; the connection closes without a reply."""
     options = {option.upper() for option in argv[1:]}
     saves, aborts = {b"SAVE", b"NOSAVE"}, b"ABORT" in options
     if not options <= {*saves, b"NOW", b"FORCE", b"ABORT"}:

@@ -1,4 +1,4 @@
-"""SLOWLOG, LATENCY and MONITOR: what clients do here, and how long it takes (as in Redis 7.0)."""
+"""SLOWLOG, LATENCY and MONITOR: observe this node's commands and their timing (as in Redis 7.0)."""
 
 import time
 from typing import Final
@@ -26,9 +26,9 @@ _SLOWLOG: Final = CONNECTION | ADMIN | LOADING | STALE
 _LATENCY: Final = _SLOWLOG | NOSCRIPT
 _ALL_NODES: Final = "request_policy:all_nodes"
 _EACH_NODE: Final = ("nondeterministic_output", _ALL_NODES, "response_policy:special")
-_LATEST: Final = 10
-SHORTEST: Final = 10  # the power of two of the first bound
-LONGEST: Final = SECOND.bit_length()
+_DEFAULT_COUNT: Final = 10
+FIRST_BUCKET_POWER: Final = 10  # log2 of the first histogram bucket's bound, in nanoseconds
+LAST_BUCKET_POWER: Final = SECOND.bit_length()
 
 container("SLOWLOG", flags=CONNECTION, group="server")
 
@@ -36,8 +36,8 @@ container("SLOWLOG", flags=CONNECTION, group="server")
 @command(name="SLOWLOG|GET", arity=-2, flags=_SLOWLOG, group="server",
          tips=(_ALL_NODES, "nondeterministic_output"))  # fmt: skip
 def slowlog_get(session: Connection, argv: Argv) -> Reply:
-    """The latest slow commands: number, time, microseconds, the command, its client."""
-    count = _LATEST if len(argv) == 2 else int64_or_none(argv[2])
+    """Return the newest slow log entries: id, time, microseconds, command and client."""
+    count = _DEFAULT_COUNT if len(argv) == 2 else int64_or_none(argv[2])
     if len(argv) > 3:
         raise BadSubcommand(b"SLOWLOG", argv[1])
     if count is None or count < -1:
@@ -52,14 +52,14 @@ def slowlog_get(session: Connection, argv: Argv) -> Reply:
 @command(name="SLOWLOG|LEN", arity=2, flags=_SLOWLOG, group="server",
          tips=(_ALL_NODES, "response_policy:agg_sum", "nondeterministic_output"))  # fmt: skip
 def slowlog_len(session: Connection, argv: Argv) -> Reply:
-    """How many there are."""
+    """Return the number of slow log entries."""
     return len(session.node.slow_calls.log)
 
 
 @command(name="SLOWLOG|RESET", arity=2, flags=_SLOWLOG, group="server",
          tips=(_ALL_NODES, "response_policy:all_succeeded"))  # fmt: skip
 def slowlog_reset(session: Connection, argv: Argv) -> Reply:
-    """Forget them."""
+    """Clear the slow log."""
     session.node.slow_calls.log.clear()
     return OK
 
@@ -70,21 +70,21 @@ container("LATENCY", flags=CONNECTION, group="server")
 
 @command(name="LATENCY|LATEST", arity=2, flags=_LATENCY, group="server", tips=_EACH_NODE)
 def latency_latest(session: Connection, argv: Argv) -> Reply:
-    """The last sample of each event, and its longest."""
+    """Return each latency event's latest and maximum sample."""
     events = session.node.slow_calls.latency.events
     return [[name.encode(), *event.samples[-1], event.longest] for name, event in events.items()]
 
 
 @command(name="LATENCY|HISTORY", arity=3, flags=_LATENCY, group="server", tips=_EACH_NODE)
 def latency_history(session: Connection, argv: Argv) -> Reply:
-    """All samples of an event."""
+    """Return all samples of a latency event."""
     event = session.node.slow_calls.latency.events.get(to_text(argv[2]))
     return [list(sample) for sample in event.samples] if event is not None else []
 
 
 @command(name="LATENCY|GRAPH", arity=3, flags=_LATENCY, group="server", tips=_EACH_NODE)
 def latency_graph(session: Connection, argv: Argv) -> Reply:
-    """The same as a picture."""
+    """Draw a latency event's samples as an ASCII graph."""
     event = session.node.slow_calls.latency.events.get(to_text(argv[2]))
     if event is None:
         raise CommandError(b"ERR No samples available for event '%b'" % quoted(argv[2]))
@@ -93,7 +93,7 @@ def latency_graph(session: Connection, argv: Argv) -> Reply:
 
 @command(name="LATENCY|DOCTOR", arity=2, flags=_LATENCY, group="server", tips=_EACH_NODE)
 def latency_doctor(session: Connection, argv: Argv) -> Reply:
-    """What was slow, in words."""
+    """Return a readable analysis of the latency events."""
     threshold = session.node.config["latency-monitor-threshold"]
     return Verbatim(report(session.node.slow_calls.latency, threshold).encode())
 
@@ -101,13 +101,13 @@ def latency_doctor(session: Connection, argv: Argv) -> Reply:
 @command(name="LATENCY|RESET", arity=-2, flags=_LATENCY, group="server",
          tips=(_ALL_NODES, "response_policy:all_succeeded"))  # fmt: skip
 def latency_reset(session: Connection, argv: Argv) -> Reply:
-    """Forget some events, or all."""
+    """Clear the given latency events, or all."""
     return session.node.slow_calls.latency.reset([to_text(name) for name in argv[2:]])
 
 
 @command(name="LATENCY|HISTOGRAM", arity=-2, flags=_LATENCY, group="server", tips=_EACH_NODE)
 def latency_histogram(session: Connection, argv: Argv) -> Reply:
-    """How many calls of each command took up to 1, 2, 4, ... microseconds."""
+    """Return each command's cumulative latency histogram: up to 1, 2, 4, ... microseconds."""
     spent = session.node.usage.spent
     wanted = [to_text(name).lower() for name in argv[2:]]
     names = [name for name in spent if spent[name].by_step]
@@ -119,9 +119,9 @@ def latency_histogram(session: Connection, argv: Argv) -> Reply:
 
 
 def _histogram(spent: Spent) -> Reply:
-    counts: dict[int, int] = {}  # by the power of two, in nanoseconds, that is not exceeded
+    counts: dict[int, int] = {}  # by log2 of the bucket's upper bound in nanoseconds
     for step, calls in spent.durations().items():
-        power = max(SHORTEST, longest_of(step - 1).bit_length())
+        power = max(FIRST_BUCKET_POWER, longest_of(step - 1).bit_length())
         counts[power] = counts.get(power, 0) + calls
     total = 0
     cumulated: list[Reply] = []
@@ -131,7 +131,8 @@ def _histogram(spent: Spent) -> Reply:
         cumulated.append(total)
     # Redis' bounds, as its histograms round them.
     bounds: list[Reply] = [
-        min((1 << power) + (1 << power - 7) - 1, 1 << LONGEST) // MICROSECOND for power in powers
+        min((1 << power) + (1 << power - 7) - 1, 1 << LAST_BUCKET_POWER) // MICROSECOND
+        for power in powers
     ]
     return MapReply([b"calls", b"histogram_usec"], [total, MapReply(bounds, cumulated)])
 
@@ -141,7 +142,7 @@ declare_help("LATENCY", flags=CONNECTION, group="server")
 
 @command(arity=1, flags=_LATENCY, group="server")
 def monitor(session: Connection, argv: Argv) -> Reply:
-    """Show this client what others send to this node, until RESET."""
+    """Stream the commands that this node receives to the client, until RESET."""
     if session.transaction is not None:
         raise CommandError(b"ERR MONITOR isn't allowed for DENY BLOCKING client")
     session.node.monitors.add(session)

@@ -1,4 +1,4 @@
-"""CLIENT TRACKING and what goes with it: choices and their rules as in Redis 7.0."""
+"""CLIENT TRACKING and the related subcommands for client-side caching (as in Redis 7.0)."""
 
 from typing import Final
 
@@ -18,26 +18,26 @@ _SWITCH: Final = (
 )
 
 
-class _Choices:
+class _TrackingOptions:
     """The arguments of CLIENT TRACKING."""
 
     def __init__(self, session: Connection, argv: Argv) -> None:
         self.redirect = 0
-        self.words: set[bytes] = set()
+        self.flags: set[bytes] = set()
         self.prefixes: list[bytes] = []
         at = 3
         while at < len(argv):
             word = argv[at].upper()
             if word in (b"BCAST", b"OPTIN", b"OPTOUT", b"NOLOOP"):
-                self.words.add(word)
+                self.flags.add(word)
             elif word == b"REDIRECT" and at + 1 < len(argv):
                 at += 1
                 if self.redirect:
                     raise CommandError(b"ERR A client can only redirect to a single other client")
                 self.redirect = parse_int64(argv[at])
                 if self.redirect not in session.node.clients:
-                    text = b"ERR The client ID you want redirect to does not exist"
-                    raise CommandError(text)
+                    message = b"ERR The client ID you want redirect to does not exist"
+                    raise CommandError(message)
             elif word == b"PREFIX" and at + 1 < len(argv):
                 at += 1
                 self.prefixes.append(argv[at])
@@ -48,11 +48,11 @@ class _Choices:
 
 @command(name="CLIENT|TRACKING", arity=-3, flags=_ALWAYS, group="connection")
 def client_tracking(session: Connection, argv: Argv) -> Reply:
-    """Turn invalidation messages on, with their options, or off."""
-    choices = _Choices(session, argv)
+    """Turn invalidation messages on or off."""
+    options = _TrackingOptions(session, argv)
     switch = argv[2].upper()
     if switch == b"ON":
-        _turn_on(session, choices)
+        _turn_on(session, options)
     elif switch == b"OFF":
         session.node.tracking.disable(session)
     else:
@@ -60,10 +60,10 @@ def client_tracking(session: Connection, argv: Argv) -> Reply:
     return OK
 
 
-def _turn_on(session: Connection, choices: _Choices) -> None:
-    words = choices.words
-    bcast, optin, optout = b"BCAST" in words, b"OPTIN" in words, b"OPTOUT" in words
-    if choices.prefixes and not bcast:
+def _turn_on(session: Connection, options: _TrackingOptions) -> None:
+    flags = options.flags
+    bcast, optin, optout = b"BCAST" in flags, b"OPTIN" in flags, b"OPTOUT" in flags
+    if options.prefixes and not bcast:
         raise CommandError(b"ERR PREFIX option requires BCAST mode to be enabled")
     before = session.tracking
     if before is not None and before.bcast != bcast:
@@ -75,29 +75,32 @@ def _turn_on(session: Connection, choices: _Choices) -> None:
     if before is not None and ((optin and before.optout) or (optout and before.optin)):
         raise CommandError(_SWITCH % (b"OPTIN/OPTOUT", b""))
     if bcast:
-        _check_overlaps(before, choices.prefixes)
-    state = ClientTracking(redirect=choices.redirect, bcast=bcast, optin=optin, optout=optout)
-    state.noloop = b"NOLOOP" in words
-    session.node.tracking.enable(session, state, choices.prefixes)
+        _check_overlaps(before, options.prefixes)
+    state = ClientTracking(redirect=options.redirect, bcast=bcast, optin=optin, optout=optout)
+    state.noloop = b"NOLOOP" in flags
+    session.node.tracking.enable(session, state, options.prefixes)
 
 
 def _check_overlaps(before: ClientTracking | None, prefixes: list[bytes]) -> None:
-    text = b"ERR Prefix '%b' overlaps with %b prefix '%b'. Prefixes for a single client must not overlap."
+    message = (
+        b"ERR Prefix '%b' overlaps with %b prefix '%b'. Prefixes for a single client must not "
+        b"overlap."
+    )
     first = first_overlapping(prefixes)
     existing = ClientPrefixes() if before is None else before.prefixes
     for prefix in prefixes[: first + 1]:
         known = existing.overlapping(prefix)
         if known is not None:
-            raise CommandError(text % (quoted(prefix), b"an existing", quoted(known)))
+            raise CommandError(message % (quoted(prefix), b"an existing", quoted(known)))
     for other in prefixes[first + 1 :]:
         if overlap(prefixes[first], other):
             names = (quoted(prefixes[first]), b"another provided", quoted(other))
-            raise CommandError(text % names)
+            raise CommandError(message % names)
 
 
 @command(name="CLIENT|CACHING", arity=3, flags=_ALWAYS, group="connection")
 def client_caching(session: Connection, argv: Argv) -> Reply:
-    """Say of the next command (or transaction) whether its keys are tracked."""
+    """Choose whether the keys of the next command or transaction are tracked."""
     state = session.tracking
     if state is None:
         raise CommandError(
@@ -108,18 +111,18 @@ def client_caching(session: Connection, argv: Argv) -> Reply:
     if choice not in (b"YES", b"NO"):
         raise BadSyntax()
     if choice == b"YES" and not state.optin:
-        text = b"ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode."
-        raise CommandError(text)
+        message = b"ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode."
+        raise CommandError(message)
     if choice == b"NO" and not state.optout:
-        text = b"ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode."
-        raise CommandError(text)
+        message = b"ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode."
+        raise CommandError(message)
     state.caching = True
     return OK
 
 
 @command(name="CLIENT|TRACKINGINFO", arity=2, flags=_ALWAYS, group="connection")
 def client_trackinginfo(session: Connection, argv: Argv) -> Reply:
-    """The choices in force."""
+    """Report the connection's tracking options."""
     state = session.tracking
     if state is None:
         return {b"flags": SetReply([b"off"]), b"redirect": -1, b"prefixes": []}
@@ -143,5 +146,5 @@ def client_trackinginfo(session: Connection, argv: Argv) -> Reply:
 
 @command(name="CLIENT|GETREDIR", arity=2, flags=_ALWAYS, group="connection")
 def client_getredir(session: Connection, argv: Argv) -> Reply:
-    """The client that gets the messages; 0: this one, -1: tracking is off."""
+    """Return the id of the client that gets invalidations; 0: this one, -1: tracking is off."""
     return -1 if session.tracking is None else session.tracking.redirect

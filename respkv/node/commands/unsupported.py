@@ -1,4 +1,4 @@
-"""What Redis has and this server does another way, or not at all; each answer says what to use."""
+"""Redis commands that respkv replaces or does not support; each error names the alternative."""
 
 from typing import Final
 
@@ -28,27 +28,27 @@ from respkv.wire.run import Argv
 _ADMIN: Final = CONNECTION | ADMIN | NOSCRIPT
 _CHANGES: Final = _ADMIN | NO_ASYNC_LOADING
 _LEADERS: Final = (
-    b"ERR these nodes choose their leader themselves: stop the one that leads, and another one takes "
-    b"over at once"
+    b"ERR the nodes elect their leader automatically: to fail over, stop the leader, and another "
+    b"node takes over at once"
 )
 _REPLICAS: Final = (
-    b"ERR a Redis replica cannot follow this server: read its data with SCAN and DUMP, or have a node "
-    b"of respkv join (cluster-join)"
+    b"ERR a Redis replica cannot follow this server: read its data with SCAN and DUMP, or add a "
+    b"respkv node with cluster-join"
 )
-_MODULES: Final = b"ERR modules cannot be loaded here: scripts (EVAL) can add what is missing"
+_MODULES: Final = b"ERR modules are not supported: use Lua scripts (EVAL) or functions instead"
 
 
 @command(arity=1, flags=_CHANGES, group="server")
 def bgrewriteaof(session: Connection, argv: Argv) -> Reply:
-    """Take a snapshot: the log before it is not needed any more."""
+    """Take a snapshot, which makes the log before it obsolete."""
     if session.node.snapshots.running:
         raise CommandError(b"ERR Background append only file rewriting already in progress")
     session.node.snapshots.start()
     return "Background append only file rewriting started"
 
 
-def _follow(session: Connection, argv: Argv) -> Reply:
-    """Accept only NO ONE, where this node follows nobody already."""
+def _replicaof(session: Connection, argv: Argv) -> Reply:
+    """Handle REPLICAOF: accept only NO ONE, and only on a node that is already the master."""
     if session.node.in_cluster_mode:
         raise CommandError(b"ERR REPLICAOF not allowed in cluster mode.")
     if [word.upper() for word in argv[1:]] != [b"NO", b"ONE"]:
@@ -59,12 +59,12 @@ def _follow(session: Connection, argv: Argv) -> Reply:
 
 
 for _name in ("REPLICAOF", "SLAVEOF"):
-    command(name=_name, arity=3, flags=_CHANGES | STALE, group="server")(_follow)
+    command(name=_name, arity=3, flags=_CHANGES | STALE, group="server")(_replicaof)
 
 
 @command(arity=-1, flags=_ADMIN | STALE, group="server")
 def failover(session: Connection, argv: Argv) -> Reply:
-    """Refused: leaders hand over when they stop."""
+    """Refuse FAILOVER: a leader transfers leadership when it shuts down."""
     node = session.node
     if node.in_cluster_mode:
         raise CommandError(b"ERR FAILOVER not allowed in cluster mode.")
@@ -75,20 +75,20 @@ def failover(session: Connection, argv: Argv) -> Reply:
     )
 
 
-def _copy(session: Connection, argv: Argv) -> Reply:
+def _refuse_replication(session: Connection, argv: Argv) -> Reply:
     raise CommandError(_REPLICAS)
 
 
-command(name="SYNC", arity=1, flags=_CHANGES | NO_MULTI, group="server")(_copy)
-command(name="PSYNC", arity=-3, flags=_CHANGES | NO_MULTI, group="server")(_copy)
+command(name="SYNC", arity=1, flags=_CHANGES | NO_MULTI, group="server")(_refuse_replication)
+command(name="PSYNC", arity=-3, flags=_CHANGES | NO_MULTI, group="server")(_refuse_replication)
 command(name="REPLCONF", arity=-1, flags=_ADMIN | LOADING | STALE | ALLOW_BUSY, group="server")(
-    _copy
+    _refuse_replication
 )
 
 
 @command(arity=-1, flags=CONNECTION | READONLY | FAST, group="server")
 def lolwut(session: Connection, argv: Argv) -> Reply:
-    """The version of Redis whose commands these are."""
+    """Return the Redis version that respkv is compatible with."""
     return Verbatim(f"Redis ver. {REDIS_VERSION}\n".encode())
 
 
@@ -97,14 +97,14 @@ container("MODULE", flags=CONNECTION, group="server")
 
 @command(name="MODULE|LIST", arity=2, flags=_ADMIN, group="server", tips=UNORDERED)
 def module_list(session: Connection, argv: Argv) -> Reply:
-    """There are none."""
+    """Return an empty list: respkv has no modules."""
     return []
 
 
-def _load(session: Connection, argv: Argv) -> Reply:
+def _refuse_module(session: Connection, argv: Argv) -> Reply:
     raise CommandError(_MODULES)
 
 
 for _name, _arity in (("LOAD", -3), ("LOADEX", -3), ("UNLOAD", 3)):
-    command(name=f"MODULE|{_name}", arity=_arity, flags=_CHANGES, group="server")(_load)
+    command(name=f"MODULE|{_name}", arity=_arity, flags=_CHANGES, group="server")(_refuse_module)
 declare_help("MODULE", flags=CONNECTION, group="server")
