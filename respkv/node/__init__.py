@@ -1,1 +1,1 @@
-"""asyncio begins here: connections, the loop side of a replica, the composition root."""
+"""One server process on asyncio: client connections, its Raft groups, the composition root."""

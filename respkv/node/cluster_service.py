@@ -1,4 +1,4 @@
-"""What commands ask of a node in cluster mode; `node.cluster` is one, None without that mode."""
+"""The interface through which commands reach the cluster: `node.cluster`, None if standalone."""
 
 from typing import Protocol
 
@@ -7,27 +7,27 @@ from respkv.keyspace.keyspace import Keyspace
 
 
 class Link:
-    """One direction of the connection with another node."""
+    """One direction of the connection to a peer, as CLUSTER LINKS reports it."""
 
     def __init__(self, node: int, to: bool, created_ms: int, buffered_bytes: int = 0) -> None:
         self.node = node
-        self.to = to  # this node opened it
+        self.to = to  # outbound: this node opened the connection
         self.created_ms = created_ms
         self.buffered_bytes = buffered_bytes
 
 
 class Follower:
-    """Another node, as a follower of what this one leads."""
+    """A peer's replication lag, summed over the partitions in which it follows this node."""
 
     def __init__(self, node: int, partitions: int, lag_entries: int, lag_seconds: int) -> None:
         self.node = node
         self.partitions = partitions
-        self.lag_entries = lag_entries  # not known to be on its disk, over all its partitions
-        self.lag_seconds = lag_seconds  # since it last sent anything
+        self.lag_entries = lag_entries  # entries that the peer has not acknowledged as durable
+        self.lag_seconds = lag_seconds  # since the peer's last message
 
 
 class Publications:
-    """Messages of PUBLISH between this node and others, each counted once for each of them."""
+    """Counters of PUBLISH messages between nodes. A message counts once for each peer."""
 
     def __init__(self, sent: int, received: int, dropped: int) -> None:
         self.sent = sent
@@ -36,48 +36,48 @@ class Publications:
 
 
 class ClusterService(Protocol):
-    """The running cluster side of a node."""
+    """The cluster state and operations of a running node, in replicated or cluster mode."""
 
     view: ClusterView
 
     @property
     def messages_sent(self) -> int:
-        """How many messages went to other nodes since the start."""
+        """The number of messages sent to peers since startup."""
 
     @property
     def messages_received(self) -> int:
-        """How many messages of other nodes came since the start."""
+        """The number of messages received from peers since startup."""
 
     @property
     def publications(self) -> Publications:
-        """How many messages of PUBLISH went to and came from other nodes since the start."""
+        """The counters of PUBLISH messages exchanged with peers since startup."""
 
     def transfer(self, partition: int, to: int, forced: bool) -> None:
-        """Begin to make node `to` the leader of a partition, and return at once.
+        """Start a leadership transfer of a partition to node `to`, and return at once.
 
-        The leader hands over once `to` has its whole log; where another node leads, it is asked
-        to. With `forced` the leader is not asked: `to`, which is this node, calls an election
-        without a pre-vote. If the transfer fails (the leader is gone meanwhile, the log is too far
-        behind), the leader stays, and nothing is reported.
+        The leader transfers leadership once `to` has its entire log. If another node is the leader,
+        that node is asked to transfer. With `forced` the leader is bypassed: `to`, which must be
+        this node, campaigns without a pre-vote. A failed transfer (the leader has disappeared, or
+        the log of `to` is too far behind) changes nothing and is not reported.
         """
 
     def keyspace(self, partition: int) -> Keyspace | None:
-        """Return this node's copy of a partition; None when it has none."""
+        """Return the keyspace of the local replica of a partition, or None if there is none."""
 
     def followers(self) -> list[Follower]:
-        """Return the nodes that follow a partition led here, by their numbers."""
+        """Return the followers of the partitions that this node leads, by node number."""
 
     def replication_offset(self, number: int) -> int:
-        """Return how many entries are known here of the partitions that a node leads."""
+        """Return the sum of the local last log indexes of the partitions that a node leads."""
 
     def heard_ms(self, number: int) -> int:
-        """Return when another node last sent anything, Unix milliseconds; 0: never."""
+        """Return the time of a peer's last message in Unix milliseconds, or 0 if none came."""
 
     def ring_id(self, number: int) -> str:
-        """Return the node id that a node's place on the ring comes from."""
+        """Return the node id that determines a node's tokens on the hash ring."""
 
     def sentinel_port(self, number: int) -> int:
-        """Return where a node answers Sentinel's clients; 0: nowhere."""
+        """Return the port on which a node serves Sentinel clients, or 0 if it has none."""
 
     def links(self) -> list[Link]:
-        """Return the connections with other nodes that are open."""
+        """Return the open connections to peers."""

@@ -16,7 +16,7 @@ from respkv.replica.apply import transaction
 from respkv.scripts.engine import memory_bytes
 from respkv.system import system
 
-REDIS_VERSION: Final = "7.0.15"  # whose commands and replies these are
+REDIS_VERSION: Final = "7.0.15"  # the Redis release whose commands and replies respkv implements
 
 Fields = dict[str, object]
 
@@ -54,7 +54,7 @@ def _server(node: Node) -> Fields:
 
 
 def _listeners(node: Node) -> Fields:
-    """Where clients come in over TCP, as Redis 7.2 shows it, and what else they are told there."""
+    """Return the TCP listeners in the format of Redis 7.2, with their announced addresses."""
     config = node.config
     listeners = config["client-listener"]
     ports = {config["port"]: ""} if config["port"] else {}
@@ -82,7 +82,7 @@ def _clients(node: Node) -> Fields:
 
 
 def _memory(node: Node) -> Fields:
-    """`used_memory` is the estimate that `maxmemory` is compared with, the process is `_rss`."""
+    """Return the memory section. `maxmemory` limits the estimate `used_memory`, not the RSS."""
     resident, total = system.resident_bytes(), system.memory_bytes()
     memory = node.memory
     used = memory.used_bytes()
@@ -109,15 +109,15 @@ def _memory(node: Node) -> Fields:
 
 
 def _scripts(node: Node) -> Fields:
-    """What scripts and functions take; they share their states of Lua."""
+    """Return the memory fields of scripts and functions, which share their Lua states."""
     interpreter = memory_bytes()
-    texts = node.scripts.bytes
+    source_bytes = node.scripts.bytes
     libraries = node.libraries()
     return {
         "used_memory_lua": interpreter,
         "used_memory_vm_eval": interpreter,
         "used_memory_lua_human": _human(interpreter),
-        "used_memory_scripts_eval": texts,
+        "used_memory_scripts_eval": source_bytes,
         "number_of_cached_scripts": len(node.scripts),
         "number_of_functions": len(libraries.functions),
         "number_of_libraries": len(libraries.by_name),
@@ -125,8 +125,8 @@ def _scripts(node: Node) -> Fields:
         "used_memory_vm_total": interpreter,
         "used_memory_vm_total_human": _human(interpreter),
         "used_memory_functions": libraries.bytes,
-        "used_memory_scripts": texts + libraries.bytes,
-        "used_memory_scripts_human": _human(texts + libraries.bytes),
+        "used_memory_scripts": source_bytes + libraries.bytes,
+        "used_memory_scripts_human": _human(source_bytes + libraries.bytes),
     }
 
 
@@ -152,17 +152,17 @@ def _persistence(node: Node) -> Fields:
             "loading_eta_seconds": progress.eta_seconds(),
         }
     snapshots = node.snapshots
-    taken = int(time.time() - snapshots.began) if snapshots.running else -1
+    running_seconds = int(time.time() - snapshots.began) if snapshots.running else -1
     return {
         "loading": int(node.loading),
         "async_loading": 0,
         "rdb_changes_since_last_save": _applied(node)
-        - sum([keeper.snapshot_index for keeper in node.keepers()]),
+        - sum([manager.snapshot_index for manager in node.keepers()]),
         "rdb_bgsave_in_progress": int(snapshots.running),
         "rdb_last_save_time": int(snapshots.last_time),
         "rdb_last_bgsave_status": "ok" if snapshots.last_ok else "err",
         "rdb_last_bgsave_time_sec": snapshots.last_seconds,
-        "rdb_current_bgsave_time_sec": taken,
+        "rdb_current_bgsave_time_sec": running_seconds,
         "rdb_saves": snapshots.done,
         "aof_enabled": 1,
         "aof_rewrite_in_progress": 0,
@@ -206,12 +206,12 @@ def _stats(node: Node) -> Fields:
 
 
 def led_entries(node: Node) -> int:
-    """Return how many entries the log has, over all partitions led here."""
+    """Return the sum of the last log indexes of the partitions that this node leads."""
     return sum([replica.raft.last_index for replica in node.replicas() if replica.leads])
 
 
 def replicas_of(node: Node) -> list[tuple[NodeInfo, int, int]]:
-    """Return the nodes that follow this one, their offsets, and seconds since they were heard."""
+    """Return each reachable follower, its offset, and the seconds since its last message."""
     cluster = node.cluster
     if cluster is None:
         return []
@@ -224,9 +224,9 @@ def replicas_of(node: Node) -> list[tuple[NodeInfo, int, int]]:
 
 
 def master_of(node: Node) -> tuple[NodeInfo, bool] | None:
-    """Return the leader and whether it is reached, None on the leader itself.
+    """Return the leader and whether it is reachable, or None if this node is a master.
 
-    In cluster mode, and without other nodes, each node is a master.
+    Every node reports itself as a master in standalone and in cluster mode.
     """
     cluster = node.cluster
     if cluster is None or node.in_cluster_mode or node.replica.leads:
@@ -237,8 +237,10 @@ def master_of(node: Node) -> tuple[NodeInfo, bool] | None:
 
 
 def _replication(node: Node) -> Fields:
-    """In a cluster, offsets count the entries of the partitions led here. A follower lacks as many
-    as its offset is behind.
+    """Return the replication section.
+
+    Offsets count log entries of the partitions that this node leads, not bytes. The difference
+    between this node's offset and a follower's is the number of entries that the follower lacks.
     """
     fields: Fields = {"role": "master"}
     offset = led_entries(node)
@@ -256,16 +258,16 @@ def _replication(node: Node) -> Fields:
             "slave_read_repl_offset": offset,
             "slave_repl_offset": offset,
             "slave_priority": 100,
-            "slave_read_only": 0,  # it takes writes, and hands them to the leader
+            "slave_read_only": 0,  # a follower accepts writes and forwards them to the leader
             "replica_announced": 1,
         }
-        if not is_up:  # tools expect the field; -1 is Redis' word for a time that is not known
+        if not is_up:  # tools expect the field; Redis reports an unknown time as -1
             fields["master_link_down_since_seconds"] = -1
     replicas = replicas_of(node)
     fields["connected_slaves"] = len(replicas)
-    for position, (place, held, seconds) in enumerate(replicas):
+    for position, (follower, acked, seconds) in enumerate(replicas):
         fields[f"slave{position}"] = (
-            f"ip={place.host},port={place.port},state=online,offset={held},lag={seconds}"
+            f"ip={follower.host},port={follower.port},state=online,offset={acked},lag={seconds}"
         )
     return {
         **fields,
@@ -292,7 +294,7 @@ def _cpu(node: Node) -> Fields:
 
 
 def _commandstats(node: Node) -> Fields:
-    """Commands that a script calls count as calls; their time counts as the script's."""
+    """Return the commandstats section. A script's commands are counted, but timed as the script."""
     usage = node.usage
     fields: Fields = {}
     called = [name for name, calls in usage.calls.items() if calls]
@@ -322,7 +324,7 @@ def _latencystats(node: Node) -> Fields:
 
 
 def _percentile(spent: Spent, percent: float) -> float:
-    """Return the microseconds within which so many of a hundred calls were done."""
+    """Return a latency percentile in microseconds: the upper bound of its histogram bucket."""
     calls = percent / 100 * sum(spent.by_step)
     for step in spent.durations():
         calls -= spent.by_step[step]
@@ -332,7 +334,7 @@ def _percentile(spent: Spent, percent: float) -> float:
 
 
 def _tls(node: Node) -> Fields:
-    """Until when certificates are valid, as Valkey 9.1 tells it; nothing while TLS is off."""
+    """Return the seconds until each certificate expires, like Valkey 9.1. Empty without TLS."""
     shown = {"tls-cert-file": "server", "tls-ca-cert-file": "ca", "tls-client-cert-file": "client"}
     return {
         f"tls_{shown[option]}_cert_expires_in_seconds": int(end - time.time())
@@ -353,14 +355,14 @@ def _cluster(node: Node) -> Fields:
 
 
 def _respkv(node: Node) -> Fields:
-    """Sums over the partitions that this node votes in; `term` is the highest."""
+    """Return the respkv section: sums over the local replicas, and their highest `term`."""
     replicas = node.replicas()
     followers = node.cluster.followers() if node.cluster is not None else []
     links = node.cluster.links() if node.cluster is not None else []
     published = Publications(0, 0, 0) if node.cluster is None else node.cluster.publications
     waits = node.usage.waits
     return {
-        # Also those that look like one server to clients.
+        # Replicated mode reports its nodes here too, although clients see one server.
         "nodes": 1 if node.cluster is None else len(node.cluster.view.nodes),
         "partitions": len(replicas),
         "partitions_led": sum([replica.leads for replica in replicas]),
@@ -369,7 +371,7 @@ def _respkv(node: Node) -> Fields:
         "transfers": sum([replica.raft.transfers for replica in replicas]),
         "commit_index": sum([replica.raft.commit_index for replica in replicas]),
         "applied_index": _applied(node),
-        "snapshot_index": sum([keeper.snapshot_index for keeper in node.keepers()]),
+        "snapshot_index": sum([manager.snapshot_index for manager in node.keepers()]),
         "syncs": node.runtime.syncs,
         "sync_seconds": f"{node.runtime.sync_seconds:.6f}",
         "writes_waited": waits["write"].calls,
@@ -394,7 +396,7 @@ def _respkv(node: Node) -> Fields:
 
 
 def _partitions(node: Node) -> Fields:
-    """A line for each partition that this node votes in, and one for each node's number."""
+    """Return one line for each local replica, and one for each member by node number."""
     cluster = node.cluster
     members: Fields = {}
     if cluster is not None:
@@ -417,7 +419,7 @@ def _partitions(node: Node) -> Fields:
 
 
 def _keyspace(node: Node) -> Fields:
-    """What DBSIZE counts: in a cluster, the keys of the partitions that this node leads."""
+    """Return the key counts of DBSIZE. Cluster mode counts only the partitions led here."""
     keys: dict[int, int] = {}
     expires: dict[int, int] = {}
     for replica in node.replicas():
@@ -450,25 +452,25 @@ _SECTIONS: Final = {
     "partitions": _partitions,
     "keyspace": _keyspace,
 }
-_IF_ANY: Final = frozenset(("tls",))  # left out while they are empty
+_OMITTED_IF_EMPTY: Final = frozenset(("tls",))  # sections that are omitted while empty
 _TITLES: Final = {"cpu": "CPU", "tls": "TLS"}
 _ON_REQUEST: Final = frozenset(("commandstats", "latencystats", "partitions"))
 
 
-def _line(text: str) -> str:
-    """Return a field as one line, whatever is in its value: a path may hold line ends."""
-    return text.replace("\r", " ").replace("\n", " ") if "\n" in text or "\r" in text else text
+def _line(line: str) -> str:
+    """Replace line breaks with spaces: a value such as a path may contain them."""
+    return line.replace("\r", " ").replace("\n", " ") if "\n" in line or "\r" in line else line
 
 
 def info_text(node: Node, wanted: list[str]) -> str:
-    """Return the sections asked for; none, `default`, `all` or `everything` as in Redis."""
+    """Return the requested INFO sections. `default`, `all` and `everything` work as in Redis."""
     everything = "all" in wanted or "everything" in wanted
     by_default = not wanted or "default" in wanted
     blocks = []
     for name, fields in _SECTIONS.items():
         if everything or name in wanted or (by_default and name not in _ON_REQUEST):
             found = fields(node)
-            if not found and name in _IF_ANY:
+            if not found and name in _OMITTED_IF_EMPTY:
                 continue
             lines = [f"# {_TITLES.get(name, name.capitalize())}"]
             lines += [_line(f"{key}:{value}") for key, value in found.items()]

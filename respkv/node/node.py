@@ -1,4 +1,4 @@
-"""What connections and commands ask of their node: its options, clients, counters and services."""
+"""Server state shared by connections and commands: configuration, clients, counters, services."""
 
 import logging
 from collections.abc import Callable, Coroutine, Iterator
@@ -81,16 +81,19 @@ LOADING_TEXT: Final = b"LOADING Redis is loading the dataset in memory"
 
 
 class Node:
-    """Commands reach it as `session.node`. `Process` gives it its replicas and its router."""
+    """The state of one server, which command handlers reach as `session.node`.
 
-    # What only a process can do.
-    listen: Callable[[], None]  # where the options say
-    stop: Callable[[], None]  # finish, sync, exit 0
-    spawn: Callable[[Coroutine[object, object, None]], None]  # work beside the turns
-    grow: Callable[[], None]  # become the first of several nodes that look like one server
+    `Process` supplies the replicas, the router and the operations that need the operating system.
+    """
+
+    # Set by `Process`.
+    listen: Callable[[], None]  # open the configured listeners
+    stop: Callable[[], None]  # shut down gracefully: finish, sync, exit 0
+    spawn: Callable[[Coroutine[object, object, None]], None]  # run a background task
+    grow: Callable[[], None]  # turn this standalone server into the first node in replicated mode
     ask_sentinel: Callable[[list[bytes], Entrance], Reply]
     snapshots: Snapshots
-    replica: Replica  # without cluster mode: the only one
+    replica: Replica  # the only replica, except in cluster mode
     router: "Replica | ClusterRouter"
 
     def __init__(
@@ -101,41 +104,41 @@ class Node:
         run_id: str,
         clock: Callable[[], float],
     ) -> None:
-        """`run_id` tells this process from others; `clock` returns seconds, to time commands."""
+        """`run_id` identifies this process. `clock` returns seconds, and times commands."""
         self.config = config
         self.runtime = runtime
         self.cluster_time = ClusterTime(runtime)
-        self.limits = Limits()  # one for all keyspaces, also those of partitions to come
-        self.accesses: Accesses | None = None  # when and how often keys are used; one for all, too
-        self._follows = ("", 0, 0)
+        self.limits = Limits()  # shared by all keyspaces, including those opened later
+        self.accesses: Accesses | None = None  # LRU or LFU state, shared by all keyspaces
+        self._access_settings = ("", 0, 0)
         self.sweeps = True
         self.started = self.turn_time = runtime.now_ms() / 1000
         self.loading = True
-        self.guarded = True  # loading, or CLIENT PAUSE: see `must_wait`
+        self.guarded = True  # commands must take the checked path; see `update_guard`
         self.run_id = run_id
         self.clients: dict[int, Session] = {}
         self.errors: dict[str, int] = {}
         self.error_replies = 0
         self.connections_received = 0
-        self.input_bytes = 0  # of clients
+        self.input_bytes = 0  # from clients
         self.output_bytes = 0
         self.connections_rejected = 0
         self.unknown_outcomes = 0
-        self.write_refusal = b""  # what writes are answered while the log has no room
-        self.cluster: ClusterService | None = None  # the other nodes, if there are any
+        self.write_refusal = b""  # the error for writes while the disk or the WAL is full
+        self.cluster: ClusterService | None = None  # None in standalone mode
         self.progress: LoadingProgress | None = None
         self.recovered_index = 0
-        self.replicas: Callable[[], list[Replica]] = list  # those here
-        self.keepers: Callable[[], list[SnapshotKeeper]] = list  # of the snapshots of each
+        self.replicas: Callable[[], list[Replica]] = list  # the local replicas
+        self.keepers: Callable[[], list[SnapshotKeeper]] = list  # one for each replica
         self.on_config_changed: Callable[[], None] = lambda: None
-        # Has the other nodes that are reached go by the users there are now, before it calls back.
+        # Makes reachable peers load the current ACL, then calls back.
         self.tell_of_users: Callable[[Callable[[], None]], None] = lambda then: then()
-        self.on_leader_changed: Callable[[], None] = lambda: None  # where there is one for all keys
-        # Where several nodes look like one server: whether they see to a client's command.
+        self.on_leader_changed: Callable[[], None] = lambda: None  # called in replicated mode only
+        # Replicated mode: returns True if the command is handled together with the other nodes.
         self.takes_over: Callable[[Session, Command, Argv], bool] = lambda *_: False
         self._browser_warning_ms = 0
         self.client_ids: Iterator[int] = count(1)
-        self._answering: list[Session] = []
+        self._closing_when_answered: list[Session] = []
         self.loop = loop
         self.alarms = Alarms()
         self.readiness = Readiness(self.alarms)
@@ -147,8 +150,8 @@ class Node:
         self.slow_calls = SlowCalls(config, runtime.now_ms, self.usage)
         self.monitors = Monitors(self._monitors_changed)
         self.pause = Pause(loop, runtime.now_ms, self.update_guard)
-        self.waiting = Waiting(loop, self._copies, self._answer)
-        self.notifications = Notifications(self.pubsub, self._answers_for)
+        self.waiting = Waiting(loop, self._count_acks, self._answer)
+        self.notifications = Notifications(self.pubsub, self._notifies_for)
         self.tracking = Tracking(
             config,
             runtime,
@@ -186,17 +189,17 @@ class Node:
 
     @property
     def in_cluster_mode(self) -> bool:
-        """Whether clients see slots that several nodes lead; otherwise one server."""
+        """Whether the keyspace is sharded by slots. False in standalone and replicated mode."""
         return bool(self.config["cluster-enabled"])
 
-    # --- what connections ask ----------------------------------------------------------------
+    # --- services for connections ------------------------------------------------------------
 
     def next_client_id(self) -> int:
-        """Return a number that no other connection has."""
+        """Return a new unique client id."""
         return next(self.client_ids)
 
     def admit(self, client: Session, is_local: bool) -> bytes:
-        """Take a new connection in, or return the error that turns it away."""
+        """Register a new connection and return b"", or return the error that refuses it."""
         self.connections_received += 1
         if len(self.clients) >= self.config["maxclients"]:
             self.connections_rejected += 1
@@ -206,33 +209,33 @@ class Node:
             return PROTECTED_TEXT
         client.reads_followers = self.config["replica-reads"]
         self.clients[client.id] = client
-        self.users.begin(client)  # from now on it is told of changes
+        self.users.begin(client)  # from now on, ACL changes apply to this client
         return b""
 
     def keeps_out(self, is_local: bool) -> bool:
-        """Return whether protected mode refuses a client, at whichever port."""
+        """Return whether protected mode refuses a client. The rule holds for every port."""
         return not (is_local or self.users.asks_password or not self.config["protected-mode"])
 
     def warn_of_browser(self, client: Session) -> None:
-        """Log that a client was closed for speaking HTTP, once in a while."""
+        """Log that a client was closed for sending an HTTP request, at most once a minute."""
         now_ms = self.runtime.monotonic_ms()
         if now_ms >= self._browser_warning_ms:
             self._browser_warning_ms = now_ms + BROWSER_WARNING_MS
             logger.warning(
-                "closed %s, which sent POST or Host: perhaps a web page makes a browser send "
-                "commands to this port. No later command of it was run; more such clients within a "
-                "minute are closed without a log line",
+                "closed %s, which sent POST or Host: a web page may be making a browser send "
+                "commands to this port. None of its later commands ran. This warning is logged at "
+                "most once a minute",
                 client.peer,
             )
 
     def end_blocking(self, client: Session) -> None:
-        """A connection is closed, or half closed: serve no element to it from here on."""
+        """Cancel the blocked call of a closed or half-closed client, so that it pops nothing."""
         self.router.client_closed(client)
         if client.blocked is not None:
             client.blocked.end(b"GONE")
 
     def forget(self, client: Session) -> None:
-        """The connection is gone."""
+        """Remove a closed connection from every service of the node."""
         self.end_blocking(client)
         if isinstance(self.router, ClusterRouter):
             self.router.forget(client)
@@ -244,7 +247,11 @@ class Node:
         self.clients.pop(client.id, None)
 
     def update_guard(self) -> None:
-        """Decide anew whether each command has to be looked at: it may wait, or be shown."""
+        """Recompute `guarded`, which turns the dispatcher's fast path off.
+
+        Each command needs individual checks while the node is loading, while its ACL is unverified,
+        during CLIENT PAUSE, and while a client runs MONITOR.
+        """
         self.guarded = (
             self.loading or self.users.are_in_doubt or self.pause.active or len(self.monitors) > 0
         )
@@ -254,20 +261,20 @@ class Node:
         self.update_guard()
 
     def check_debug(self, client: Session) -> None:
-        """Let DEBUG pass.
+        """Check that the client may run DEBUG.
 
         Raises:
-            CommandError: enable-debug-command does not allow it to this client.
+            CommandError: enable-debug-command does not allow DEBUG for this client.
         """
         allowed = self.config["enable-debug-command"]
         if allowed != "yes" and not (allowed == "local" and client.is_local):
             raise CommandError(DEBUG_REFUSED_TEXT)
 
     def must_wait(self, client: Session, command: Command, writes: bool) -> bool:
-        """Return whether CLIENT PAUSE keeps this command waiting, which may write or not.
+        """Return whether CLIENT PAUSE holds this command. `writes`: the command may write.
 
         Raises:
-            CommandError: the data is still being loaded, and the command needs it.
+            CommandError: the node is still loading, and the command needs the data.
         """
         if self.loading and not command.flags & LOADING:
             raise CommandError(LOADING_TEXT)
@@ -279,20 +286,20 @@ class Node:
         writer = client.id if isinstance(client, Session) else 0
         self.tracking.changed(writer, changes)
 
-    def _answers_for(self, key: bytes) -> bool:
-        """Return whether clients hear of a key here: in cluster mode, from its leader only."""
+    def _notifies_for(self, key: bytes) -> bool:
+        """Return whether this node publishes a key's events. In cluster mode only leaders do."""
         return not isinstance(self.router, ClusterRouter) or self.router.leads(key)
 
     def _answer(self, client: Session, reply: Reply) -> None:
         self.router.answer(client, reply)
 
     def _drain(self, client: Session) -> None:
-        """Give a client the replies that are there."""
+        """Move the replies that are ready from the cluster router to the client's buffer."""
         if isinstance(self.router, ClusterRouter):
             self.router.drain(client)
 
     def change_users(self, argv: Argv, client: Client) -> None:
-        """Have a change of users made, everywhere; the client gets OK or an error."""
+        """Submit an ACL change for all partitions. The client receives OK or an error."""
         router = self.router
         if self.cluster is not None and self.cluster.view.semantics < SEMANTICS:
             client.reply(CommandError(NEED_UPGRADE))
@@ -302,24 +309,28 @@ class Node:
             router.submit_write(client, resolve_logged(argv), [argv], encode_command(argv))
 
     def confirm_users(self, done: Callable[[bool], None]) -> None:
-        """Call back once a copy here has all that was committed before; False: no leader said so."""
-        if self.loading:  # nobody would answer
+        """Run a linearizable read as a barrier, so that the local ACL is current afterwards.
+
+        `done` receives True once a local replica has applied everything that was committed before
+        this call, and False if no leader confirmed the read.
+        """
+        if self.loading:  # no replica can serve the read yet
             done(False)
             return
-        asker = Asker(
+        reader = Asker(
             0, lambda reply: done(not isinstance(reply, CommandError)), lambda: done(False)
         )
         argv = [b"RESPKV.USERS", b"", b""]
         command = resolve_logged(argv).with_handler(lambda *_: OK)
         router = self.router
         if isinstance(router, ClusterRouter):
-            router.calls.read_any(command, argv, asker)
+            router.calls.read_any(command, argv, reader)
         else:
             router.begin_input()
-            router.submit_read(asker, command, [argv])
+            router.submit_read(reader, command, [argv])
 
-    def _copies(self, client: Session) -> tuple[int, bool]:
-        """Return how many other nodes hold all that the client wrote, and if more may follow."""
+    def _count_acks(self, client: Session) -> tuple[int, bool]:
+        """Return how many peers have all the client's writes, and whether the count can grow."""
         router = self.router
         if isinstance(router, ClusterRouter):
             return router.copies(client)
@@ -330,18 +341,18 @@ class Node:
         return router.copies(client.written_index), True
 
     def count_error(self, error: CommandError) -> None:
-        """Count an error reply under its name."""
+        """Count an error reply for INFO errorstats."""
         name = error_name(error.text, self.errors)
         self.errors[name] = self.errors.get(name, 0) + 1
         self.error_replies += 1
 
     def count_rejected(self, command: Command | None) -> None:
-        """Count a command that was refused before it ran; None: there is no such command."""
+        """Count a command that was refused before it ran. None stands for an unknown command."""
         if command is not None:
             self.usage.reject(command.display_name)
 
     def config_changed(self) -> None:
-        """Take over the options that are needed too often to look them up each time."""
+        """Apply the configuration, and cache the options that hot paths read."""
         config = self.config
         limits = config["client-output-buffer-limit"]
         self.output_limit: BufferLimit = limits["normal"]
@@ -351,7 +362,7 @@ class Node:
             self.tracking.update_watching()
         self.limits.take(config.__getitem__)
         self.tracking.forget_surplus()
-        self._follow_memory()
+        self._apply_memory_config()
         for replica in self.replicas():
             self._configure(replica)
         self.on_config_changed()
@@ -363,16 +374,16 @@ class Node:
         replica.busy_after_ms = config["busy-reply-threshold"]
         replica.raft.set_election_timeout(-(-config["cluster-election-timeout-ms"] // TICK_MS))
 
-    def _follow_memory(self) -> None:
+    def _apply_memory_config(self) -> None:
         config = self.config
         limit, policy = config["maxmemory"], config["maxmemory-policy"]
         kind = policy.rpartition("-")[2]
-        follows = (kind, config["lfu-log-factor"], config["lfu-decay-time"])
-        if follows != self._follows:
-            self._follows = follows
+        settings = (kind, config["lfu-log-factor"], config["lfu-decay-time"])
+        if settings != self._access_settings:
+            self._access_settings = settings
             self.accesses = None
             if kind in ("lru", "lfu"):
-                self.accesses = Accesses(kind == "lfu", *follows[1:], self.runtime.now_ms())
+                self.accesses = Accesses(kind == "lfu", *settings[1:], self.runtime.now_ms())
             for replica in self.replicas():
                 replica.keyspace.follow_accesses(self.accesses)
         self.memory.limit(limit, policy, config["maxmemory-samples"])
@@ -388,28 +399,28 @@ class Node:
         replica.keyspace.follow_accesses(self.accesses)
 
     def is_ahead(self) -> bool:
-        """Return whether a keyspace here holds what is not committed."""
+        """Return whether a local keyspace holds uncommitted writes of a speculative execution."""
         return any([replica.is_ahead for replica in self.replicas()])
 
     def keyspaces_replaced(self) -> int:
-        """Return a number that changes whenever a replica here replaces its keyspace."""
+        """Return a counter that changes whenever a local replica replaces its keyspace."""
         return sum([replica.keyspaces_replaced for replica in self.replicas()])
 
     def libraries(self) -> Libraries:
-        """Return the newest libraries of functions here; all partitions get the same."""
+        """Return the newest committed function libraries of any local replica."""
         found = [replica.committed_libraries for replica in self.replicas()]
         return max(found, key=lambda libraries: libraries.version, default=Libraries())
 
     def running_scripts(self) -> list[Run[Any]]:
-        """Return what runs here and is paused, as it takes long: scripts and functions."""
+        """Return the long-running scripts and functions, which are preempted between slices."""
         runs = [replica.paused_run() for replica in self.replicas()]
         return [*self.keyless_scripts.running, *[run for run in runs if run is not None]]
 
     def end_scripts(self, functions: bool = False) -> None:
-        """End the scripts that run on this node, SCRIPT KILL, or its functions, FUNCTION KILL.
+        """Kill this node's running scripts (SCRIPT KILL) or functions (FUNCTION KILL).
 
         Raises:
-            CommandError: there is none, or only one of the other kind, or one that has written.
+            CommandError: nothing is running, only the other kind is, or the script has written.
         """
         running = self.running_scripts()
         if not running:
@@ -423,33 +434,33 @@ class Node:
             run.must_end = True
 
     def call_soon(self, call: Callable[[], None]) -> None:
-        """Run something after the replies of this turn are on their way."""
+        """Schedule a callback to run after this turn's replies have been sent."""
         self.loop.call_soon(call)
 
     def call_later(self, seconds: float, call: Callable[[], None]) -> Timer:
-        """Run something after a while."""
+        """Schedule a callback to run after `seconds`."""
         return self.loop.call_later(seconds, call)
 
     def close_soon(self, client: Session) -> None:
-        """Close another connection after this turn; it is not listed any more."""
+        """Unregister another connection now, and close it after this turn."""
         self.forget(client)
         self.loop.call_soon(client.close_now)
 
     def close_when_answered(self, client: Session) -> None:
         """Close a connection once its outstanding commands have been answered."""
-        self._answering.append(client)
+        self._closing_when_answered.append(client)
 
     def close_answered(self) -> None:
-        """Close the connections of `close_when_answered` that have been answered."""
-        waiting, self._answering = self._answering, []
+        """Close the connections passed to `close_when_answered` that have all their replies."""
+        waiting, self._closing_when_answered = self._closing_when_answered, []
         for client in waiting:
             if client.is_answered:
                 client.close_now()
             else:
-                self._answering.append(client)
+                self._closing_when_answered.append(client)
 
     def reset_statistics(self) -> None:
-        """CONFIG RESETSTAT."""
+        """Reset the counters, for CONFIG RESETSTAT."""
         self.usage.reset()
         self.errors.clear()
         self.error_replies = 0

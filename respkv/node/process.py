@@ -1,4 +1,4 @@
-"""The composition root: one node with its log, its replica, its listeners and its clients."""
+"""The composition root: wires up a node's WAL, replicas and listeners, and runs its life cycle."""
 
 import asyncio
 import contextlib
@@ -11,7 +11,7 @@ import time
 from collections.abc import Coroutine
 from typing import Any
 
-import respkv.node.commands  # noqa: F401 - declares what clients may call
+import respkv.node.commands  # noqa: F401 - registers the command handlers
 from respkv import is_compiled
 from respkv.config import Config
 from respkv.consensus.raft import Raft
@@ -56,18 +56,18 @@ from respkv.system import system
 logger = logging.getLogger("respkv")
 
 TICK_SECONDS = 0.1
-STALLED_SECONDS = 0.05  # a tick that is so late first reads what peers have sent
+STALLED_SECONDS = 0.05  # a tick this late first reads the pending peer messages
 SNAPSHOT_CHILD = "respkv.node.snapshot_child"
 LOADING_SLICE_SECONDS = 0.005
-FREEING_BYTES_MIN = 2 << 20  # that a full disk leaves in the log for DEL and FLUSHALL
-SLOW_TURN_SECONDS = 0.005  # between turns while the log has grown to half of its limit
-COLLECTIONS_DUE_MAX = 100  # then garbage is collected also while long replies are made
-FREE_ITEMS_PER_TURN = 5_000  # of emptied databases: about 2 ms
-LEADERS_SECONDS = 1.5  # a starting node waits so long until it knows who leads
+FREEING_BYTES_MIN = 2 << 20  # WAL space that DEL and FLUSHALL need in order to run on a full disk
+SLOW_TURN_SECONDS = 0.005  # delay of each turn while the WAL exceeds half of log-bytes-max
+COLLECTIONS_DUE_MAX = 100  # postponed GC runs, after which one runs despite streamed replies
+FREE_ITEMS_PER_TURN = 5_000  # lazy free of flushed databases: about 2 ms
+LEADERS_SECONDS = 1.5  # how long a starting node waits to learn all leaders
 
 DISK_FULL_TEXT = (
-    b"MISCONF No room is left for the log, so writes are refused before any could be lost. "
-    b"Free space on the disk; writing resumes by itself."
+    b"MISCONF No disk space is left for the log, so writes are refused. "
+    b"Free some disk space; writes then resume automatically."
 )
 LOG_FULL_TEXT = (
     b"MISCONF The log has grown to log-bytes-max because no snapshot covers it, so writes are "
@@ -76,7 +76,7 @@ LOG_FULL_TEXT = (
 
 
 class Process:
-    """One process: loads, listens, ticks and stops. `node` is what its connections ask."""
+    """The life cycle of a server: load, listen, tick, shut down. `node` holds its state."""
 
     def __init__(
         self,
@@ -91,7 +91,7 @@ class Process:
         fit_clients(config)
         self._log_open = False
         self._unix_server: Accepting | None = None
-        self._supervision = Supervision(config)
+        self._supervisor = Supervision(config)
         self._http = HttpProcess(config)
         self._stopping = asyncio.Event()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -100,12 +100,12 @@ class Process:
         self._fs = fs
         self._directory = str(config["dir"])
         self._script_mark = ScriptMark(fs, self._directory, IN_SERVER)
-        self._apply_marks: ApplyMarks | None = None  # once the directory is this server's
-        self._refused_at_bytes = 0  # of the log, when it had grown to its limit
-        self._is_filling = False  # a spare segment, in a thread
+        self._apply_marks: ApplyMarks | None = None  # set once the directory is locked
+        self._refused_at_bytes = 0  # WAL size when writes were first refused for log-bytes-max
+        self._is_filling = False  # a thread is zero-filling a spare segment
         self._cluster: Cluster | None = None
-        # Until the directory is loaded, an empty replica that never leads stands in: it answers
-        # every client LOADING, in its turn, and nothing of it ever reaches a file.
+        # Until the directory is loaded, an empty placeholder replica serves the connections. It
+        # never leads and never writes a file, and it answers LOADING in request order.
         wal = Wal(fs, self._directory, SEGMENT_BYTES)
         self._runtime = NodeRuntime(self._loop, wal, syncer)
         self.node = node = Node(
@@ -128,10 +128,10 @@ class Process:
         self._sentinel = Sentinel(node)
         node.on_leader_changed = self._sentinel.leader_changed
         node.ask_sentinel = self._sentinel.answer
-        self._take_log(wal)
+        self._install_wal(wal)
         raft = Raft(1, [1], 0, 0, 0, 0, [], self._runtime.chance)
         keyspace = Keyspace(config["databases"])
-        self._take_replica(
+        self._install_replica(
             Replica(0, raft, keyspace, (0, 0), self._log_writer, self._runtime, NoPeers())
         )
         node.config_changed()
@@ -139,25 +139,25 @@ class Process:
     def _connection(self) -> Any:
         return Connection(self.node)
 
-    def _take_log(self, wal: Wal) -> None:
+    def _install_wal(self, wal: Wal) -> None:
         always = self._config["appendfsync"] == "always"
         self._wal = self._runtime.wal = wal
         wal.when_full = self._refuse_writes_when_full
         self._log_writer = self._runtime.log_writer = LogWriter(wal, self._runtime, always)
 
-    def _take_replica(self, replica: Replica) -> None:
-        keeper = SnapshotKeeper(
+    def _install_replica(self, replica: Replica) -> None:
+        manager = SnapshotKeeper(
             replica, self._wal, self._log_writer, self._runtime, self._fs, self._directory
         )
         self._adopt(replica)
         node = self.node
         node.replica = node.router = replica
         node.replicas = lambda: [replica]
-        node.keepers = lambda: [keeper]
+        node.keepers = lambda: [manager]
         node.tracking.update_watching()
 
     def _adopt(self, replica: Replica) -> None:
-        """Give a replica the marks by which the next process knows what has ended this one."""
+        """Attach the crash marks, from which the next process learns which entry was running."""
         if self._apply_marks is not None:
             replica.take_marks(self._apply_marks.of(replica.partition))
         replica.script_marks = ScriptMarks(replica.partition, self._script_mark)
@@ -172,18 +172,18 @@ class Process:
         self._http.changed()
 
     def stop(self) -> None:
-        """Finish, sync, exit 0."""
+        """Request a graceful shutdown: finish, sync, exit 0."""
         self._stopping.set()
 
-    def _hang_up(self) -> None:
-        logger.info("SIGHUP: the log goes on in the file of its name")
+    def _handle_sighup(self) -> None:
+        logger.info("received SIGHUP: reopening the log file and reloading certificates")
         self.node.certificates.read_again()
         self._http.read_certificates()
 
-    # --- work beside the turns ----------------------------------------------------------------
+    # --- background tasks --------------------------------------------------------------------
 
     def spawn(self, work: Coroutine[object, object, None]) -> None:
-        """Run work beside the turns; what it raises stops the node."""
+        """Run a background task. An exception in the task stops the node."""
         task = self._loop.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._task_done)
@@ -193,10 +193,11 @@ class Process:
         if not task.cancelled() and task.exception() is not None:
             self._runtime.fail(task.exception() or LogFailed("a background task failed"))
 
-    def _keep_spares(self) -> None:
-        """Have zeroed segments ready, or refuse writes while there is no room for one.
+    def _replenish_spares(self) -> None:
+        """Preallocate zeroed segments, or refuse writes while the disk has no space for one.
 
-        A slow disk takes seconds to fill one, so a thread does that; ticks and heartbeats go on.
+        A slow disk takes seconds to fill a segment, so a thread does it while ticks and heartbeats
+        continue.
         """
         if self._is_filling:
             return
@@ -221,33 +222,33 @@ class Process:
         held, held_max = self._wal.bytes_held(), self._config["log-bytes-max"]
         self._runtime.turn_seconds = SLOW_TURN_SECONDS if held > held_max // 2 else 0.0
         refusal = b""
-        takes_freeing = False  # writes that free room: without them the log might stay full
+        allows_freeing = False  # writes that delete data; without them the WAL might stay full
         if self._wal.full:
             refusal = DISK_FULL_TEXT
-            takes_freeing = self._wal.bytes_at_hand() >= FREEING_BYTES_MIN
+            allows_freeing = self._wal.bytes_at_hand() >= FREEING_BYTES_MIN
         elif held >= held_max:
             refusal = LOG_FULL_TEXT
             if self.node.write_refusal != refusal:
-                self._refused_at_bytes = held  # some writes came since the last look
-            takes_freeing = held < self._refused_at_bytes + held_max // 8
+                self._refused_at_bytes = held  # may be past the limit since the last check
+            allows_freeing = held < self._refused_at_bytes + held_max // 8
         elif not self.node.write_refusal:
             return
         if refusal != self.node.write_refusal:
             self.node.write_refusal = refusal
-            logger.warning("writes: %s", refusal.decode() or "taken again")
+            logger.warning("writes: %s", refusal.decode() or "accepted again")
         for replica in self.node.replicas():
-            replica.refusals.refuse_writes(refusal, takes_freeing)
+            replica.refusals.refuse_writes(refusal, allows_freeing)
 
     # --- running -----------------------------------------------------------------------------
 
     async def run(self) -> None:
-        """Listen, load, serve until `stop` or a failure, then finish and sync."""
-        # Cycles are rare here and a full collection over a large keyspace takes 100s of ms:
-        # what exists now is never looked at again, and the rest is collected on purpose.
+        """Listen, load, serve until `stop` or a failure, then shut down and sync."""
+        # Reference cycles are rare here, and a full collection over a large keyspace takes hundreds
+        # of milliseconds. So existing objects are frozen, and `_tick` collects explicitly.
         gc.disable()
         gc.freeze()
         opening = Wal.opening(self._fs, self._directory)
-        next(opening)  # locks the directory: if another server has it, no port is opened
+        next(opening)  # locks the directory first, so that a second server opens no port
         self._syncer.lock_descriptor = self._fs.lock_descriptor(self._directory)
         has_peers = is_one_of_several(self._config, self._fs, self._directory)
         if has_peers and self.node.cluster is None:
@@ -262,21 +263,21 @@ class Process:
         for number in (signal.SIGTERM, signal.SIGINT):
             system.on_signal(self._loop, number, self.stop)
         if system.hang_up:
-            system.on_signal(self._loop, system.hang_up, self._hang_up)
+            system.on_signal(self._loop, system.hang_up, self._handle_sighup)
         await self._open_listeners()
-        self._supervision.begin()
-        self.spawn(self._supervision.ask_for_patience())
+        self._supervisor.begin()
+        self.spawn(self._supervisor.ask_for_patience())
         self.spawn(self._http.run())
         self.spawn(self.node.certificates.watch())
         serving = asyncio.create_task(self._load_and_tick(opening))
         stopping = asyncio.create_task(self._stopping.wait())
         try:
-            ends: set[asyncio.Future[Any]] = {serving, stopping, self._runtime.failed}
-            await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+            outcomes: set[asyncio.Future[Any]] = {serving, stopping, self._runtime.failed}
+            await asyncio.wait(outcomes, return_when=asyncio.FIRST_COMPLETED)
             for end in (self._runtime.failed, serving):
                 if end.done():
                     end.result()
-            if self.node.loading:  # loading would go on with a closed log
+            if self.node.loading:  # otherwise loading would continue on a closed WAL
                 serving.cancel()
                 await asyncio.wait([serving])
             await self._finish()
@@ -285,7 +286,7 @@ class Process:
                 task.cancel()
             await asyncio.gather(serving, stopping, *self._tasks, return_exceptions=True)
             self._close_listeners()
-            self._supervision.end()
+            self._supervisor.end()
             self._syncer.close(self._loop)
 
     def _begin_cluster(self) -> Cluster:
@@ -296,10 +297,10 @@ class Process:
         return cluster
 
     def _grow(self) -> None:
-        """Become the first of several nodes that look like one server."""
-        keeper = self.node.keepers()[0]
+        """Turn this standalone server into the first node in replicated mode."""
+        manager = self.node.keepers()[0]
         cluster = self._begin_cluster()
-        cluster.begin_with(self.node.replica, keeper)
+        cluster.begin_with(self.node.replica, manager)
         self.node.snapshots.comparing = cluster.comparing
 
     async def _load_and_tick(self, opening: Steps[Wal]) -> None:
@@ -314,13 +315,13 @@ class Process:
         await self._tick()
 
     async def _load(self, opening: Steps[Wal]) -> None:
-        self._take_log(await self._run_steps(opening))
+        self._install_wal(await self._run_steps(opening))
         if self._cluster is not None:
             self._cluster.membership.refuse_foreign_log(bool(self._wal.recovered))
         self._log_open = self._runtime.seals = True
         if self._cluster is not None:
-            if not self._cluster.membership.is_confirmed:  # others may be started only then
-                self._supervision.ready()
+            if not self._cluster.membership.is_confirmed:  # peers may start only after READY
+                self._supervisor.ready()
             await self._cluster.form()
             self.node.snapshots.comparing = self._cluster.comparing
             await self._run_steps(self._cluster.recovering())
@@ -343,16 +344,16 @@ class Process:
             voters=[1],
             databases=self._config["databases"],
         )
-        self._take_replica(await self._run_steps(recovering))
+        self._install_replica(await self._run_steps(recovering))
         self.node.recovered_index = self.node.replica.raft.last_index
         self.node.replica.raft.campaign()
         self._log_writer.touch(self.node.replica)
         await self._apply_tail()
 
     async def _run_steps(self, steps: Steps[Result]) -> Result:
-        """Work in slices of a few milliseconds; clients are answered between them."""
+        """Run the steps in slices of a few milliseconds, and serve clients between slices."""
         progress = self.node.progress
-        slice_ends = 0.0
+        slice_deadline = 0.0
         while True:
             try:
                 size = next(steps)
@@ -362,12 +363,12 @@ class Process:
             if progress is not None:
                 progress.read(size)
                 progress.show()
-            if time.monotonic() >= slice_ends:
+            if time.monotonic() >= slice_deadline:
                 await asyncio.sleep(0)
-                slice_ends = time.monotonic() + LOADING_SLICE_SECONDS
+                slice_deadline = time.monotonic() + LOADING_SLICE_SECONDS
 
     async def _apply_tail(self) -> None:
-        """Wait until the replica has applied all that was recovered, a slice each turn."""
+        """Wait until the replica has replayed the recovered log, one slice per turn."""
         first = self.node.replica.applied_index
         while not self.node.replica.serving:
             if self.node.progress is not None:
@@ -375,11 +376,11 @@ class Process:
                 self.node.progress.applied(done, self.node.recovered_index - first)
                 self.node.progress.show()
             await asyncio.sleep(LOADING_SLICE_SECONDS)
-        await self._keep_databases()
+        await self._log_database_count()
         self._ready()
 
-    async def _keep_databases(self) -> None:
-        """Log how many databases there are, if the log does not say so yet."""
+    async def _log_database_count(self) -> None:
+        """Log the number of databases, unless the log already has the configured number."""
         replica, count = self.node.replica, self._config["databases"]
         if self.node.recovered_index and len(replica.keyspace.databases) == count:
             return
@@ -388,12 +389,12 @@ class Process:
         while replica.applied_index == index:
             await asyncio.sleep(LOADING_SLICE_SECONDS)
 
-    async def _ready_with_leaders(self, members: Cluster) -> None:
-        """Serve once the log is applied; wait only a while for leaders, as a majority may be down."""
-        ends = time.monotonic() + LEADERS_SECONDS
-        while not members.partitions.knows_leaders() and time.monotonic() < ends:
+    async def _ready_with_leaders(self, cluster: Cluster) -> None:
+        """Become ready after replay. The wait for leaders is bounded, as quorum may be lost."""
+        deadline = time.monotonic() + LEADERS_SECONDS
+        while not cluster.partitions.knows_leaders() and time.monotonic() < deadline:
             await asyncio.sleep(LOADING_SLICE_SECONDS)
-        await members.health.replay()
+        await cluster.health.replay()
         self._ready()
 
     async def _open_listeners(self) -> None:
@@ -409,14 +410,14 @@ class Process:
             )
         elif not self._ports.numbers:
             raise OSError(
-                "nobody could connect: name a --port or --tls-port and where to --bind, or a --unixsocket"
+                "no listener is configured: set --bind with --port or --tls-port, or --unixsocket"
             )
 
     def listen(self) -> None:
-        """Listen where the options say, for clients and for peers.
+        """Open the configured listeners for clients and peers.
 
         Raises:
-            OSError: that cannot be had; the text says which options choose another place.
+            OSError: an address cannot be bound. The message names the options that change it.
         """
         self._ports.listen()
         self._sentinel.listen()
@@ -428,14 +429,14 @@ class Process:
         self._sentinel.close()
         if self._unix_server is not None:
             self._unix_server.close()
-            self._unix_server = None  # a later socket at this path is another server's
+            self._unix_server = None  # a later socket at this path belongs to another server
             with contextlib.suppress(OSError):
                 os.remove(self._config["unixsocket"])
 
     def _ready(self) -> None:
         self.node.loading = False
         self.node.users.tick()
-        self._supervision.ready()
+        self._supervisor.ready()
         self._script_mark.remove()
         self.node.update_guard()
         if self.node.progress is not None:
@@ -444,8 +445,8 @@ class Process:
         gc.freeze()
         if not is_compiled:
             logger.info(
-                "this respkv is interpreted: install it again with a C compiler and Python's headers, "
-                "and it takes about half the time"
+                "this build of respkv is not compiled: reinstall it with a C compiler and the "
+                "Python headers to make it about twice as fast"
             )
         ports = " and ".join(map(str, self._ports.numbers))
         address = f"{self._config['bind']} port {ports}" if ports else self._config["unixsocket"]
@@ -480,8 +481,8 @@ class Process:
             if self._log_writer.idle:
                 self._wal.seal()
             else:
-                # Records that found no room before may be written now. A command larger than the
-                # spare segments may meet a full disk although all of them are in place.
+                # Retry the records that did not fit on the disk. A command larger than the spare
+                # segments can hit a full disk even though all spares exist.
                 self._runtime.request_end_of_turn()
             self._disk_watch.tick()
             if self._cluster is not None:
@@ -498,14 +499,14 @@ class Process:
                 synced_at = time.monotonic()
                 self._log_writer.sync_in_background()
             self.node.snapshots.start_due()
-            # A fast writer fills a segment within a second; a disk known full is tried less often.
+            # A fast writer fills a segment within a second. A full disk is retried once a second.
             if ticks % 10 == 0 or not self._wal.full:
-                self._keep_spares()
+                self._replenish_spares()
             if ticks % 10 == 0:
                 self._script_mark.remove()
                 close_due(self.node)
-                collections_due += 1  # often, while there are few new objects to look through
-            # A collection also looks through the lists of long replies: 20 ms for a million items.
+                collections_due += 1  # frequent collections have few new objects to scan
+            # A collection also scans the lists of streamed replies: 20 ms for a million items.
             waits = self.node.long_replies.is_busy and collections_due < COLLECTIONS_DUE_MAX
             if collections_due and not waits:
                 collections_due = 0
@@ -513,7 +514,7 @@ class Process:
             self.node.close_answered()
 
     async def _finish(self) -> None:
-        """Hand over, take no more connections, let what was proposed commit, then sync."""
+        """Shut down: transfer leadership, stop listening, let proposals commit, and sync."""
         if self._cluster is not None and not self.node.loading:
             await self._cluster.handing_over.before_stop()
             await send_clients_on(self.node, self._cluster.partitions.router)
@@ -527,7 +528,7 @@ class Process:
         if self._cluster is not None:
             await self._cluster.close()
         self._runtime.close()
-        while self._is_filling:  # once the log is closed, another server may take the directory
+        while self._is_filling:  # closing the WAL releases the directory lock
             await asyncio.sleep(0.001)
         if self._log_open:
             self._wal.close()

@@ -1,4 +1,4 @@
-"""Runs a node on the best event loop there is."""
+"""Runs a node on uvloop if it is installed, and on asyncio's selector loop otherwise."""
 
 import asyncio
 from collections.abc import Callable
@@ -20,13 +20,13 @@ def serve(
     snapshot_child: str = SNAPSHOT_CHILD,
     begun: Callable[[Node], None] = lambda _: None,
 ) -> None:
-    """Run a node until it is told to stop; `begun` is called in its loop, before it loads.
+    """Run a node until it is stopped. `begun` is called on the event loop before loading starts.
 
-    Tests can replace the disk: by `fs`, by `datasync`, with which the log's file descriptor is
-    synced, and by the module that builds snapshots.
+    Tests inject disk faults through `fs`, through `datasync`, which syncs the WAL's file
+    descriptor, and through `snapshot_child`, the module that builds snapshots.
 
     Raises:
-        DirectoryLocked, LogDamaged, LogFailed, InvariantViolation, OSError: it cannot go on.
+        DirectoryLocked, LogDamaged, LogFailed, InvariantViolation, OSError: a fatal error.
     """
     syncer = SyncHelper(datasync) if system.has_sync_process else Syncer(datasync)
     files = RealFileSystem() if fs is None else fs
@@ -44,5 +44,5 @@ def _new_loop() -> asyncio.AbstractEventLoop:
     try:
         import uvloop
     except ImportError:
-        return asyncio.SelectorEventLoop()  # Windows' usual one cannot watch a socket
+        return asyncio.SelectorEventLoop()  # the default loop on Windows cannot watch a socket
     return uvloop.new_event_loop()

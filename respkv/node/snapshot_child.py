@@ -1,13 +1,14 @@
-"""The process that builds snapshots, at the niceness it is given; it ends when they are done.
+"""The child process that builds snapshots from the WAL at a given niceness, and then exits.
 
-python -m respkv.node.snapshot_child SERVER_PID DIR DATABASES NICENESS PARTITION:INDEX:TERM,... SEGMENT...
+python -m respkv.node.snapshot_child SERVER_PID DIR DATABASES NICENESS PARTITION:INDEX:TERM,...
+SEGMENT...
 """
 
 import signal
 
 from respkv.system import system
 
-if __name__ == "__main__":  # before the imports below, which take their time
+if __name__ == "__main__":  # before the imports below, which are slow
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # signals from the terminal are for the server
     if system.hang_up:
         signal.signal(system.hang_up, signal.SIG_IGN)
@@ -16,7 +17,7 @@ import gc
 import os
 import sys
 
-import respkv.node.commands  # noqa: F401 - scripts may call them, and users' rules name them
+import respkv.node.commands  # noqa: F401 - scripts call these commands, and ACL rules name them
 from respkv.log.damage import LogDamaged
 from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
@@ -27,15 +28,15 @@ from respkv.replica.snapshots.builder import build_snapshot
 
 
 def main(arguments: list[str], fs: FileSystem) -> None:
-    """Build them one after the other; print each partition, then its digest, or "-" and why not.
+    """Build the snapshots in order. Print "PARTITION DIGEST" or "PARTITION - REASON" for each.
 
-    While one waits for its turn, a leader's snapshot may have taken the place of what it needs.
-    Peak memory is one partition. The process ends silently once the server that started it is gone,
-    even if that was before it began: segments and disk space are then the next server's.
+    A job can fail because a snapshot from the leader has replaced its input files in the meantime.
+    Peak memory is one partition. The process exits silently once its parent server is gone, even if
+    that happened before it started: the segments and the disk space then belong to the next server.
     """
     gc.disable()
     server, directory, databases, niceness, jobs, *segments = arguments
-    system.volunteer_for_oom_kill()  # the server can do without this process
+    system.volunteer_for_oom_kill()  # the server survives the loss of this process
     system.lower_priority(int(niceness))
     mark = ScriptMark(fs, directory, IN_SNAPSHOT)
     try:
@@ -54,8 +55,8 @@ def main(arguments: list[str], fs: FileSystem) -> None:
                     digest = end.value
                 except (LogDamaged, FileNotFoundError) as error:
                     problem = f"{error}".replace("\n", " ")
-            told = f"{partition} {digest.hex() or '-'} {problem}\n"
-            os.write(sys.stdout.fileno(), told.encode())
+            line = f"{partition} {digest.hex() or '-'} {problem}\n"
+            os.write(sys.stdout.fileno(), line.encode())
         mark.remove()
     except BrokenPipeError:
         sys.exit(1)
@@ -65,7 +66,7 @@ def main(arguments: list[str], fs: FileSystem) -> None:
         if not system.has_parent(int(server)):
             sys.exit(1)
         if isinstance(error, OSError) and is_no_room(error):
-            sys.exit("no room for the snapshot")
+            sys.exit("not enough disk space for the snapshot")
         raise
 
 

@@ -1,4 +1,4 @@
-"""The line about a client in CLIENT LIST, and in ACL LOG."""
+"""Formats a client's description for CLIENT LIST and ACL LOG."""
 
 from respkv.node.clients.session import Session
 from respkv.node.pubsub.broker import KINDS, Subscriptions

@@ -1,6 +1,6 @@
-"""A client of the node's own, to which the replica answers as to any other.
+"""An internal client, through which the node submits its own commands to a replica.
 
-In a module by itself: the compiled build compiles it, as only compiled classes can extend `Client`.
+The class has its own module because it must be compiled: only compiled classes can extend `Client`.
 """
 
 from collections.abc import Callable
@@ -10,9 +10,9 @@ from respkv.wire.reply import Reply
 
 
 class Asker(Client):
-    """A client that asks one thing at a time.
+    """A client without a socket, with one command in flight at a time.
 
-    `answered` gets the reply; `lost` is called instead if the outcome is unknown.
+    `answered` receives the reply. `lost` is called instead if the outcome is unknown.
     """
 
     def __init__(
@@ -24,12 +24,12 @@ class Asker(Client):
         self._lost = lost
 
     def reply(self, reply: Reply) -> None:
-        """Take the answer."""
+        """Pass the reply to the `answered` callback."""
         self._answered(reply)
 
     def send_replies(self) -> None:
-        """There is no connection to send them to."""
+        """Do nothing: an internal client has no socket."""
 
     def close_unknown(self) -> None:
-        """The outcome of the command is unknown."""
+        """Report through `lost` that the command's outcome is unknown."""
         self._lost()

@@ -1,4 +1,4 @@
-"""CLIENT PAUSE: commands, or only those that write, wait until a time or CLIENT UNPAUSE."""
+"""CLIENT PAUSE: holds all commands, or only writes, until a deadline or CLIENT UNPAUSE."""
 
 from collections.abc import Callable
 
@@ -8,7 +8,7 @@ from respkv.node.runtime.loop import Loop, Timer
 
 
 class Pause:
-    """A new pause never shortens or weakens the one in force, as in Redis."""
+    """A node's pause state. As in Redis, a new pause never shortens or weakens the active one."""
 
     def __init__(self, loop: Loop, now_ms: Callable[[], int], changed: Callable[[], None]) -> None:
         self.active = False
@@ -24,7 +24,7 @@ class Pause:
         return len(self._waiting)
 
     def begin(self, ends_ms: int, everything: bool) -> None:
-        """Pause until `ends_ms` (Unix milliseconds)."""
+        """Pause writes, or with `everything` all commands, until `ends_ms` (Unix milliseconds)."""
         self._ends_ms = max(self._ends_ms, ends_ms) if self.active else ends_ms
         self._all = everything or (self.active and self._all)
         self.active = True
@@ -32,7 +32,7 @@ class Pause:
         self._set_timer()
 
     def end(self) -> None:
-        """Let all that waits run, in the order it came."""
+        """End the pause, and resume the held clients in order of arrival."""
         self.active = self._all = False
         self._changed()
         if self._timer is not None:
@@ -43,11 +43,11 @@ class Pause:
             client.go_on()
 
     def forget(self, client: Session) -> None:
-        """The client has left."""
+        """Remove a disconnected client."""
         self._waiting.pop(client.id, None)
 
     def keeps(self, client: Session, command: Command, writes: bool) -> bool:
-        """Return whether the command must wait; then the pause's end makes the client go on."""
+        """Hold the client if the pause applies to its command, and return whether it does."""
         if not self.active or not (self._all or writes):
             return False
         client.last_command = command.display_name
@@ -55,11 +55,11 @@ class Pause:
         return True
 
     def holds(self, client: Session) -> bool:
-        """Return whether the client waits for the end of the pause."""
+        """Return whether the pause holds this client."""
         return client.id in self._waiting
 
     def left(self) -> tuple[int, bool]:
-        """Return how many milliseconds are left (0: there is no pause), and if all waits."""
+        """Return the remaining milliseconds (0 without a pause), and whether reads wait too."""
         left_ms = max(1, self._ends_ms - self._now_ms()) if self.active else 0
         return left_ms, self._all
 

@@ -1,4 +1,4 @@
-"""One client, as the rest of its node sees it. `Connection` does what is only declared here."""
+"""The session: a client as the rest of the node sees it. `Connection` implements its methods."""
 
 from collections.abc import Callable
 from typing import Final
@@ -15,17 +15,17 @@ from respkv.replica.principal import Author
 from respkv.wire.run import Argv, Run
 from respkv.wire.streamed_reply import Encoded
 
-# Whether this node knew all changes of the users when the client last sent something.
+# Values of `Session.acl_state`: whether this node's ACL was current at the client's last input.
 UNKNOWN: Final = 0
 CURRENT: Final = 1
-UNSURE: Final = 2  # nobody could say
+UNSURE: Final = 2  # no leader could confirm the ACL
 
 
 class ClientTracking:
-    """What one client chose with CLIENT TRACKING."""
+    """One client's CLIENT TRACKING options."""
 
     def __init__(self, *, redirect: int, bcast: bool, optin: bool, optout: bool) -> None:
-        self.redirect = redirect  # the client that gets the messages; 0: the same
+        self.redirect = redirect  # id of the client that receives invalidations; 0: this client
         self.broken_redirect = False
         self.bcast = bcast
         self.optin = optin
@@ -33,17 +33,17 @@ class ClientTracking:
         self.noloop = False
         self.caching = False  # CLIENT CACHING applies to the next command
         self.prefixes = ClientPrefixes()
-        self.commands: dict[bytes, Command] = {}  # reads that also remember their keys
+        self.commands: dict[bytes, Command] = {}  # read commands, wrapped to track their keys
 
     def remembers(self) -> bool:
-        """Return whether the keys of the next read are to be remembered."""
+        """Return whether the keys of the next read are tracked."""
         if self.bcast or (self.optin and not self.caching):
             return False
         return not (self.optout and self.caching)
 
 
 class Session(Client):
-    """Who the client is, what it chose, and what it has subscribed to."""
+    """The state of one client: identity, user, options, transaction and subscriptions."""
 
     def __init__(self, number: int, now: float) -> None:
         super().__init__()
@@ -61,123 +61,127 @@ class Session(Client):
         self.local = ""
         self.closing = False
         self.no_evict = False
-        self.transaction: Transaction | None = None  # what MULTI has queued
+        self.transaction: Transaction | None = None  # the commands queued since MULTI
         self.tracking: ClientTracking | None = None
         self.subscriptions: Subscriptions | None = None
-        self.blocked: Wait | None = None  # in a call that waits for a key
-        self.monitors = False  # it has sent MONITOR
+        self.blocked: Wait | None = None  # the blocking command that the client waits in
+        self.monitors = False  # the client has sent MONITOR
         self.user_name = b"default"
-        self.rights: User | None = None  # None: it may do everything
-        self.limited_user = b""  # with whose rights its scripts run; empty: with all
+        self.rights: User | None = None  # None: unrestricted
+        self.limited_user = b""  # the user whose permissions limit its scripts; empty: no limit
         self.authenticated = False
-        self.password = b""  # the hash of the one that it has logged in with
-        self.login = 0  # which of this node's logins that was
+        self.password = b""  # hash of the password that the client authenticated with
+        self.login = 0  # sequence number of that login on this node
         self.users_are = UNKNOWN
-        self.changes_users = False  # and is still to be answered, even if its own user is gone
+        # Its ACL change is pending, and is answered even if that deletes its user
+        self.changes_users = False
 
     @property
     def entrance(self) -> Entrance:
-        """Where the client has come in, which decides what addresses it is told."""
+        """The endpoint that the client connected to, which selects the advertised addresses."""
         raise NotImplementedError
 
     def authenticate(self) -> None:
-        """The client has said who it is."""
+        """Mark the client as authenticated."""
         raise NotImplementedError
 
-    def become(self, author: Author, user: User) -> None:
-        """Be this user from now on, with these rights."""
+    def become(self, principal: Author, user: User) -> None:
+        """Run later commands as this user, with its permissions."""
         raise NotImplementedError
 
     def track(self, state: ClientTracking | None) -> None:
-        """CLIENT TRACKING with these choices, or off."""
+        """Set the client's CLIENT TRACKING options. None turns tracking off."""
         raise NotImplementedError
 
     def listen(self, subscriptions: Subscriptions | None) -> None:
-        """Become a subscriber, or stop being one (None)."""
+        """Enter subscriber mode, or leave it if `subscriptions` is None."""
         raise NotImplementedError
 
-    # --- its next requests -------------------------------------------------------------------
+    # --- suspending requests -----------------------------------------------------------------
 
     def wait(self) -> None:
-        """Let the next requests wait until `go_on`, and the end of the client's input as well."""
+        """Suspend the client's next requests, and the handling of its EOF, until `resume`."""
         raise NotImplementedError
 
     def wait_with(self, argvs: list[Argv]) -> None:
-        """Run these requests, and what follows, once `go_on` is called."""
+        """Suspend the connection, and run these requests first on `resume`."""
         raise NotImplementedError
 
     def call_when_answered(self, call: Callable[[], None]) -> None:
-        """Have the next requests wait, and `call` called once all before have been answered."""
+        """Suspend the next requests until all earlier ones are answered, then invoke `call`."""
         raise NotImplementedError
 
     def park_when_answered(self, call: Callable[[], None]) -> None:
-        """Do the same, but `call` sees to `go_on`; a client that leaves is noticed at once."""
+        """Suspend the next requests, and invoke `call` once all earlier ones are answered.
+
+        `call` must arrange for `resume`. EOF is not deferred, so a disconnect is detected at once.
+        """
         raise NotImplementedError
 
     def go_on(self) -> None:
-        """Run the requests that waited, up to one that waits again."""
+        """Run the suspended requests, until one of them suspends the connection again."""
         raise NotImplementedError
 
     @property
     def is_waiting(self) -> bool:
-        """Whether requests wait for `go_on`."""
+        """Whether requests are suspended until `resume`."""
         raise NotImplementedError
 
     def requests_waiting(self) -> list[Run] | None:
-        """Return the requests that wait for `go_on`; None when nothing does."""
+        """Return the requests that wait for `resume`, or None if none are suspended."""
         raise NotImplementedError
 
-    # --- what it is sent ---------------------------------------------------------------------
+    # --- output ------------------------------------------------------------------------------
 
     def push(self, message: bytes) -> None:
-        """Send something that answers no command."""
+        """Send an out-of-band message, such as a pub/sub message or an invalidation."""
         raise NotImplementedError
 
     def take_encoded(self, replies: list[Encoded]) -> None:
-        """Append replies that are encoded and counted already."""
+        """Append replies that are already encoded and counted."""
         raise NotImplementedError
 
     def send_some(self) -> bool:
-        """Send more of a long reply; return whether it can go on at once."""
+        """Send one slice of the streamed reply. Return whether more can be sent at once."""
         raise NotImplementedError
 
     def fd(self) -> int:
-        """Return the socket's descriptor, -1 when it is closed."""
+        """Return the socket's file descriptor, or -1 if it is closed."""
         raise NotImplementedError
 
     @property
     def output_limit(self) -> BufferLimit:
-        """How much may wait for the client to read it."""
+        """The client-output-buffer-limit of this client's class: normal or pubsub."""
         raise NotImplementedError
 
     def output_bytes(self) -> int:
-        """Return how many bytes wait for the client to read them; an estimate for a long reply."""
+        """Return the size of the unsent output. A streamed reply's share is an estimate."""
         raise NotImplementedError
 
     def check_output(self) -> None:
-        """Close the client if more waits for it than client-output-buffer-limit allows."""
+        """Close the client if its output buffer exceeds client-output-buffer-limit."""
         raise NotImplementedError
 
-    # --- its end -----------------------------------------------------------------------------
+    # --- closing -----------------------------------------------------------------------------
 
     @property
     def is_answered(self) -> bool:
-        """Whether every command has been answered, and nothing is still to be sent."""
+        """Whether every command has been answered, and no streamed reply is outstanding."""
         raise NotImplementedError
 
     @property
     def has_left(self) -> bool:
-        """Whether it has finished sending, and its requests wait for too long, or for a key."""
+        """Whether the client has sent EOF, and its requests are blocked or have waited too long."""
         raise NotImplementedError
 
     def quit(self) -> None:
-        """Close once everything before has been answered."""
+        """Close once all earlier commands have been answered."""
         raise NotImplementedError
 
     def close_now(self) -> None:
-        """Send the replies that are there, then close."""
+        """Send the replies that are ready, then close."""
         raise NotImplementedError
 
     def abort(self) -> None:
-        """Close at once, whatever is still to be sent."""
+        """Close at once, and discard unsent output."""
         raise NotImplementedError

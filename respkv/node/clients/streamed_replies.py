@@ -1,4 +1,4 @@
-"""Sends long replies: a few milliseconds of work between two turns, for one client after the other."""
+"""Schedules streamed replies: one slice of a few milliseconds between turns, round-robin."""
 
 from collections import deque
 from collections.abc import Callable
@@ -9,7 +9,7 @@ from respkv.replica.runtime import Runtime
 
 
 class LongReplies:
-    """The clients with a long reply under way that can take more of it now."""
+    """The queue of clients that have a streamed reply in flight, and can accept more of it."""
 
     def __init__(self, loop: Loop, runtime: Runtime, fail: Callable[[BaseException], None]) -> None:
         self._loop = loop
@@ -20,29 +20,30 @@ class LongReplies:
 
     @property
     def is_busy(self) -> bool:
-        """Whether one is being made, or sent to a client that takes it."""
+        """Whether a streamed reply is being built, or sent to a client that keeps up."""
         return bool(self._ready)
 
     def add(self, client: Session) -> None:
-        """Go on with this client's long reply."""
+        """Schedule the next slice of this client's streamed reply."""
         self._ready.append(client)
         if len(self._ready) == 1:
             self._loop.call_soon(self._run_slice)
 
     def has_time(self) -> bool:
-        """Return whether the slice goes on."""
+        """Return whether the current slice has time left."""
         return not self._runtime.is_time_up(self._began_ms)
 
     def _run_slice(self) -> None:
         client = self._ready[0]
         self._began_ms = self._runtime.monotonic_ms()
         try:
-            goes_on = client.send_some()
-        except BaseException as error:  # what `answer_to` does not answer
+            has_more = client.send_some()
+        # A fatal error, which `answer_to` does not turn into a reply
+        except BaseException as error:
             self._fail(error)
             return
         self._ready.popleft()
-        if goes_on:
+        if has_more:
             self._ready.append(client)
         if self._ready:
             self._loop.call_soon(self._run_slice)

@@ -1,7 +1,8 @@
-"""CLIENT TRACKING: tells clients which of the keys they have read or asked about were changed.
+"""CLIENT TRACKING: sends invalidations for client-side caching, by key or by prefix (BCAST).
 
-A key is remembered when the read is *served*, and forgotten once its invalidation is sent, so a
-client that caches replies in the order they come never keeps a value that changed unseen.
+A key is tracked from the moment its read is *served* until its invalidation is sent. A client that
+processes replies and invalidations in order of arrival therefore never caches a value that has
+changed without an invalidation.
 """
 
 from collections import OrderedDict
@@ -32,7 +33,7 @@ class _Runtime(Protocol):
 
 
 class Tracking:
-    """The table of one node, whose `clients` are known by their numbers."""
+    """One node's tracking table: the ids of the clients that have read each key."""
 
     def __init__(
         self,
@@ -43,10 +44,10 @@ class Tracking:
         drain: Callable[[Session], None],
         notifications: Notifications,
     ) -> None:
-        """`drain` gives a client the replies that are there: messages come behind them."""
-        # In a plain dict, finding the oldest key walks over every one that was forgotten before.
+        """`drain` flushes a client's ready replies, which must precede its invalidations."""
+        # In a plain dict, finding the oldest key scans the slots of all keys deleted before it.
         self.readers: OrderedDict[bytes, set[int]] = OrderedDict()
-        self.items = 0  # readers of all keys together
+        self.items = 0  # total number of (key, reader) pairs
         self.prefixes = PrefixIndex()
         self.tracking_clients = 0
         self._config = config
@@ -55,10 +56,10 @@ class Tracking:
         self._replicas = replicas
         self._drain = drain
         self._notifications = notifications
-        self._broadcasts: dict[bytes, dict[bytes, int]] = {}  # prefix → key → who changed it
+        self._broadcasts: dict[bytes, dict[bytes, int]] = {}  # prefix → key → writer's id
 
     def update_watching(self) -> None:
-        """Have the keyspaces of this node tell what changes, exactly while somebody listens."""
+        """Record changes in the local keyspaces only while tracking or notifications need them."""
         events = self._notifications.classes
         for replica in self._replicas():
             keyspace = replica.keyspace
@@ -68,10 +69,10 @@ class Tracking:
             elif keyspace.changed is None:
                 keyspace.changed = []
 
-    # --- who tracks --------------------------------------------------------------------------
+    # --- tracking clients --------------------------------------------------------------------
 
     def enable(self, client: Session, state: ClientTracking, prefixes: list[bytes]) -> None:
-        """Turn tracking on, or change it."""
+        """Turn tracking on for a client, or change its options."""
         before = client.tracking
         if before is None:
             self.tracking_clients += 1
@@ -85,7 +86,7 @@ class Tracking:
         self.update_watching()
 
     def disable(self, client: Session) -> None:
-        """Turn tracking off; the keys that the client has read are forgotten when they change."""
+        """Turn tracking off. The client's table entries are dropped when their keys change."""
         state = client.tracking
         if state is None:
             return
@@ -97,10 +98,10 @@ class Tracking:
             self._forget_all()
             self.update_watching()
 
-    # --- what they read ----------------------------------------------------------------------
+    # --- reads -------------------------------------------------------------------------------
 
     def remembering(self, client: Session, command: Command) -> Command:
-        """Return the command; for a read whose keys are tracked, one that also remembers them."""
+        """Return the command, wrapped to track its keys if the client tracks this read."""
         state = client.tracking
         if state is None or not command.flags & (READONLY | SCRIPT) or not state.remembers():
             return command
@@ -108,13 +109,15 @@ class Tracking:
         if known is None:
 
             def read(keyspace: Keyspace, argv: Argv) -> Reply:
-                self._reading(keyspace, partial(self._remember, client, keys_of(command, argv)))
+                self._track_in_order(
+                    keyspace, partial(self._track_keys, client, keys_of(command, argv))
+                )
                 return command.handler(keyspace, argv)
 
             def run(keyspace: Keyspace, argv: Argv) -> Reply:
-                """A script that reads anything reads all of its keys, as Redis sees it."""
-                remember = partial(self._remember, client, keys_of(command, argv))
-                keyspace.on_script_read = partial(self._reading, keyspace, remember)
+                """As in Redis, any read by a script tracks all its declared keys."""
+                track = partial(self._track_keys, client, keys_of(command, argv))
+                keyspace.on_script_read = partial(self._track_in_order, keyspace, track)
                 try:
                     return command.handler(keyspace, argv)
                 finally:
@@ -125,15 +128,15 @@ class Tracking:
         return known
 
     @staticmethod
-    def _reading(keyspace: Keyspace, remember: Callable[[], None]) -> None:
-        """Remember keys only after the earlier changes that clients have still to be told of."""
+    def _track_in_order(keyspace: Keyspace, track: Callable[[], None]) -> None:
+        """Track the keys only after all earlier changes have been turned into invalidations."""
         changes = keyspace.changed
         if changes is None or not (changes or keyspace.effects is not None):
-            remember()
-        elif not changes or changes[-1] is not remember:
-            changes.append(remember)
+            track()
+        elif not changes or changes[-1] is not track:
+            changes.append(track)
 
-    def _remember(self, client: Session, keys: list[bytes]) -> None:
+    def _track_keys(self, client: Session, keys: list[bytes]) -> None:
         if client.tracking is None:
             return
         for key in keys:
@@ -152,19 +155,19 @@ class Tracking:
         return bool(0 < keys_max < len(self.readers))
 
     def forget_surplus(self) -> None:
-        """Forget the oldest keys if the limit has been lowered, and tell their readers."""
+        """Invalidate the oldest keys incrementally if tracking-table-max-keys was lowered."""
         if self._has_surplus():
-            self._runtime.run_steps(self._forgetting())
+            self._runtime.run_steps(self._evict_surplus_steps())
 
-    def _forgetting(self) -> Steps[None]:
+    def _evict_surplus_steps(self) -> Steps[None]:
         while self._has_surplus():
             self._invalidate(0, next(iter(self.readers)))
             yield 0
 
-    # --- what has changed --------------------------------------------------------------------
+    # --- invalidation ------------------------------------------------------------------------
 
     def changed(self, writer: int, changes: list[Change]) -> None:
-        """Take the changes of one command by client `writer` (0: by no client)."""
+        """Invalidate the keys that one command changed. `writer` is its client's id, or 0."""
         if None in changes:
             self.invalidate_all()
         for key in changes:
@@ -185,7 +188,7 @@ class Tracking:
         self.items = 0
 
     def invalidate_all(self) -> None:
-        """Tell every tracking client that any key may have changed."""
+        """Send a null invalidation to every tracking client: any key may have changed."""
         self._forget_all()
         for client in list(self._clients.values()):
             if client.tracking is not None:
@@ -227,9 +230,9 @@ class Tracking:
                 return
         if target is None:
             return
-        self._drain(target)  # a client is told of its own changes after the reply
+        self._drain(target)  # the reply to a client's own write precedes the invalidation
         if target.resp == 3:
             target.push(encode(Push([INVALIDATE, keys]), 3))
         elif target.subscriptions is not None and target is not client:
-            # With RESP2 it is a message, to a client that has subscribed to anything at all.
+            # RESP2 has no pushes: send a pub/sub message, whatever the target has subscribed to.
             target.push(encode(Push([CHANNEL.message, INVALIDATION_CHANNEL, keys]), 2))

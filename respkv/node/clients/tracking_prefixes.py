@@ -1,21 +1,19 @@
-"""Prefixes of keys, for CLIENT TRACKING: which of many begin a key, and which begin each other."""
-
-from bisect import bisect_left, insort
+"""Key prefixes of CLIENT TRACKING BCAST: matching keys against them, and detecting overlaps."""
 
 
 class PrefixIndex:
-    """Which clients asked for which prefixes; a key is looked up once for each prefix length."""
+    """The clients registered for each prefix. Matching a key costs one lookup per prefix length."""
 
     def __init__(self) -> None:
         self._clients: dict[bytes, set[int]] = {}
-        self._lengths: dict[int, int] = {}  # of prefixes, and how many of that length there are
+        self._lengths: dict[int, int] = {}  # prefix length → number of such prefixes
 
     def __len__(self) -> int:
-        """Return how many different prefixes there are."""
+        """Return the number of distinct prefixes."""
         return len(self._clients)
 
     def add(self, prefix: bytes, client: int) -> None:
-        """Remember that a client asks for a prefix."""
+        """Register a client for a prefix."""
         clients = self._clients.get(prefix)
         if clients is None:
             clients = self._clients[prefix] = set()
@@ -23,7 +21,7 @@ class PrefixIndex:
         clients.add(client)
 
     def remove(self, prefix: bytes, client: int) -> None:
-        """Forget what `add` remembered."""
+        """Unregister a client from a prefix."""
         clients = self._clients[prefix]
         clients.discard(client)
         if not clients:
@@ -35,11 +33,11 @@ class PrefixIndex:
                 del self._lengths[len(prefix)]
 
     def clients(self, prefix: bytes) -> list[int]:
-        """Return the clients that ask for a prefix, in order."""
+        """Return the ids of the clients registered for a prefix, in ascending order."""
         return sorted(self._clients.get(prefix, ()))
 
     def beginning(self, key: bytes) -> list[bytes]:
-        """Return the prefixes that a key begins with."""
+        """Return the registered prefixes that a key starts with."""
         clients = self._clients
         size = len(key)
         return [
@@ -48,49 +46,55 @@ class PrefixIndex:
 
 
 class ClientPrefixes:
-    """One client's prefixes, in order; none of them but the empty one begins another."""
+    """One client's prefixes, sorted. No prefix starts with another, except with the empty one."""
 
     def __init__(self) -> None:
-        self.ordered: list[bytes] = []
+        # Imported on first use, to keep it out of the startup time: few clients use tracking.
+        from sortedcontainers import SortedList
+
+        self.ordered = SortedList()
 
     def add(self, prefix: bytes) -> None:
-        """Add a prefix that overlaps with none. The empty one may, and may be there already."""
+        """Add a prefix that overlaps no other. The empty prefix may overlap, and is stored once."""
         if prefix or not self._has_empty():
-            insort(self.ordered, prefix)
+            self.ordered.add(prefix)
 
     def overlapping(self, prefix: bytes) -> bytes | None:
-        """Return the first known one that begins with `prefix`, or that `prefix` begins with.
+        """Return the first stored prefix that overlaps `prefix`, or None.
 
-        No known prefix begins another, so only the neighbours of `prefix` have to be compared.
+        Stored prefixes do not overlap each other, so only the neighbours of `prefix` in sort order
+        can.
         """
         if self._has_empty():
             return b""
-        at = bisect_left(self.ordered, prefix)
-        for known in self.ordered[max(0, at - 1) : at + 1]:
+        at = self.ordered.bisect_left(prefix)
+        neighbours: list[bytes] = self.ordered[max(0, at - 1) : at + 1]
+        for known in neighbours:
             if overlap(prefix, known):
                 return known
         return None
 
     def _has_empty(self) -> bool:
-        return self.ordered[:1] == [b""]
+        return b"" in self.ordered
 
 
 def overlap(prefix: bytes, other: bytes) -> bool:
-    """Return whether one of them begins with the other."""
+    """Return whether one prefix starts with the other."""
     return prefix.startswith(other) or other.startswith(prefix)
 
 
 def first_overlapping(prefixes: list[bytes]) -> int:
-    """Return the first place whose prefix overlaps with a later one; their number if none does."""
+    """Return the lowest index whose prefix overlaps a later one, or else `len(prefixes)`."""
     first = len(prefixes)
-    # In sorted order, a prefix comes right after its beginnings and others that share them.
-    beginnings: list[tuple[bytes, int]] = []  # each begins with the one before; the lowest place
-    for place in sorted(range(len(prefixes)), key=prefixes.__getitem__):
-        prefix = prefixes[place]
-        while beginnings and not prefix.startswith(beginnings[-1][0]):
-            beginnings.pop()
-        if beginnings:
-            place = min(place, beginnings[-1][1])
-            first = min(first, place)
-        beginnings.append((prefix, place))
+    # In sort order, all strings that start with a given prefix directly follow that prefix.
+    # Each entry starts with the one below it, and holds the lowest index in that chain.
+    stack: list[tuple[bytes, int]] = []
+    for index in sorted(range(len(prefixes)), key=prefixes.__getitem__):
+        prefix = prefixes[index]
+        while stack and not prefix.startswith(stack[-1][0]):
+            stack.pop()
+        if stack:
+            index = min(index, stack[-1][1])
+            first = min(first, index)
+        stack.append((prefix, index))
     return first

@@ -1,4 +1,4 @@
-"""WAIT: a client's next commands wait until other nodes hold what it wrote, or for a time."""
+"""WAIT: blocks a client until enough replicas have acknowledged its writes, or until a timeout."""
 
 from collections.abc import Callable
 
@@ -9,68 +9,68 @@ from respkv.node.runtime.loop import Loop, Timer
 from respkv.wire.reply import Reply
 
 
-class _Waiter:
+class _WaitCall:
     def __init__(self, wanted: int) -> None:
         self.wanted = wanted
         self.timer: Timer | None = None
 
 
 class Waiting:
-    """The clients in WAIT; they are looked at whenever peers may have reported more copies."""
+    """The clients blocked in WAIT. They are polled whenever peers may have acknowledged entries."""
 
     def __init__(
         self,
         loop: Loop,
-        copies: Callable[[Session], tuple[int, bool]],
+        count_acks: Callable[[Session], tuple[int, bool]],
         answer: Callable[[Session, Reply], None],
     ) -> None:
-        """`copies` tells how many other nodes hold what a client wrote, and if more may follow."""
+        """`count_acks` returns how many peers have a client's writes, and whether more may."""
         self._loop = loop
-        self.copies = copies
+        self.copies = count_acks
         self._answer_now = answer
-        self._waiters: dict[Session, _Waiter] = {}
+        self._calls: dict[Session, _WaitCall] = {}
 
     def __len__(self) -> int:
-        return len(self._waiters)
+        return len(self._calls)
 
     def end(self, client: Session, reason: bytes) -> bool:
-        """CLIENT UNBLOCK, b"TIMEOUT" or b"ERROR"; return whether the client was in WAIT."""
-        if client not in self._waiters:
+        """Unblock a client for b"TIMEOUT" or b"ERROR". Return whether it was blocked in WAIT."""
+        if client not in self._calls:
             return False
         reply: Reply = self.copies(client)[0] if reason == b"TIMEOUT" else Unblocked(UNBLOCKED)
         self._answer(client, reply)
         return True
 
     def begin(self, client: Session, wanted: int, timeout_ms: int) -> None:
-        """Answer once `wanted` copies are there or `timeout_ms` is over; 0: wait for ever.
+        """Reply once `wanted` peers have acknowledged, or after `timeout_ms` (0: no timeout).
 
-        The time counts from when all before has been answered: in Redis WAIT runs only then, too.
+        The timeout starts once all earlier commands are answered, which is when Redis runs WAIT.
         """
-        client.park_when_answered(lambda: self._look_first(client, wanted, timeout_ms))
+        client.park_when_answered(lambda: self._block(client, wanted, timeout_ms))
 
-    def _look_first(self, client: Session, wanted: int, timeout_ms: int) -> None:
+    def _block(self, client: Session, wanted: int, timeout_ms: int) -> None:
         if client.closing:
             return
-        waiter = self._waiters[client] = _Waiter(wanted)
-        if not self._look(client, waiter) and timeout_ms:
-            waiter.timer = self._loop.call_later(
+        call = self._calls[client] = _WaitCall(wanted)
+        if not self._answer_if_done(client, call) and timeout_ms:
+            call.timer = self._loop.call_later(
                 timeout_ms / 1000, lambda: self._answer(client, self.copies(client)[0])
             )
 
     def look(self) -> None:
-        """Answer the clients that have enough copies."""
-        for client, waiter in list(self._waiters.items()):
-            self._look(client, waiter)
+        """Answer the clients whose writes have enough acknowledgements."""
+        for client, call in list(self._calls.items()):
+            self._answer_if_done(client, call)
 
     def forget(self, client: Session) -> None:
-        """The client is gone."""
-        waiter = self._waiters.pop(client, None)
-        if waiter is not None and waiter.timer is not None:
-            waiter.timer.cancel()
+        """Remove a client from WAIT, and cancel its timer."""
+        call = self._calls.pop(client, None)
+        if call is not None and call.timer is not None:
+            call.timer.cancel()
 
-    def _look(self, client: Session, waiter: _Waiter) -> bool:
+    def _answer_if_done(self, client: Session, call: _WaitCall) -> bool:
         count, may_grow = self.copies(client)
-        is_over = count >= waiter.wanted or not may_grow
+        is_over = count >= call.wanted or not may_grow
         if is_over:
             self._answer(client, count)
         return is_over

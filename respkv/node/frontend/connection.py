@@ -1,4 +1,4 @@
-"""One client's connection: bytes in, commands to the replica, replies out once a turn."""
+"""A client connection: parses requests, applies backpressure, and sends replies once per turn."""
 
 import asyncio
 import time
@@ -32,15 +32,17 @@ from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, Run, encode_command
 from respkv.wire.streamed_reply import Encoded, LongReply, encode_or_begin
 
-UNANSWERED_BYTES_MAX: Final = 4 << 20  # of one client's requests; then it is read no further
-# Reasons not to read from a client: its requests wait for answers, or have still to run.
+# backpressure: unanswered request bytes at which reading pauses
+UNANSWERED_BYTES_MAX: Final = 4 << 20
+# Reasons to pause reading: too many requests are unanswered, or the backlog has not run yet.
 ANSWERS: Final = "answers"
 BACKLOG: Final = "backlog"
-ENDED_SECONDS_MAX: Final = 5  # a client that has finished sending may be gone, unnoticed
+# Timeout after EOF: a half-closed client may have gone unnoticed
+HALF_CLOSED_SECONDS_MAX: Final = 5
 
 
 class Connection(Dispatcher):
-    """An asyncio protocol (by its methods) and the session that connection commands work on."""
+    """A client's socket. Implements `asyncio.Protocol` by duck typing, on top of its session."""
 
     def __init__(self, node: Node) -> None:
         super().__init__(node)
@@ -48,28 +50,28 @@ class Connection(Dispatcher):
         self.mute_next = 0  # CLIENT REPLY SKIP
         self._parser = RequestParser(node.config["proto-max-bulk-len"])
         self._transport: Any = None
-        self._outlet: Outlet | None = None
-        self._reads_slowly = False  # too much waits in the transport
-        self._long: LongReply | None = None  # being sent
-        self._has_long = False  # one is being sent, or in `replies`
-        self._keyspaces_replaced = 0  # the node's count when the first of them was computed
-        self._waits_for_long = False  # the next requests wait for a long reply
-        self._long_is_due = False  # the long reply goes on once the client has read more
-        self._over_soft_since = 0.0  # when more than the soft limit began to wait; 0: it does not
-        self._waiting: list[Run] | None = None  # requests behind one that waits
-        self._backlog = Backlog()  # bytes that came after those
-        self._unread_for: set[str] = set()  # reasons why the client is not read
-        self._unanswered_bytes = 0  # at most: read since all was last seen to be answered
-        self._holds_end = False  # the client's end is handled after those requests
-        self._has_ended = False  # and it has come
+        self._writer: Outlet | None = None
+        self._reads_slowly = False  # the transport's write buffer is above its high-water mark
+        self._long: LongReply | None = None  # the streamed reply that is being sent
+        self._has_long = False  # a streamed reply is being sent, or is queued in `replies`
+        self._keyspaces_replaced = 0  # the node's counter when the first streamed reply was queued
+        self._waits_for_long = False  # requests are suspended behind a streamed reply
+        self._long_is_due = False  # the streamed reply continues in `resume_writing`
+        self._over_soft_since = 0.0  # when the output exceeded the soft limit; 0 while below it
+        self._waiting: list[Run] | None = None  # parsed requests that wait for `resume`
+        self._backlog = Backlog()  # unparsed bytes that follow `_waiting`
+        self._read_pause_reasons: set[str] = set()  # why reading is paused: ANSWERS, BACKLOG
+        self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
+        self._defers_eof = False  # EOF is handled only after the requests in `_waiting`
+        self._has_eof = False  # EOF has arrived, and its handling is deferred
         self._when_answered: Callable[[], None] | None = None
 
     # --- asyncio -----------------------------------------------------------------------------
 
     def connection_made(self, transport: asyncio.Transport) -> None:
-        """A client has connected: admit it, or say why not."""
+        """Admit a new client, or send the reason for refusing it and close."""
         self._transport = transport
-        self._outlet = Outlet(transport)
+        self._writer = Outlet(transport)
         path = transport.get_extra_info("sockname")
         is_unix = self.is_unix = isinstance(path, (str, bytes))
         peer, local = other_end(transport), own_end(transport)
@@ -79,7 +81,7 @@ class Connection(Dispatcher):
         if not is_unix:
             keep_alive(transport, self.node.config["tcp-keepalive"])
         self.is_local = is_unix or is_from_this_machine(peer[0])
-        self._forget_login()  # only now: a password may have been set during a handshake of TLS
+        self._reset_authentication()  # not earlier: a password may be set during the TLS handshake
         refusal = self.node.admit(self, self.is_local)
         if refusal:
             transport.write(b"-" + refusal + b"\r\n")
@@ -87,18 +89,18 @@ class Connection(Dispatcher):
             transport.close()
 
     def data_received(self, data: bytes) -> None:
-        """Run the requests that have come, or keep them while earlier ones wait.
+        """Run the received requests, or buffer them while earlier requests wait.
 
-        Requests are read even if the client does not read its replies: many clients send a whole
-        pipeline first.
+        Reading continues even if the client does not read its replies, because many clients send an
+        entire pipeline first.
         """
         if self.closing:
             return
         self.node.input_bytes += len(data)
-        if self._waiting is None and not self._unread_for:
+        if self._waiting is None and not self._read_pause_reasons:
             if len(data) <= CHUNK_BYTES or self._parser.is_amid_long:
                 self._read(data)
-            else:  # an event loop might bring 32 times as much before it serves others
+            else:  # an event loop may deliver 32 chunks at once, which would starve other clients
                 self._backlog.add(data)
                 self._begin_backlog()
             return
@@ -107,13 +109,13 @@ class Connection(Dispatcher):
         self._check_input()
 
     def _check_input(self) -> None:
-        """Close the client if more waits to be run than client-query-buffer-limit allows."""
+        """Close the client if its unprocessed input exceeds client-query-buffer-limit."""
         size = self._parser.buffered_bytes + self._backlog.size
         if size > self.node.config["client-query-buffer-limit"]:
             self.abort()
 
     def _read(self, data: bytes) -> None:
-        """Parse and dispatch; replies that are there already do not wait for the log."""
+        """Parse and dispatch. Replies that are ready are sent without waiting for the WAL."""
         node = self.node
         runtime = node.runtime
         runtime.current_client = self
@@ -134,71 +136,71 @@ class Connection(Dispatcher):
                 break
             runs = parser.feed(b"")
         if parser.error is not None and not self.closing:
-            self._broken_stream()
+            self._handle_protocol_error()
         elif parser.buffered_bytes:
             self._check_input()
         self._unanswered_bytes += len(data)
         if self._unanswered_bytes > UNANSWERED_BYTES_MAX:
-            self._catch_up()
+            self._apply_backpressure()
         runtime.current_client = None
         if self.replies:
             runtime.input_answered(self)
 
-    def _catch_up(self) -> None:
-        """Read no more until the commands under way have been answered."""
+    def _apply_backpressure(self) -> None:
+        """Pause reading until the commands in flight have been answered."""
         self._unanswered_bytes = 0
         if self._waiting is None and not self.closing and not self.node.router.is_idle(self):
-            self._stop_reading(ANSWERS)
-            self.call_when_answered(lambda: self._read_on(ANSWERS))
+            self._pause_reading(ANSWERS)
+            self.call_when_answered(lambda: self._resume_reading(ANSWERS))
 
-    def _stop_reading(self, reason: str) -> None:
-        """Read nothing more: the client has sent more than has been run.
+    def _pause_reading(self, reason: str) -> None:
+        """Pause reading, because the client sends faster than its requests run.
 
-        A client in a blocking call is read all the same, to notice when it leaves.
+        A client in a blocking command is still read, so that a disconnect is detected.
         """
-        self._unread_for.add(reason)
+        self._read_pause_reasons.add(reason)
         if not self.closing:
             self._transport.pause_reading()
 
-    def _read_on(self, reason: str) -> None:
-        self._unread_for.discard(reason)
-        if not (self._unread_for or self.closing):
+    def _resume_reading(self, reason: str) -> None:
+        self._read_pause_reasons.discard(reason)
+        if not (self._read_pause_reasons or self.closing):
             self._transport.resume_reading()
 
     def _begin_backlog(self) -> None:
-        self._stop_reading(BACKLOG)
+        self._pause_reading(BACKLOG)
         self.node.call_soon(self._read_backlog)
 
     def _read_backlog(self) -> None:
-        """Run the next chunk of the backlog; other clients are served between two chunks."""
+        """Run the next chunk of the backlog. Other clients are served between chunks."""
         if self._waiting is not None or self.closing:
-            self._read_on(BACKLOG)
+            self._resume_reading(BACKLOG)
             return
         data = self._backlog.take()
         if data:
             self._read(data)
             self.node.call_soon(self._read_backlog)
             return
-        self._read_on(BACKLOG)
-        if self._has_ended and not self.eof_received():
+        self._resume_reading(BACKLOG)
+        if self._has_eof and not self.eof_received():
             self.close_now()
 
-    def _broken_stream(self) -> None:
+    def _handle_protocol_error(self) -> None:
         error = self._parser.error
         if error is not None and self._waiting is None:
             self.node.router.answer(self, error)
             self._close_after_replies()
 
     def wait(self) -> None:
-        """Let this client's next requests wait until `go_on`, and the end of its input as well."""
+        """Suspend the client's next requests, and the handling of its EOF, until `resume`."""
         if self._waiting is None:
             self._waiting = []
-            self._holds_end = True
+            self._defers_eof = True
 
     def park_when_answered(self, call: Callable[[], None]) -> None:
-        """Have the next requests wait, and `call` called once all before have been answered.
+        """Suspend the next requests, and invoke `call` once all earlier ones are answered.
 
-        `call` has to see to `go_on`. If the client leaves, that is noticed at once.
+        `call` must arrange for `resume`. EOF is not deferred, so a disconnect is detected at once.
         """
         if self._waiting is None:
             self._waiting = []
@@ -206,9 +208,9 @@ class Connection(Dispatcher):
         self._check_answered()
 
     def go_on(self) -> None:
-        """Run the requests that waited, up to one that waits again."""
+        """Run the suspended requests, until one of them suspends the connection again."""
         waiting, self._waiting = self._waiting, None
-        self._holds_end = self._waits_for_long = False
+        self._defers_eof = self._waits_for_long = False
         if waiting is None or self.closing:
             return
         self.begin_input()
@@ -220,41 +222,41 @@ class Connection(Dispatcher):
             if still_waiting is not None:
                 still_waiting.extend(waiting[position + 1 :])
                 return
-        self._broken_stream()
-        if (self._backlog.size or self._has_ended) and BACKLOG not in self._unread_for:
+        self._handle_protocol_error()
+        if (self._backlog.size or self._has_eof) and BACKLOG not in self._read_pause_reasons:
             self._begin_backlog()
 
     @property
     def is_waiting(self) -> bool:
-        """Whether requests wait for `go_on`."""
+        """Whether requests are suspended until `resume`."""
         return self._waiting is not None
 
     @property
     def has_left(self) -> bool:
-        """Whether it has finished sending, and its requests wait for too long, or for a key.
+        """Whether the client has sent EOF, and its requests are blocked or have waited too long.
 
-        False while a long reply is sent: a client that has only finished sending still gets it.
+        False while a streamed reply is being sent: a half-closed client still receives that reply.
         """
-        if not self._has_ended or self._waiting is None or self._long is not None:
+        if not self._has_eof or self._waiting is None or self._long is not None:
             return False
-        is_late = self.node.turn_time - self.last_input > ENDED_SECONDS_MAX
+        is_late = self.node.turn_time - self.last_input > HALF_CLOSED_SECONDS_MAX
         return is_late or self.blocked is not None
 
     @property
     def is_answered(self) -> bool:
-        """Whether every command of the client has been answered, and nothing is still to be sent."""
+        """Whether every command has been answered, and no streamed reply is outstanding."""
         return not self._has_long and self.node.router.is_idle(self)
 
     def requests_waiting(self) -> list[Run] | None:
-        """Return the requests that wait for `go_on`; None when nothing does."""
+        """Return the requests that wait for `resume`, or None if none are suspended."""
         return self._waiting
 
     def eof_received(self) -> bool:
-        """The client has finished sending; what it sent is still answered."""
+        """Handle a half-close. Return True to stay open until all requests are answered."""
         self.send_replies()
         self.node.end_blocking(self)
-        if self._holds_end or BACKLOG in self._unread_for:
-            self._has_ended = True
+        if self._defers_eof or BACKLOG in self._read_pause_reasons:
+            self._has_eof = True
             self.last_input = self.node.turn_time
             return True
         if self.closing or self.blocked is not None or self.is_answered:
@@ -263,7 +265,7 @@ class Connection(Dispatcher):
         return True
 
     def connection_lost(self, error: Exception | None) -> None:
-        """The connection is gone; what it proposed goes on without it."""
+        """Clean up after the socket has closed. Writes already proposed may still commit."""
         self.closing = True
         self.replies.clear()
         long, self._long = self._long, None
@@ -275,11 +277,11 @@ class Connection(Dispatcher):
             self.unblocked()
 
     def pause_writing(self) -> None:
-        """The client reads more slowly than it is answered."""
+        """Note that the client reads too slowly: the write buffer is above its high-water mark."""
         self._reads_slowly = True
 
     def resume_writing(self) -> None:
-        """The client has caught up."""
+        """Continue a paused streamed reply, now that the write buffer has drained."""
         if self._reads_slowly:
             self._reads_slowly = False
             if self._long_is_due:
@@ -289,17 +291,17 @@ class Connection(Dispatcher):
     # --- replies -----------------------------------------------------------------------------
 
     def reply(self, reply: Reply) -> None:
-        """Append one reply, unless the client asked for none."""
+        """Append one reply, unless CLIENT REPLY suppresses it."""
         if type(reply) is not bytes and isinstance(reply, CommandError):
             self.node.count_error(reply)
         if self.muted or self.mute_next:
             self.mute_next = max(0, self.mute_next - 1)
-            if not isinstance(reply, Several):  # confirmations are pushes
+            if not isinstance(reply, Several):  # subscription confirmations are never muted
                 return
         self._append(encode_or_begin(reply, self.resp))
 
     def reply_all(self, replies: list[Reply]) -> None:
-        """Append the replies to a run of commands, the most frequent kinds flat."""
+        """Append the replies to a run of commands. The most common types are encoded inline."""
         if self.muted or self.mute_next:
             for reply in replies:
                 self.reply(reply)
@@ -321,7 +323,7 @@ class Connection(Dispatcher):
                 self.reply(reply)
 
     def take_encoded(self, replies: list[Encoded]) -> None:
-        """Append replies that are encoded and counted already (cluster mode)."""
+        """Append replies that the cluster router has already encoded and counted."""
         for reply in replies:
             if self.mute_next:
                 self.mute_next -= 1
@@ -334,7 +336,7 @@ class Connection(Dispatcher):
             if not self._has_long:
                 self._keyspaces_replaced = self.node.keyspaces_replaced()
             self._has_long = True
-            if self._waiting is None:  # further replies would pile up behind it
+            if self._waiting is None:  # otherwise more replies would pile up behind this one
                 self.wait()
                 self._waits_for_long = True
 
@@ -343,7 +345,7 @@ class Connection(Dispatcher):
         self.node.count_error(error)
 
     def send_replies(self) -> None:
-        """Write what is in `replies`; a client that lets too much wait is closed."""
+        """Write `replies` to the socket, and enforce the output buffer limit."""
         if self._when_answered is not None:
             self._check_answered()
         if self._has_long:
@@ -357,7 +359,7 @@ class Connection(Dispatcher):
         self._write(data)
 
     def _write(self, data: bytes) -> None:
-        if self._outlet is None or not self._outlet.send(data):
+        if self._writer is None or not self._writer.send(data):
             return
         self.node.output_bytes += len(data)
         if self._reads_slowly or self.output_limit.hard:
@@ -365,12 +367,12 @@ class Connection(Dispatcher):
 
     @property
     def output_limit(self) -> BufferLimit:
-        """How much may wait for the client to read it."""
+        """The client-output-buffer-limit of this client's class: normal or pubsub."""
         node = self.node
         return node.output_limit if self.subscriptions is None else node.subscriber_limit
 
     def _begin_long(self) -> None:
-        """Send the replies up to the first long one, and begin that, unless one is under way."""
+        """Send the replies before the first streamed reply, and start it unless one is active."""
         if self._long is not None:
             return
         before: Any = []
@@ -385,7 +387,7 @@ class Connection(Dispatcher):
         self.node.long_replies.add(self)
 
     def send_some(self) -> bool:
-        """Send more of the long reply; return whether it can go on at once."""
+        """Send one slice of the streamed reply. Return whether more can be sent at once."""
         long = self._long
         if long is None or self._transport.is_closing():
             return False
@@ -414,7 +416,10 @@ class Connection(Dispatcher):
         return part is not None and not self._reads_slowly
 
     def _reads_old_keyspace(self) -> bool:
-        """A replaced keyspace may hold uncommitted writes, and is being freed."""
+        """Return whether a keyspace was replaced. The old one may hold uncommitted writes.
+
+        The old keyspace is also being freed, so a streamed reply must not read from it.
+        """
         return self._keyspaces_replaced != self.node.keyspaces_replaced()
 
     def _long_sent(self) -> None:
@@ -422,14 +427,14 @@ class Connection(Dispatcher):
         self._has_long = any([type(reply) is not bytes for reply in self.replies])
         self.send_replies()
         if self._waits_for_long and not self._has_long:
-            self.node.call_soon(self._go_on_after_long)
+            self.node.call_soon(self._resume_after_long)
 
-    def _go_on_after_long(self) -> None:
+    def _resume_after_long(self) -> None:
         if self._waits_for_long:
             self.go_on()
 
     def check_output(self) -> None:
-        """Close the client if more waits for it than client-output-buffer-limit allows."""
+        """Close the client if its output buffer exceeds client-output-buffer-limit."""
         limit = self.output_limit
         size = self.output_bytes()
         if limit.hard and size > limit.hard:
@@ -442,7 +447,7 @@ class Connection(Dispatcher):
             self.abort()
 
     def call_when_answered(self, call: Callable[[], None]) -> None:
-        """Have the next requests wait, and `call` called once all before have been answered."""
+        """Suspend the next requests until all earlier ones are answered, then invoke `call`."""
         self.wait()
 
         def answered() -> None:
@@ -459,13 +464,13 @@ class Connection(Dispatcher):
             call()
 
     def close_unknown(self) -> None:
-        """The outcome of the next command is unknown: send what is known, then close."""
+        """Send the known replies and close, because the next command's outcome is unknown."""
         if not self._transport.is_closing():
             self.node.unknown_outcomes += 1
             self.close_now()
 
     def quit(self) -> None:
-        """Close once everything before has been answered."""
+        """Close once all earlier commands have been answered."""
         self._close_after_replies()
 
     def _close_after_replies(self) -> None:
@@ -477,25 +482,25 @@ class Connection(Dispatcher):
         self.closing = True
 
     def close_now(self) -> None:
-        """Send the replies that are there, then close."""
+        """Send the replies that are ready, then close."""
         self.send_replies()
         self.closing = True
         self.node.end_blocking(self)
         self._transport.close()
 
     def abort(self) -> None:
-        """Close at once, whatever is still to be sent."""
+        """Close at once, and discard unsent output."""
         self.closing = True
         self.node.end_blocking(self)
         self._transport.abort()
 
     def fd(self) -> int:
-        """Return the socket's descriptor, -1 when it is closed."""
+        """Return the socket's file descriptor, or -1 if it is closed."""
         connected = self._transport.get_extra_info("socket")
         return -1 if connected is None else int(connected.fileno())
 
     def output_bytes(self) -> int:
-        """Return how many bytes wait for the client to read them; an estimate for a long reply."""
+        """Return the size of the unsent output. A streamed reply's share is an estimate."""
         waiting = int(self._transport.get_write_buffer_size())
         return waiting if self._long is None else waiting + self._long.bytes_left
 
@@ -503,7 +508,7 @@ class Connection(Dispatcher):
 
     @property
     def entrance(self) -> Entrance:
-        """Where the client has come in, which decides what addresses it is told."""
+        """The endpoint that the client connected to, which selects the advertised addresses."""
         if self.is_unix:
             return Entrance("127.0.0.1")
         host, _, port = self.local.rpartition(":")
@@ -511,28 +516,28 @@ class Connection(Dispatcher):
         return Entrance(host, listener, self.is_tls)
 
     def wait_with(self, argvs: list[Argv]) -> None:
-        """Run these requests, and what follows, once `go_on` is called."""
+        """Suspend the connection, and run these requests first on `resume`."""
         self.wait()
         waiting = self._waiting
         if waiting is not None and argvs:
             waiting.append((argvs, b"".join(map(encode_command, argvs))))
 
     def push(self, message: bytes) -> None:
-        """Send something that answers no command."""
+        """Send an out-of-band message, such as a pub/sub message or an invalidation."""
         if not self.replies:
             self.node.runtime.replies_ready(self)
         self.replies.append(message)
 
     def authenticate(self) -> None:
-        """The right password was given."""
+        """Mark the client as authenticated."""
         self.authenticated = True
         self._parser.authenticated = True
 
-    def _forget_login(self) -> None:
+    def _reset_authentication(self) -> None:
         self.authenticated = self._parser.authenticated = not self.node.users.asks_password
 
     def reset(self) -> None:
-        """RESET: as if newly connected."""
+        """Restore the state of a new connection, for RESET."""
         self.end_transaction()
         self.node.tracking.disable(self)
         self.node.pubsub.forget(self)
@@ -544,5 +549,5 @@ class Connection(Dispatcher):
         self.db = 0
         self.name = b""
         self.muted = False
-        self._forget_login()
+        self._reset_authentication()
         self.node.users.begin(self)

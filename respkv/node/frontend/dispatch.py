@@ -1,4 +1,4 @@
-"""Dispatches one client's commands: most in a quick way, others with every check; and MULTI."""
+"""Command dispatch for one client: a fast path, a fully checked path, and MULTI/EXEC."""
 
 from time import perf_counter
 from typing import Final
@@ -48,55 +48,56 @@ from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
 
-# These change how replies are written, or the rights of commands that are still on their way. So
-# they run once all before has been answered.
+# These commands change the encoding of replies, or the permissions of commands in flight. They
+# therefore run only after all earlier commands have been answered.
 CHANGES_REPLIES: Final = frozenset(
     b"AUTH HELLO RESET CLIENT|REPLY ACL|DELUSER ACL|LOAD ACL|SETUSER".split()
 )
-ECHOES: Final = frozenset((b"PING", b"ECHO"))  # they look at nothing but their argument
-# With RESP2 there is no telling a message from a reply, so a subscriber may send only these.
+ECHOES: Final = frozenset((b"PING", b"ECHO"))  # their replies depend only on their arguments
+# RESP2 cannot distinguish a message from a reply, so a subscriber may send only these commands.
 ALLOWED_TO_SUBSCRIBERS: Final = frozenset(
     b"SUBSCRIBE UNSUBSCRIBE PSUBSCRIBE PUNSUBSCRIBE SSUBSCRIBE SUNSUBSCRIBE PING QUIT RESET".split()
 )
-# How HTTP requests begin. Any web page can have a browser send them to a port of its own machine.
+# The start of an HTTP request. Any web page can make a browser send one to a port on localhost.
 FROM_BROWSERS: Final = frozenset((b"POST", b"HOST:"))
-# They look at keyspaces directly, and so have to wait while one is ahead of its log.
-LOOKS_AT_KEYS: Final = frozenset((b"DEBUG", b"CLUSTER|COUNTKEYSINSLOT", b"CLUSTER|GETKEYSINSLOT"))
-AHEAD_SECONDS: Final = 0.001  # until they look again
-# Others answer them.
+# These commands read keyspaces directly, so they wait while a keyspace holds uncommitted writes.
+READS_KEYSPACES: Final = frozenset((b"DEBUG", b"CLUSTER|COUNTKEYSINSLOT", b"CLUSTER|GETKEYSINSLOT"))
+AHEAD_SECONDS: Final = 0.001  # retry interval of READS_KEYSPACES commands
+# These commands are answered asynchronously, so MULTI cannot queue them.
 NOT_QUEUED: Final = frozenset(
     b"ACL|DELUSER ACL|LOAD ACL|SAVE ACL|SETUSER MIGRATE CLUSTER|FORGET CLUSTER|MEET RESPKV.MEMBERS "
     b"RESPKV.REPLACE".split()
 )
-LATER: Final = object()  # returned by a handler that answers later, and then calls `go_on`
+LATER: Final = object()  # returned by a handler that replies later, and then calls `resume`
 
 
 class Dispatcher(Session):
-    """What `Connection` does with the requests that it has read."""
+    """The part of `Connection` that checks parsed requests and submits them to the router."""
 
     def __init__(self, node: Node) -> None:
         super().__init__(node.next_client_id(), node.turn_time)
         self.node = node
-        # In a transaction, tracking, subscribed, or with limited rights: every command takes the
-        # longer way.
+        # True in a transaction, with tracking, with subscriptions or with limited permissions. The
+        # fast path is then off.
         self._special = False
         self._raws: list[bytes] = []
         self._transaction_broken = False
-        self._transaction_runs_alone = False  # one of its commands does
+        self._transaction_runs_alone = False  # a queued command satisfies `_runs_alone`
         self._watches: list[Watched] = []
         self._blocked_timer: Timer | None = None
-        self._comes_again = False  # the command that runs has been put off
-        self._next_author = self.author  # once all is answered that older users have allowed
+        self._is_deferred = False  # the current command will be dispatched again
+        # Takes effect once all commands that were allowed under the older ACL are answered.
+        self._next_principal = self.author
 
     def begin_input(self) -> None:
-        """Commands that are dispatched together follow."""
+        """Start a group of commands that are dispatched together."""
         router = self.node.router
         router.begin_input()
-        if self.author is not self._next_author and router.is_idle(self):
-            self.author = self._next_author
+        if self.author is not self._next_principal and router.is_idle(self):
+            self.author = self._next_principal
 
     def dispatch(self, argvs: list[Argv], raw: bytes) -> None:
-        """Run commands of one name and argument count; `raw` is their RESP form."""
+        """Run commands that have the same name and argument count. `raw` is their RESP form."""
         node = self.node
         is_refused = len(argvs[0]) > LONG_ITEMS and node.limits.refuses_huge
         command = None if is_refused else TABLE.get(argvs[0][0])
@@ -130,7 +131,7 @@ class Dispatcher(Session):
             node.router.submit_read(self, command, argvs)
 
     def _echo(self, command: Command, argvs: list[Argv]) -> bool:
-        """Answer a run of PING or ECHO; return False if that needs more checks."""
+        """Answer a run of PING or ECHO. Return False if it needs the checked path."""
         node = self.node
         if (
             self._special
@@ -151,7 +152,7 @@ class Dispatcher(Session):
         return True
 
     def _run_scripts(self, command: Command, argvs: list[Argv], raw: bytes) -> bool:
-        """Submit a run of EVAL or EVALSHA; return False if that needs more checks."""
+        """Submit a run of EVAL or EVALSHA. Return False if it needs the checked path."""
         node = self.node
         if (
             self._special
@@ -174,7 +175,7 @@ class Dispatcher(Session):
         return True
 
     def _dispatch_checked(self, argv: Argv) -> None:
-        """Run one command with every check: it may be unknown, of the connection, or queued."""
+        """Run one command on the checked path: lookup, AUTH, ACL, loading and CLIENT PAUSE."""
         node = self.node
         command = lookup(argv[0])
         if command is None and argv[0].upper() in FROM_BROWSERS:
@@ -208,7 +209,7 @@ class Dispatcher(Session):
                 return
         except CommandError as error:
             self._transaction_broken = True
-            if argv[0].upper() == b"EXEC":  # whatever is wrong with it, it ends the transaction
+            if argv[0].upper() == b"EXEC":  # a refused EXEC always discards the transaction
                 self.end_transaction()
                 error = Discarded(error.text)
             if command is not None and command.subcommands and len(argv) > 1:
@@ -224,17 +225,17 @@ class Dispatcher(Session):
             self._run(command, argv)
 
     def _check_while_loading(self, command: Command, argv: Argv) -> None:
-        """Raise LOADING unless the users that this node began with are good enough for a call."""
+        """Raise LOADING unless the ACL known at startup suffices to authorize this command."""
         may_have_changed = self.node.cluster is not None or self.node.users.are_in_doubt
         if may_have_changed and not (command.flags & NO_AUTH or is_harmless(command, argv)):
             raise CommandError(LOADING_TEXT)
 
     def _run_monitored(self, command: Command, argv: Argv) -> None:
-        """Run one command, and show it to those who monitor; queued ones are shown with EXEC."""
+        """Run one command and report it to MONITOR clients. EXEC reports the queued commands."""
         monitors, queued = self.node.monitors, self.transaction
-        self._comes_again = False
+        self._is_deferred = False
         self._run(command, argv)
-        if self._comes_again or (queued is not None and self.transaction is not None):
+        if self._is_deferred or (queued is not None and self.transaction is not None):
             return
         if queued is not None and command.name == b"EXEC":
             for _, queued_argv, _ in queued.commands:
@@ -247,7 +248,7 @@ class Dispatcher(Session):
             return
         if flags & SCRIPT and self.transaction is None:
             command, argv = node.scripts.with_text(command, argv)
-        command = self._limited(command)
+        command = self._with_permissions(command)
         if self._special or flags & (CONNECTION | BLOCKING):
             self._dispatch_special(command, argv)
         elif is_logged(command, argv):
@@ -255,14 +256,17 @@ class Dispatcher(Session):
         else:
             node.router.submit_read(self, command, [argv])
 
-    def _limited(self, command: Command) -> Command:
-        """Return the command; a script gets no more rights than the client has."""
+    def _with_permissions(self, command: Command) -> Command:
+        """Return the command, wrapped so that a script runs with the client's permissions."""
         if not (self.limited_user and command.flags & SCRIPT):
             return command
         return command.with_handler(AsUser(self.limited_user, command.handler))
 
     def _dispatch_special(self, command: Command, argv: Argv) -> None:
-        """Transactions and commands of the connection itself; these take effect here and now."""
+        """Dispatch outside the fast path: transactions, blocking and connection commands.
+
+        Connection commands take effect immediately. Only their replies wait for earlier commands.
+        """
         router = self.node.router
         name = command.name
         if name == b"EXEC":
@@ -281,7 +285,7 @@ class Dispatcher(Session):
             router.submit_watch(self, self._watches, argv)
         elif may_wait(command, argv):
             router.submit_write(self, command, [argv], encode_command(argv))
-            if not self.is_waiting:  # else it has no leader yet, and comes by here again
+            if not self.is_waiting:  # else it is held for a leader, and is dispatched again
                 self.park_when_answered(self.unblocked)
         elif not command.flags & CONNECTION:
             command = self.node.tracking.remembering(self, command)
@@ -289,8 +293,8 @@ class Dispatcher(Session):
                 router.submit_write(self, command, [argv], encode_command(argv))
             else:
                 router.submit_read(self, command, [argv])
-        elif name in LOOKS_AT_KEYS and self.node.is_ahead():
-            self._come_again(command, argv)
+        elif name in READS_KEYSPACES and self.node.is_ahead():
+            self._defer(command, argv)
             self.node.call_later(AHEAD_SECONDS, self.go_on)
         else:
             began = perf_counter()
@@ -304,29 +308,30 @@ class Dispatcher(Session):
             self.tracking.caching = False
 
     def _wait_until_answered(self, command: Command, argv: Argv) -> None:
-        """Run a command once all before it has been answered.
+        """Defer a command until all earlier commands of the client have been answered.
 
-        A message must not reach anybody before its sender's earlier writes have been committed.
+        For example, a published message must not reach a subscriber before the publisher's earlier
+        writes are committed.
         """
-        self._come_again(command, argv)
+        self._defer(command, argv)
         self.call_when_answered(lambda: None)
 
-    def _come_again(self, command: Command, argv: Argv) -> None:
-        """Dispatch a command anew once `go_on` is called, as if it had not come yet."""
+    def _defer(self, command: Command, argv: Argv) -> None:
+        """Put a command back, so that `resume` dispatches it as if it had just arrived."""
         self.node.usage.call(command.display_name, -1)
         self.wait_with([argv])
-        self._comes_again = True
+        self._is_deferred = True
 
-    # --- calls that wait for a key -----------------------------------------------------------
+    # --- blocking commands -------------------------------------------------------------------
 
     def park(self, wait: Wait) -> None:
-        """The last command waits for a key; its time begins now."""
+        """Block the client on its last command, and start the command's timeout."""
         if self.has_closed or self.closing:
             wait.end(b"GONE")
             self.node.call_soon(self.close_now)
             return
         if self.blocked is wait:
-            return  # it is parked once more, and its time runs on
+            return  # the same call blocks again, and its timer continues
         self.blocked = wait
         if wait.timeout_ms:
             self._blocked_timer = self.node.call_later(
@@ -335,7 +340,7 @@ class Dispatcher(Session):
 
     def unblocked(self) -> None:
         self.blocked = None
-        self.users_are = UNKNOWN  # they may have changed while it waited
+        self.users_are = UNKNOWN  # the ACL may have changed while the client was blocked
         if self._blocked_timer is not None:
             self._blocked_timer.cancel()
             self._blocked_timer = None
@@ -345,20 +350,20 @@ class Dispatcher(Session):
 
     def _queue(self, command: Command, argv: Argv) -> None:
         transaction = self.transaction
-        text = b""
+        message = b""
         if command.name == b"MULTI":
-            text = b"ERR MULTI calls can not be nested"
+            message = b"ERR MULTI calls can not be nested"
         elif command.name == b"WATCH":
-            text = b"ERR WATCH inside MULTI is not allowed"
+            message = b"ERR WATCH inside MULTI is not allowed"
         elif (
             command.flags & NO_MULTI
             or command.name in NOT_QUEUED
             or (command.name == b"CONFIG|REWRITE" and self.node.config.rewrites_users)
         ):
-            text = b"ERR Command not allowed inside a transaction"
+            message = b"ERR Command not allowed inside a transaction"
             self._transaction_broken = True
-        if transaction is None or text:
-            self.node.router.answer(self, CommandError(text))
+        if transaction is None or message:
+            self.node.router.answer(self, CommandError(message))
             return
         router = self.node.router
         if isinstance(router, ClusterRouter) and is_routed(command):
@@ -369,7 +374,7 @@ class Dispatcher(Session):
                 self._transaction_broken = True
                 router.answer(self, error)
                 return
-        if self.node.memory.refuses:  # a queue could grow without end
+        if self.node.memory.refuses:  # the queue could otherwise grow without bound
             self._transaction_broken = True
             router.answer(self, CommandError(OUT_OF_MEMORY))
             return
@@ -391,14 +396,14 @@ class Dispatcher(Session):
         self.node.router.answer(self, "QUEUED")
 
     def begin_transaction(self) -> None:
-        """MULTI."""
+        """Start queueing commands, for MULTI."""
         self._special = True
         self.transaction = Transaction(self)
         self._raws = []
         self._transaction_broken = self._transaction_runs_alone = False
 
     def end_transaction(self) -> None:
-        """DISCARD, or after EXEC: nothing is queued or watched any more."""
+        """Drop the queued commands and the watched keys, for DISCARD or after EXEC."""
         if self.transaction is not None:
             self.transaction.uncount(self.node.usage)
         self.transaction = None
@@ -408,7 +413,7 @@ class Dispatcher(Session):
         self.unwatch()
 
     def unwatch(self) -> None:
-        """Forget watched keys; a WATCH still under way fills a list that nobody looks at."""
+        """Drop the watched keys. A WATCH in flight fills the old list, which nothing reads."""
         self._watches = []
 
     def _exec(self, argv: Argv) -> None:
@@ -419,8 +424,8 @@ class Dispatcher(Session):
             return
         if self._transaction_broken:
             self.end_transaction()
-            text = b"EXECABORT Transaction discarded because of previous errors."
-            router.answer(self, CommandError(text))
+            message = b"EXECABORT Transaction discarded because of previous errors."
+            router.answer(self, CommandError(message))
             return
         transaction.watches = self._watches
         if self.rights is not None:
@@ -439,27 +444,27 @@ class Dispatcher(Session):
             if is_awaited:
                 self.call_when_answered(lambda: None)
             return
-        # The database selected next is known once the transaction has run, or WATCH has stopped it.
+        # The selected database is known only once the transaction has run, or WATCH has aborted it.
         run = transaction
         router.submit_transaction(self, transaction, raws, argv, changes_db=True)
         self.call_when_answered(lambda: self._select_after(run))
 
     def _refuse_queued(self, transaction: Transaction) -> None:
-        """Have those commands answered with an error that the client's user may not call any more."""
+        """Replace the queued commands that the user is no longer permitted to run with errors."""
         raws, self._raws = iter(self._raws), []
         for position, (_, argv, local) in enumerate(transaction.commands):
             raw = b"" if local else next(raws)
             error = self.node.users.refusal_in_exec(self, argv)
             if error is not None:
-                transaction.commands[position] = _answering(error), argv, True
+                transaction.commands[position] = _failing_handler(error), argv, True
             elif not local:
                 self._raws.append(raw)
 
     def _find_scripts(self, transaction: Transaction) -> bool:
-        """Turn queued EVALSHAs into EVALs: the known scripts may have changed since MULTI.
+        """Resolve queued EVALSHAs to EVALs. The script cache may have changed since MULTI.
 
-        Return whether the transaction itself changes which are known: the client's next EVALSHA
-        must not look before that.
+        Return whether the transaction itself changes the script cache. If so, the client's next
+        EVALSHA must wait for the transaction.
         """
         node = self.node
         scripts = QueuedScripts(node.scripts)
@@ -470,10 +475,10 @@ class Dispatcher(Session):
                 continue
             command = lookup(argv[0])
             if command is not None and command.flags & SCRIPT:
-                has_text = not (is_by_name(command) or is_function(command))
+                has_source = not (is_by_name(command) or is_function(command))
                 command, found = scripts.with_text(command, argv)
-                handler = self._limited(node.tracking.remembering(self, command)).handler
-                if has_text:
+                handler = self._with_permissions(node.tracking.remembering(self, command)).handler
+                if has_source:
                     handler = scripts.keeping(argv[1], handler)
                 transaction.commands[position] = handler, found, False
                 self._raws[logged] = encode_command(found)
@@ -484,7 +489,7 @@ class Dispatcher(Session):
         if transaction.last_db >= 0:
             self.db = transaction.last_db
 
-    # --- its state ---------------------------------------------------------------------------
+    # --- session state -----------------------------------------------------------------------
 
     def _may_write(self, command: Command, argv: Argv) -> bool:
         if command.flags & SCRIPT:
@@ -492,14 +497,14 @@ class Dispatcher(Session):
         return self.writes_next(command)
 
     def writes_next(self, command: Command) -> bool:
-        """Return whether running `command` now may change the keyspace (EXEC: what it runs)."""
+        """Return whether `command` may change the keyspace. For EXEC, the queue decides."""
         transaction = self.transaction
         if command.name == b"EXEC":
             return transaction is not None and transaction.writes
         return command.flags & (WRITE | MAY_REPLICATE) != 0
 
     def select(self, argv: Argv) -> None:
-        """Make later commands run in database argv[1].
+        """Select database argv[1] for later commands.
 
         Raises:
             CommandError: there is no such database.
@@ -507,30 +512,30 @@ class Dispatcher(Session):
         self.db = database_number(argv, self.node.config["databases"])
 
     def track(self, state: ClientTracking | None) -> None:
-        """CLIENT TRACKING with these choices, or off."""
+        """Set the client's CLIENT TRACKING options. None turns tracking off."""
         self.tracking = state
         self._update_special()
 
     def listen(self, subscriptions: Subscriptions | None) -> None:
-        """Become a subscriber, or stop being one (None)."""
+        """Enter subscriber mode, or leave it if `subscriptions` is None."""
         self.subscriptions = subscriptions
         self._update_special()
 
-    def become(self, author: Author, user: User) -> None:
-        """Be this user from now on, with these rights."""
-        self.user_name = name = author.name
-        self._next_author = author
-        if name != self.author.name or author.version < self.author.version:
-            self.author = author
+    def become(self, principal: Author, user: User) -> None:
+        """Run later commands as this user, with its permissions."""
+        self.user_name = name = principal.name
+        self._next_principal = principal
+        if name != self.author.name or principal.version < self.author.version:
+            self.author = principal
         may_do_all = user.may_do_all
-        # Others than `default` may be deleted at any time.
+        # Any user but `default` can be deleted at any time, so its commands are always checked.
         self.rights = None if may_do_all and name == DEFAULT else user
         self.limited_user = b"" if may_do_all else name
         self._update_special()
 
     @property
     def hears_messages_only(self) -> bool:
-        """Whether it has subscribed with RESP2, and so may not send ordinary commands."""
+        """Whether the client has subscribed over RESP2, and so may not send ordinary commands."""
         return self.resp == 2 and self.subscriptions is not None
 
     def _update_special(self) -> None:
@@ -539,11 +544,11 @@ class Dispatcher(Session):
 
 
 def _runs_alone(command: Command) -> bool:
-    """Return whether a command may run only while no other of its client is under way."""
+    """Return whether a command may run only while its client has no other command in flight."""
     return command.name in CHANGES_REPLIES or command.flags & PUBSUB != 0
 
 
-def _answering(error: CommandError) -> Handler:
+def _failing_handler(error: CommandError) -> Handler:
     def refuse(_: Session, argv: Argv) -> Reply:
         raise error
 

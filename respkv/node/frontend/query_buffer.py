@@ -1,20 +1,20 @@
-"""The bytes that a client sends while its earlier requests wait; they are not parsed yet."""
+"""The query buffer: unparsed bytes that a client sends while its earlier requests wait."""
 
 from collections import deque
 from typing import Final
 
-CHUNK_BYTES: Final = 64 << 10  # run in one turn: 10 ms for the shortest commands
+CHUNK_BYTES: Final = 64 << 10  # input that runs in one turn: 10 ms for the shortest commands
 
 
 class Backlog:
-    """Bytes in order; `size` of them."""
+    """A FIFO of unparsed input, in chunks of at most `CHUNK_BYTES`. `size` is the total."""
 
     def __init__(self) -> None:
         self.size = 0
         self._chunks: deque[bytearray] = deque()
 
     def add(self, data: bytes) -> None:
-        """Append what has come."""
+        """Append received bytes."""
         chunks = self._chunks
         for at in range(0, len(data), CHUNK_BYTES):
             part = data[at : at + CHUNK_BYTES]
@@ -24,7 +24,7 @@ class Backlog:
         self.size += len(data)
 
     def take(self) -> bytes:
-        """Remove and return the bytes to read in this turn; empty when nothing is left."""
+        """Remove and return the next chunk, or b"" if the buffer is empty."""
         if not self._chunks:
             return b""
         data = bytes(self._chunks.popleft())

@@ -1,10 +1,10 @@
-"""Closes clients that read too slowly, have left, or have been idle for too long."""
+"""Client timeouts: closes idle clients, slow readers and abandoned connections."""
 
 from respkv.node.node import Node
 
 
 def close_due(node: Node) -> None:
-    """Look at all clients; called once a second."""
+    """Check the timeouts and soft output limits of all clients. Called once a second."""
     idle_seconds = node.config["timeout"]
     checks_output = node.output_limit.soft or node.subscriber_limit.soft
     for client in list(node.clients.values()):
@@ -14,5 +14,5 @@ def close_due(node: Node) -> None:
             continue
         if checks_output and client.output_limit.soft:
             client.check_output()
-        if client.has_left:  # while it was kept waiting
+        if client.has_left:  # disconnected while its requests were suspended
             client.abort()

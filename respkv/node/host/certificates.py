@@ -1,4 +1,4 @@
-"""The certificates in use: read when they are told to be, and watched until they expire."""
+"""The node's TLS certificates: loading, reloading on request, and expiry warnings."""
 
 import asyncio
 import logging
@@ -21,30 +21,30 @@ from respkv.network.tls.server import TlsDoor
 logger = logging.getLogger("respkv")
 
 DAY_SECONDS: Final = 86_400
-WARNED_DAYS: Final = 30  # before a certificate expires
+WARNED_DAYS: Final = 30  # warn this many days before a certificate expires
 
 
 class Certificates:
-    """`door` is for clients, `links` for other nodes; `ends` says when each option's expires."""
+    """The TLS state of a node: `tls_server` for clients, and `links` for peers."""
 
     def __init__(self, config: Config) -> None:
         self._config = config
         self.door = TlsDoor()
         self.links = PeerTls()
-        self.ends: dict[str, float] = {}  # Unix seconds
+        self.ends: dict[str, float] = {}  # expiry by directive, in Unix seconds
 
     def read(self) -> None:
-        """Read the files anew, if TLS is switched on; later connections use what is in them.
+        """Load the certificate files if TLS is enabled. Only new connections use them.
 
         Raises:
-            OSError: one cannot be used; the text says why, and what was in use stays so.
+            OSError: a file is unusable. The previous certificates stay in use.
         """
         config, links = self._config, self.links
         context = accepting = dialing = None
         ends: dict[str, float] = {}
         is_wanted = has_tls_links(config)
         if is_wanted and has_others(config) and not config["tls-port"]:
-            raise OSError("tls-cluster: other nodes ask at tls-port, and there is none: name one")
+            raise OSError("tls-cluster requires tls-port, where other nodes connect: set tls-port")
         if config["tls-port"] or is_wanted:
             context = server_context(config, config["tls-auth-clients"])
             if is_wanted or has_authorities(config):
@@ -53,38 +53,38 @@ class Certificates:
             for option in ("tls-cert-file", "tls-client-cert-file"):
                 if config[option]:
                     ends[option] = min(expiries_of(named(config, option)))
-            if config["tls-ca-cert-file"]:  # of several, those that have expired do no harm
+            if config["tls-ca-cert-file"]:  # expired certificates in a CA bundle are harmless
                 ends["tls-ca-cert-file"] = max(expiries_of(named(config, "tls-ca-cert-file")))
         self.door.context, self.ends = context, ends
         links.accepting, links.dialing, links.is_wanted = accepting, dialing, is_wanted
         self.warn()
 
     def read_again(self) -> None:
-        """Do the same at a signal: there is nobody to tell but the log."""
+        """Reload the certificates on SIGHUP, and log the outcome instead of raising."""
         try:
             self.read()
         except OSError as error:
-            logger.error("the certificates are those from before: %s", error)
+            logger.error("cannot reload the certificates; the previous ones stay in use: %s", error)
         else:
             if self.ends:
-                logger.info("the certificates have been read again")
+                logger.info("certificates reloaded")
 
     def warn(self) -> None:
-        """Log which certificates expire soon, or have expired."""
-        for option, end in self.ends.items():
-            days = (end - time.time()) / DAY_SECONDS
+        """Log a warning for each certificate that has expired or expires soon."""
+        for option, expiry in self.ends.items():
+            days = (expiry - time.time()) / DAY_SECONDS
             if days > WARNED_DAYS:
                 continue
-            date = datetime.fromtimestamp(end, UTC).strftime("%Y-%m-%d %H:%M UTC")
+            date = datetime.fromtimestamp(expiry, UTC).strftime("%Y-%m-%d %H:%M UTC")
             logger.warning(
-                "%s %s %s: put a new certificate there, and send this process SIGHUP",
+                "%s %s %s: replace the certificate, and send SIGHUP to this process",
                 named(self._config, option),
-                "expires on" if days > 0 else "is refused by clients, as it expired on",
+                "expires on" if days > 0 else "is rejected by clients, because it expired on",
                 date,
             )
 
     async def watch(self) -> None:
-        """Warn once a day."""
+        """Repeat the expiry warnings once a day."""
         while True:
             await asyncio.sleep(DAY_SECONDS)
             self.warn()

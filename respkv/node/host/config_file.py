@@ -1,4 +1,4 @@
-"""CONFIG REWRITE and ACL SAVE: an operator's file, replaced in one step."""
+"""Atomic replacement of an operator's file, for CONFIG REWRITE and ACL SAVE."""
 
 import os
 
@@ -9,10 +9,10 @@ from respkv.system import system
 
 
 def rewrite_config(config: Config, path: str, users: list[bytes] | None = None) -> None:
-    """Write the options in force into a file, and these users if there are any.
+    """Write the current configuration, and `users` if given, to the configuration file.
 
     Raises:
-        OSError: it cannot be read or written.
+        OSError: the file cannot be read or written.
     """
     try:
         write_whole(path, rewritten(config, file_text(path), users))
@@ -20,24 +20,24 @@ def rewrite_config(config: Config, path: str, users: list[bytes] | None = None) 
         raise OSError(str(error)) from None
 
 
-def write_whole(path: str, text: bytes) -> None:
-    """Write beside the file, sync, then rename over it: a crash leaves the old one or the new.
+def write_whole(path: str, content: bytes) -> None:
+    """Write a temporary file, sync it, and rename it. A crash leaves the old or the new content.
 
     Raises:
-        OSError: it cannot be written.
+        OSError: the file cannot be written.
     """
-    path = os.path.realpath(path)  # a symbolic link stays one
+    path = os.path.realpath(path)  # replace a symbolic link's target, not the link
     mode = os.stat(path).st_mode & 0o777 if os.path.exists(path) else 0o600
-    beside = f"{path}.{os.getpid()}.new"
+    temporary = f"{path}.{os.getpid()}.new"
     try:
-        with open(beside, "wb") as file:
-            os.chmod(beside, mode)
-            file.write(text)
+        with open(temporary, "wb") as file:
+            os.chmod(temporary, mode)
+            file.write(content)
             file.flush()
             os.fsync(file.fileno())
-        os.replace(beside, path)
+        os.replace(temporary, path)
     except OSError:
-        if os.path.exists(beside):
-            os.remove(beside)
+        if os.path.exists(temporary):
+            os.remove(temporary)
         raise
     system.sync_directory(os.path.dirname(path))

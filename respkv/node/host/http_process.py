@@ -1,4 +1,4 @@
-"""The process that serves HTTP beside this server: started, restarted and ended with it."""
+"""Supervises the HTTP child process: starts it, restarts it, and stops it with the server."""
 
 import asyncio
 import contextlib
@@ -17,14 +17,14 @@ from respkv.system import system
 
 logger = logging.getLogger("respkv")
 
-RESTART_SECONDS: Final = 1.0  # and longer each time, while it ends at once
+RESTART_SECONDS: Final = 1.0  # initial backoff, doubled after each early exit
 RESTART_SECONDS_MAX: Final = 60.0
-LONG_ENOUGH_SECONDS: Final = 10.0  # a process that ran for so long has run well
-END_SECONDS: Final = 5.0
+STABLE_SECONDS: Final = 10.0  # uptime after which the backoff is reset
+TERMINATE_SECONDS: Final = 5.0
 
 
 class HttpProcess:
-    """`respkv http` with this server's options."""
+    """Runs `respkv http` with arguments derived from this server's configuration."""
 
     def __init__(self, config: Config) -> None:
         self._config = config
@@ -38,12 +38,12 @@ class HttpProcess:
             self._changed.set()
 
     def read_certificates(self) -> None:
-        """Have the process read its files again, if it has some."""
+        """Send SIGHUP to the process, so that it reloads its certificates, if it uses any."""
         if self._process is not None and {"--tls", "--https-cert"} & set(self._started_with[0]):
             self._process.send_signal(system.hang_up)
 
     async def run(self) -> None:
-        """Keep one running while `http-port` names a port; cancelled, it ends the process."""
+        """Supervise the process while `http-port` is set. Cancelling this task stops it."""
         pause = RESTART_SECONDS
         while True:
             self._changed.clear()
@@ -52,12 +52,12 @@ class HttpProcess:
                 await self._changed.wait()
                 continue
             began = time.monotonic()
-            what = await self._run_once()
+            outcome = await self._run_once()
             if self._changed.is_set():
                 continue
-            if time.monotonic() - began > LONG_ENOUGH_SECONDS:
+            if time.monotonic() - began > STABLE_SECONDS:
                 pause = RESTART_SECONDS
-            logger.warning("the HTTP process %s; it is started again in %.0f s", what, pause)
+            logger.warning("the HTTP process %s; it is started again in %.0f s", outcome, pause)
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._changed.wait(), pause)
             pause = min(2 * pause, RESTART_SECONDS_MAX)
@@ -67,38 +67,40 @@ class HttpProcess:
         return subprocess.Popen(
             [*run_module("respkv"), "http", *arguments],
             stdin=subprocess.PIPE,
-            env={  # every user can read arguments
+            env={  # not as arguments, which every local user can read
                 **os.environ,
                 "RESPKV_REQUIREPASS": password,
-                "RESPKV_TLS_KEY_FILE_PASS": self._config[f"{self._shown()}-key-file-pass"],
+                "RESPKV_TLS_KEY_FILE_PASS": self._config[
+                    f"{self._client_cert_prefix()}-key-file-pass"
+                ],
                 "RESPKV_HTTPS_KEY_PASS": self._config["tls-key-file-pass"],
             },
         )
 
     async def _run_once(self) -> str:
-        """Run a process until it ends or the options change; return what has become of it."""
+        """Run the process until it exits or its options change. Return the outcome for the log."""
         try:
             process = self._process = self._start()
-        except (OSError, ValueError) as error:  # the second: a zero byte in a password
+        except (OSError, ValueError) as error:  # ValueError: a NUL byte in a password
             return f"cannot be started: {error}"
         ended = asyncio.create_task(asyncio.to_thread(process.wait))
-        told = asyncio.create_task(self._changed.wait())
+        changed = asyncio.create_task(self._changed.wait())
         try:
-            await asyncio.wait((ended, told), return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait((ended, changed), return_when=asyncio.FIRST_COMPLETED)
         finally:
             self._process = None
-            told.cancel()
+            changed.cancel()
             if not ended.done():
                 process.terminate()
                 with contextlib.suppress(TimeoutError):
-                    await asyncio.wait_for(asyncio.shield(ended), END_SECONDS)
+                    await asyncio.wait_for(asyncio.shield(ended), TERMINATE_SECONDS)
             if not ended.done():
                 process.kill()
                 await ended
-        return "has ended"
+        return "has exited"
 
     def _wanted(self) -> tuple[list[str], str]:
-        """Return the process's arguments, or none if it should not run, and the password."""
+        """Return the process's arguments (empty if it should not run) and the password."""
         config = self._config
         port, password = config["http-port"], config["requirepass"]
         by_tls = not config["port"] or has_tls_links(config)
@@ -111,24 +113,24 @@ class HttpProcess:
         return [
             *("--bind", host, "--port", f"{port}", "--node", f"{node}:{node_port}"),
             *("--protected-mode", "yes" if config["protected-mode"] else "no"),
-            *(self._files_of_tls() if by_tls else []),
-            *(self._files_of_https() if config["http-tls"] else []),
+            *(self._tls_arguments() if by_tls else []),
+            *(self._https_arguments() if config["http-tls"] else []),
             "--ends-with-input",
         ], password
 
-    def _shown(self) -> str:
-        """Return how the options begin whose certificate is shown to nodes."""
+    def _client_cert_prefix(self) -> str:
+        """Return the prefix of the directives for the certificate that is presented to nodes."""
         return "tls-client" if has_client_files(self._config) else "tls"
 
-    def _files_of_tls(self) -> list[str]:
+    def _tls_arguments(self) -> list[str]:
         config = self._config
-        # Without an authority, the node's own certificate is the one to believe.
+        # Without a CA certificate, trust the node's own certificate.
         ca_file = config["tls-ca-cert-file"] or config["tls-cert-file"]
         files = {"--cacert": ca_file, "--cacertdir": config["tls-ca-cert-dir"]}
-        own = self._shown()
+        own = self._client_cert_prefix()
         files.update({"--cert": config[f"{own}-cert-file"], "--key": config[f"{own}-key-file"]})
         return ["--tls", *[word for pair in files.items() if pair[1] for word in pair]]
 
-    def _files_of_https(self) -> list[str]:
+    def _https_arguments(self) -> list[str]:
         config = self._config
         return ["--https-cert", config["tls-cert-file"], "--https-key", config["tls-key-file"]]

@@ -1,4 +1,4 @@
-"""How far a starting node has got: for INFO, for the log, and as a bar on a terminal."""
+"""Loading progress at startup: for INFO, for the log, and as a progress bar on a terminal."""
 
 import logging
 import os
@@ -15,7 +15,7 @@ _BAR_CELLS: Final = 40
 
 
 class LoadingProgress:
-    """Bytes of the directory dealt with: segments read and applied, the snapshot loaded."""
+    """Measures loading in bytes. Segments count twice: when read, and when applied."""
 
     def __init__(self, directory: str) -> None:
         self.started = time.time()
@@ -33,26 +33,26 @@ class LoadingProgress:
         self._on_terminal = sys.stderr.isatty()
 
     def percent(self) -> float:
-        """Return how much is done, 0 to 100."""
+        """Return the progress, from 0 to 100."""
         return min(100.0, 100 * self.loaded_bytes / self.total_bytes) if self.total_bytes else 100.0
 
     def eta_seconds(self) -> int:
-        """Return an estimate of the time left, as Redis makes it."""
+        """Return the estimated remaining time, extrapolated linearly as in Redis."""
         elapsed = time.time() - self.started
         percent = self.percent()
         return int(elapsed * (100 - percent) / percent) if percent else 1
 
     def read(self, size: int) -> None:
-        """Count bytes of files."""
+        """Count bytes that were read from files."""
         self._read_bytes += size
         self.loaded_bytes = self._read_bytes
 
     def applied(self, done: int, total: int) -> None:
-        """Count entries of the log's tail."""
+        """Record that `done` of the `total` recovered log entries are applied."""
         self.loaded_bytes = self._read_bytes + self.log_bytes * done // max(1, total)
 
     def show(self) -> None:
-        """Redraw the bar, or log another ten percent; an empty directory is not worth a line."""
+        """Redraw the bar, or log every ten percent. Print nothing for an empty directory."""
         if not self.total_bytes:
             return
         percent = int(self.percent())
@@ -70,7 +70,7 @@ class LoadingProgress:
         self._shown = percent
 
     def done(self) -> None:
-        """Leave the terminal's line to what comes next."""
+        """Erase the progress bar."""
         if self._on_terminal and self._shown >= 0:
             sys.stderr.write("\r" + " " * (_BAR_CELLS + 20) + "\r")
             sys.stderr.flush()

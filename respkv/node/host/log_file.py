@@ -1,4 +1,4 @@
-"""The file that log lines go to."""
+"""The logging handler for `logfile`, which supports log rotation."""
 
 import contextlib
 import logging
@@ -7,16 +7,16 @@ from logging.handlers import WatchedFileHandler
 
 
 class LogFile(WatchedFileHandler):
-    """A file that may be moved or removed at any time: the next line creates it anew."""
+    """A log file that may be moved or removed at any time: the next line recreates it."""
 
     def emit(self, record: logging.LogRecord) -> None:
         """Write a line."""
         try:
             super().emit(record)
-        except OSError:  # the file cannot be created anew
+        except OSError:  # the file cannot be recreated
             self.handleError(record)
 
     def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802
-        """Write the line to standard error instead; the server goes on whatever happens to it."""
+        """Write the line to standard error instead. A logging failure never stops the server."""
         with contextlib.suppress(OSError):
             print(self.format(record), file=sys.stderr, flush=True)

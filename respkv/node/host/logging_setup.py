@@ -1,4 +1,4 @@
-"""The server's log: lines for people, or one JSON object a line (`--json`) for programs."""
+"""Logging setup: plain text, or one JSON object per line (`--json`)."""
 
 import json
 import logging
@@ -16,10 +16,10 @@ _LEVELS: Final = {
 
 
 class JsonLines(logging.Formatter):
-    """time, level and message, and the line's own fields (`extra={"fields": {...}}`)."""
+    """Formats a record as JSON: time, level, message, and any `extra={"fields": {...}}`."""
 
     def format(self, record: logging.LogRecord) -> str:
-        """Return one line."""
+        """Return the record as one line of JSON."""
         seconds = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(record.created))
         line: dict[str, object] = {
             "time": f"{seconds}.{int(record.msecs):03}Z",
@@ -33,13 +33,13 @@ class JsonLines(logging.Formatter):
 
 
 def _log_file(path: str) -> logging.Handler:
-    from respkv.node.host.log_file import LogFile  # what it needs takes a while to import
+    from respkv.node.host.log_file import LogFile  # logging.handlers is slow to import
 
     return LogFile(path)
 
 
 def start_logging(config: Config) -> None:
-    """Send log lines where the options say, `logfile` or standard error.
+    """Send log output to `logfile`, or to standard error if none is set.
 
     Raises:
         OSError: the file cannot be written.
@@ -53,5 +53,5 @@ def start_logging(config: Config) -> None:
 
 
 def follow_level(config: Config) -> None:
-    """Log as much as `loglevel` asks for."""
+    """Apply the `loglevel` directive."""
     logging.getLogger().setLevel(_LEVELS[config["loglevel"]])

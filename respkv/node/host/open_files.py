@@ -1,4 +1,4 @@
-"""The limit of open files: raised for as many clients as maxclients says, or maxclients is lowered."""
+"""The open file limit: raises it to fit maxclients, or lowers maxclients to fit it."""
 
 import logging
 from typing import Final
@@ -10,13 +10,13 @@ from respkv.system import system
 
 logger = logging.getLogger("respkv")
 
-OWN_FILES: Final = 48  # log, snapshot and event loop take 27; the rest is for refused clients
-FILES_PER_PEER: Final = 4  # one each way, and those that replace them
+OWN_FILES: Final = 48  # the WAL, snapshots and event loop use 27; the rest is for refused clients
+FILES_PER_PEER: Final = 4  # one connection each way, and their replacements
 PEERS_MIN: Final = 8  # a cluster may grow
 
 
 def own_files(config: Config) -> int:
-    """Return how many files are kept from clients."""
+    """Return how many file descriptors are reserved for the server's own use."""
     if not has_others(config):
         return OWN_FILES
     peers = max(len(config["cluster-peers"]), PEERS_MIN)
@@ -24,7 +24,7 @@ def own_files(config: Config) -> int:
 
 
 def clients_possible(config: Config) -> int:
-    """Raise the limit of open files as far as maxclients needs; return how many clients fit."""
+    """Raise the open file limit as far as maxclients needs. Return how many clients fit."""
     own = own_files(config)
     needed = own + int(config["maxclients"])
     system.allow_files(needed)
@@ -32,22 +32,22 @@ def clients_possible(config: Config) -> int:
 
 
 def fit_clients(config: Config) -> None:
-    """Lower maxclients to what there is room for, and log that.
+    """Lower maxclients to fit the open file limit, and log the change.
 
     Raises:
-        OSError: there is no room for a single client.
+        OSError: the limit does not allow a single client.
     """
     wanted, possible, own = config["maxclients"], clients_possible(config), own_files(config)
     if possible < 1:
         raise OSError(
             f"this process may open {possible + own} files and needs {own + 1}: raise its limit "
-            "(ulimit -n, or LimitNOFILE of systemd)"
+            "(ulimit -n, or LimitNOFILE in systemd)"
         )
     if possible < wanted:
         config.set("maxclients", str(possible), "open files")
         logger.warning(
-            "maxclients is lowered from %d to %d, as this process may open %d files only: for more "
-            "raise that limit (ulimit -n, or LimitNOFILE of systemd)",
+            "maxclients is lowered from %d to %d, because this process may open only %d files: to "
+            "allow more, raise that limit (ulimit -n, or LimitNOFILE in systemd)",
             wanted,
             possible,
             possible + own,

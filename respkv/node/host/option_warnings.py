@@ -1,4 +1,4 @@
-"""Warnings about options that weaken durability or security, for the start and for later changes."""
+"""Warnings about options that weaken durability or security, at startup and on later changes."""
 
 import logging
 from typing import Final
@@ -12,14 +12,14 @@ _LOST_AT_POWER_LOSS: Final = {
     "no": "all acknowledged writes that the operating system has not written yet",
 }
 NO_SECRET: Final = (
-    "cluster-secret is empty: whoever reaches this node's ports can pose as one of the cluster, "
-    "and read and change all data without a password; give all nodes the same with "
+    "cluster-secret is empty: anyone who can reach this node's ports can impersonate a node, and "
+    "read and change all data without a password; set the same secret on all nodes with "
     "--cluster-secret or RESPKV_CLUSTER_SECRET"
 )
 
 
 def warn_of_appendfsync(config: Config) -> None:
-    """Log what `appendfsync` gives up, unless it is `always`."""
+    """Warn which writes a power loss can lose, unless `appendfsync` is `always`."""
     policy = config["appendfsync"]
     if policy != "always":
         logger.warning(
@@ -31,7 +31,7 @@ def warn_of_appendfsync(config: Config) -> None:
 
 
 def warn_of_empty_secret(config: Config, asks_password: bool) -> None:
-    """Log that the peer port is unprotected, unless the client port is as open to the same people."""
+    """Warn that peers are not authenticated, except on loopback without a client password."""
     if not config["cluster-secret"] and (asks_password or not is_loopback(config)):
         logger.warning(NO_SECRET)
 

@@ -1,4 +1,4 @@
-"""Tells a service manager when the server is ready, and writes the file with the process id."""
+"""Service manager integration: systemd readiness notification, and the pidfile."""
 
 import asyncio
 import contextlib
@@ -11,25 +11,30 @@ from respkv.config import Config
 
 logger = logging.getLogger("respkv")
 
-_PATIENCE_SECONDS: Final = 30  # that systemd is asked for, again and again while loading
-_TOLD_EACH_SECONDS: Final = 10
+_EXTEND_BY_SECONDS: Final = 30  # the startup timeout that is requested repeatedly while loading
+_EXTEND_INTERVAL_SECONDS: Final = 10
 
 
 class Supervision:
-    """systemd's side of `supervised`: https://www.freedesktop.org/software/systemd/man/sd_notify."""
+    """Implements `supervised` and `pidfile`.
+
+    The protocol is at https://www.freedesktop.org/software/systemd/man/sd_notify.
+    """
 
     def __init__(self, config: Config) -> None:
-        self._pid_path = ""  # once it is written
+        self._pid_path = ""  # set once the pidfile is written
         self._wanted_path = config["pidfile"]
         self._is_ready = False
         self._address = ""
         if config["supervised"] in ("systemd", "auto"):
             self._address = os.environ.get("NOTIFY_SOCKET", "")
         if not self._address and config["supervised"] not in ("no", "auto"):
-            logger.warning("supervised %s: there is no systemd to tell", config["supervised"])
+            logger.warning(
+                "supervised %s: no systemd notification socket was found", config["supervised"]
+            )
 
     def begin(self) -> None:
-        """Write the file: this server has the port and the directory, and no other."""
+        """Write the pidfile. Call this only once the server holds its ports and its directory."""
         if self._wanted_path:
             path = os.path.abspath(self._wanted_path)
             try:
@@ -40,31 +45,31 @@ class Supervision:
                 logger.warning("pidfile %s: %s", path, error.strerror)
 
     async def ask_for_patience(self) -> None:
-        """Keep systemd from giving up while the server loads, however long that takes."""
+        """Extend systemd's startup timeout repeatedly, for as long as loading takes."""
         while self._address and not self._is_ready:
-            self._tell(f"EXTEND_TIMEOUT_USEC={_PATIENCE_SECONDS * 1_000_000}")
-            await asyncio.sleep(_TOLD_EACH_SECONDS)
+            self._notify(f"EXTEND_TIMEOUT_USEC={_EXTEND_BY_SECONDS * 1_000_000}")
+            await asyncio.sleep(_EXTEND_INTERVAL_SECONDS)
 
     def ready(self) -> None:
-        """Tell systemd that the server is ready, so that units that wait for it can start."""
+        """Notify systemd that the server is ready, so that dependent units can start."""
         if not self._is_ready:
             self._is_ready = True
-            self._tell("READY=1")
+            self._notify("READY=1")
 
     def end(self) -> None:
-        """Remove the file."""
+        """Remove the pidfile."""
         if self._pid_path:
             with contextlib.suppress(OSError):
                 os.remove(self._pid_path)
 
-    def _tell(self, state: str) -> None:
+    def _notify(self, state: str) -> None:
         address = self._address
         if not address:
             return
-        if address.startswith("@"):  # how an abstract socket is written
+        if address.startswith("@"):  # systemd's notation for an abstract socket
             address = "\0" + address[1:]
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
             try:
                 manager.sendto(state.encode(), address)
             except OSError as error:
-                logger.warning("systemd cannot be told %s: %s", state, error)
+                logger.warning("cannot send %s to systemd: %s", state, error)

@@ -1,7 +1,7 @@
-"""Ends the process when one turn of its loop takes a minute of CPU.
+"""The watchdog: kills the process when one turn of the event loop uses a minute of CPU time.
 
 The next process then knows which entry was being applied. Time does not count while the process is
-stopped, or waits for a disk. The operating system sends the signal, so it also ends a call into C
+stopped or waits for a disk. The operating system sends the signal, so it also interrupts a C call
 that never returns. The stack is written to standard error.
 """
 
@@ -15,6 +15,6 @@ _PAUSE_SECONDS: Final = 1.0
 
 
 def watch(loop: asyncio.AbstractEventLoop) -> None:
-    """Start the watchdog; it runs as long as the loop does."""
+    """Start the watchdog, and rearm it every second for as long as the loop runs."""
     system.end_after(TURN_SECONDS_MAX)
     loop.call_later(_PAUSE_SECONDS, watch, loop)

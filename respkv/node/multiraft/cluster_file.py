@@ -1,5 +1,6 @@
-"""The file `cluster` in the data directory: who this node is, the genesis it keeps for ever, and
-what it has learnt of the members since.
+"""The file `cluster` in the data directory: node identity, initial cluster and known membership.
+
+The JSON keys, such as "genesis", "register" and "left", are part of the on-disk format.
 """
 
 import json
@@ -16,36 +17,36 @@ from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.files import FileSystem, join, replace_file
 
 FILE: Final = "cluster"
-_FORMAT: Final = 2  # 1 knows of no replacements, starts and peers
+_FORMAT: Final = 2  # format 1 lacks replacements, starts and peers
 
 
 class Left:
-    """What a node promised in a partition whose copy it has deleted: it votes by it if it returns."""
+    """The Raft state of a deleted replica. If the replica is added again, its votes honour it."""
 
     def __init__(self, term: int, vote: int, last_term: int, last_index: int) -> None:
         self.term = term
         self.vote = vote
-        self.last_term = last_term  # of the log
+        self.last_term = last_term  # of the last log entry
         self.last_index = last_index
 
 
 class Membership:
-    """Changes are durable when a method returns. Making an instance counts a start of this node.
+    """The contents of the cluster file. Every change is durable when its method returns.
 
-    `peers` holds by node id what each has said of itself when it connected last. `register` is the
-    newest version of the cluster's register that this node has heard of, as text.
+    Creating an instance counts as a start of this node. `peers` holds each peer's last handshake,
+    by node id. `topology` is the newest topology that this node has received, encoded.
 
     Raises:
-        LogDamaged: the file is not what this version, or an older one, has written.
-        UnknownFormat: the cluster uses semantics that this version does not know.
+        LogDamaged: the file was not written by this release or an older one.
+        UnknownFormat: the cluster uses semantics that this release does not know.
     """
 
     def __init__(self, fs: FileSystem, directory: str) -> None:
         self.node_id = ""
         self.genesis: Genesis | None = None
-        self.is_confirmed = False  # all members keep this genesis
+        self.is_confirmed = False  # all members have persisted this initial cluster
         self.replacements: list[Replacement] = []
-        self.starts = 0  # if a copied directory is started, this count gives it away
+        self.starts = 0  # lets peers detect a node that starts from a copied directory
         self.run_id = f"{fs.random_salt():016x}"
         self.peers: dict[str, dict[str, Any]] = {}
         self.semantics = UNTOLD_SEMANTICS  # the semantics in use, see replica/DESIGN.md
@@ -57,7 +58,7 @@ class Membership:
         self._fs = fs
         self._directory = directory
         if FILE in fs.names(directory):
-            # A process that died while renaming it has left the new name in the page cache only.
+            # A process that crashed during the rename may have left it in the page cache only.
             fs.sync_directory(directory)
             self._read()
         else:
@@ -67,102 +68,106 @@ class Membership:
 
     @property
     def is_shared(self) -> bool:
-        """Whether other nodes hold copies of this one's data."""
+        """Whether other nodes hold replicas of this node's data."""
         return _has_others(self.genesis, self.register)
 
-    def accept(self, genesis: Genesis) -> bool:
-        """Keep a genesis, if it is the first; return whether it is the one that is kept."""
+    def accept(self, initial_cluster: Genesis) -> bool:
+        """Persist the first initial cluster offered. Return whether this one matches it."""
         if self.genesis is None:
-            self.semantics = genesis.semantics
-            self._write(genesis, False)
-            self.genesis = genesis
-        return self.genesis.encode() == genesis.encode()
+            self.semantics = initial_cluster.semantics
+            self._write(initial_cluster, False)
+            self.genesis = initial_cluster
+        return self.genesis.encode() == initial_cluster.encode()
 
     def confirm(self) -> None:
-        """All members keep the genesis: elections may begin."""
+        """Record that all members have persisted the initial cluster, so elections may begin."""
         if not self.is_confirmed:
             self._write(self.genesis, True)
             self.is_confirmed = True
 
     def keep_replacements(self, replacements: list[Replacement]) -> None:
-        """Keep which node has replaced which."""
-        self._keep("replacements", list(replacements))
+        """Persist which node has replaced which."""
+        self._persist("replacements", list(replacements))
 
-    def keep_register(self, register: str) -> None:
-        """Keep a newer version of the register."""
-        self._keep("register", register)
+    def keep_register(self, topology: str) -> None:
+        """Persist a newer version of the topology."""
+        self._persist("register", topology)
 
-    def keep_left(self, partition: int, left: Left) -> None:
-        """Keep what this node has promised in a partition whose copy it is about to delete."""
-        self._keep("left", {**self.left, partition: left})
+    def keep_left(self, partition: int, state: Left) -> None:
+        """Persist the Raft state of a replica that is about to be deleted."""
+        self._persist("left", {**self.left, partition: state})
 
-    def join(self, genesis: Genesis, replacements: list[Replacement], register: str = "") -> None:
-        """Become a member of a cluster that has formed before."""
+    def join(
+        self, initial_cluster: Genesis, replacements: list[Replacement], topology: str = ""
+    ) -> None:
+        """Persist this node's membership in a cluster that is already bootstrapped."""
         self.replacements = list(replacements)
-        self.register = register
-        self.semantics = genesis.semantics
-        self._write(genesis, True)
-        self.genesis = genesis
+        self.register = topology
+        self.semantics = initial_cluster.semantics
+        self._write(initial_cluster, True)
+        self.genesis = initial_cluster
         self.is_confirmed = True
 
     def refuse_foreign_log(self, has_data: bool) -> None:
-        """Refuse a log that is not a member's.
+        """Refuse to start on a WAL that belongs to no known cluster.
 
         Raises:
-            ForeignDirectory: there is a log, and nothing says to which cluster it belongs.
+            ForeignDirectory: the directory has a WAL, but no initial cluster.
         """
         if has_data and self.genesis is None:
             raise ForeignDirectory(
-                f"{self._directory} holds data, but not of a cluster's node (cluster-enabled yes): "
-                f"give this node a directory of its own with --dir. If only its file '{FILE}' is "
-                "lost, it has forgotten who it is: move the directory away, start again, and run "
-                "what the log then says"
+                f"{self._directory} contains data that does not belong to a cluster node: use "
+                f"another directory with --dir. If this was a cluster node and its file '{FILE}' "
+                "is lost, the node has lost its identity: move the directory away, restart, and "
+                "run the command that the log then shows"
             )
 
     def refuse_other_kind(self, in_cluster_mode: bool) -> None:
-        """Refuse options that make another kind of cluster than this directory's.
+        """Refuse to switch a directory between replicated mode and cluster mode.
 
         Raises:
-            ForeignDirectory: cluster-enabled is another one than when the nodes formed.
+            ForeignDirectory: cluster-enabled differs from its value at bootstrap.
         """
         if self.genesis is not None and in_cluster_mode != (self.genesis.databases == 0):
             raise ForeignDirectory(
-                f"{self._directory} is that of a node which formed with cluster-enabled "
-                f"{'no' if in_cluster_mode else 'yes'}: start it with the same"
+                f"{self._directory} belongs to a node that was bootstrapped with cluster-enabled "
+                f"{'no' if in_cluster_mode else 'yes'}: start it with that setting"
             )
 
-    def keep_peer(self, node_id: str, said: dict[str, Any]) -> None:
-        """Keep what a peer has said of itself."""
-        if self.peers.get(node_id) != said:
-            self.peers[node_id] = said
+    def keep_peer(self, node_id: str, handshake: dict[str, Any]) -> None:
+        """Persist a peer's handshake, if it has changed."""
+        if self.peers.get(node_id) != handshake:
+            self.peers[node_id] = handshake
             self._write(self.genesis, self.is_confirmed)
 
     def forget_starts_of_peers(self) -> None:
-        """Accept any count of starts from each peer, if this directory has guarded them before."""
+        """Reset the peers' recorded start counts, if this directory has a run history."""
         if self.runs:
-            self._keep("peers", {key: said | {"starts": 0} for key, said in self.peers.items()})
+            self._persist(
+                "peers", {key: handshake | {"starts": 0} for key, handshake in self.peers.items()}
+            )
 
     def begin_run(self, lsn: int) -> None:
         """Add this run to `runs`, with the LSN at which the recovered log ends."""
-        self._keep("runs", [*self.runs, Position(self.starts, self.run_id, lsn)][-RUNS_MAX:])
+        self._persist("runs", [*self.runs, Position(self.starts, self.run_id, lsn)][-RUNS_MAX:])
 
     def keep_options(self, configured: list[tuple[str, int]], has_requirepass: bool) -> None:
-        """Store what the next start is compared with (`member_options.py`)."""
+        """Persist the options that the next start is compared with (`member_options.py`)."""
         if configured != self.configured:
-            self._keep("configured", configured)
+            self._persist("configured", configured)
         self.keep_requirepass(has_requirepass)
 
     def keep_requirepass(self, is_set: bool) -> None:
-        """Store whether the node has `requirepass`."""
+        """Persist whether `requirepass` is set."""
         if is_set != self.has_requirepass:
-            self._keep("has_requirepass", is_set)
+            self._persist("has_requirepass", is_set)
 
     def keep_semantics(self, semantics: int) -> None:
-        """Keep the semantics in use, which have risen."""
-        self._keep("semantics", semantics)
+        """Persist a raised semantics version."""
+        self._persist("semantics", semantics)
 
-    def _keep(self, name: str, value: object) -> None:
-        """Change an attribute, unless the disk is full."""
+    def _persist(self, name: str, value: object) -> None:
+        """Set the attribute `name` and write the file. Restore the old value if writing fails."""
         before = getattr(self, name)
         setattr(self, name, value)
         try:
@@ -175,7 +180,7 @@ class Membership:
         fields = _fields(self._fs, self._directory)
         try:
             if fields["format"] not in (1, _FORMAT):
-                raise ValueError(f"format {fields['format']} is of a newer version")
+                raise ValueError(f"format {fields['format']} was written by a newer release")
             self.node_id = fields["node_id"]
             if fields["genesis"] is not None:
                 self.genesis = Genesis.decode(fields["genesis"].encode())
@@ -187,8 +192,7 @@ class Membership:
             self.semantics = fields.get("semantics", UNTOLD_SEMANTICS)
             self.register = fields.get("register", "")
             self.left = {
-                int(partition): Left(*promised)
-                for partition, promised in fields.get("left", {}).items()
+                int(partition): Left(*state) for partition, state in fields.get("left", {}).items()
             }
             self.runs = decode_positions(fields.get("runs", []))
             self.configured = [(host, port) for host, port in fields.get("configured", [])]
@@ -199,11 +203,11 @@ class Membership:
         except (ValueError, KeyError, TypeError) as error:
             raise LogDamaged(join(self._directory, FILE), 0, str(error)) from None
 
-    def _write(self, genesis: Genesis | None, is_confirmed: bool) -> None:
+    def _write(self, initial_cluster: Genesis | None, is_confirmed: bool) -> None:
         fields = {
             "format": _FORMAT,
             "node_id": self.node_id,
-            "genesis": None if genesis is None else genesis.encode().decode(),
+            "genesis": None if initial_cluster is None else initial_cluster.encode().decode(),
             "confirmed": is_confirmed,
             "replacements": encode_replacements(self.replacements),
             "starts": self.starts,
@@ -214,27 +218,27 @@ class Membership:
             "configured": self.configured,
             "requirepass": self.has_requirepass,
             "left": {
-                partition: [left.term, left.vote, left.last_term, left.last_index]
-                for partition, left in self.left.items()
+                partition: [state.term, state.vote, state.last_term, state.last_index]
+                for partition, state in self.left.items()
             },
         }
         replace_file(self._fs, self._directory, FILE, json.dumps(fields).encode())
 
 
 def is_one_of_several(config: Config, fs: FileSystem, directory: str) -> bool:
-    """Return whether a server is one of several nodes, by its options or by its directory.
+    """Return whether the server has peers, according to its options or its directory.
 
     Raises:
-        ForeignDirectory: it is to be alone, and the directory is of a node in cluster mode.
+        ForeignDirectory: the options say standalone, but the directory is a cluster node's.
     """
     if has_others(config) or FILE not in fs.names(directory):
         return has_others(config)
-    genesis = _fields(fs, directory).get("genesis")
-    if genesis is not None and Genesis.decode(genesis.encode()).databases:
+    initial_cluster = _fields(fs, directory).get("genesis")
+    if initial_cluster is not None and Genesis.decode(initial_cluster.encode()).databases:
         return True
     raise ForeignDirectory(
-        f"{directory} is that of a cluster's node: start it with the same --cluster-peers and "
-        "--cluster-enabled as before, or give this server a directory of its own with --dir"
+        f"{directory} belongs to a cluster node: start it with the same --cluster-peers and "
+        "--cluster-enabled as before, or use another directory with --dir"
     )
 
 
@@ -251,16 +255,16 @@ def _fields(fs: FileSystem, directory: str) -> dict[str, Any]:
 
 
 def is_member(fs: FileSystem, directory: str) -> bool:
-    """Return whether a directory is that of a node whose cluster has others as well."""
+    """Return whether a directory belongs to a cluster with more than one member."""
     if FILE not in fs.names(directory):
         return False
     fields = _fields(fs, directory)
-    genesis = fields.get("genesis")
-    kept = None if genesis is None else Genesis.decode(genesis.encode())
-    return _has_others(kept, fields.get("register", ""))
+    initial_cluster = fields.get("genesis")
+    initial = None if initial_cluster is None else Genesis.decode(initial_cluster.encode())
+    return _has_others(initial, fields.get("register", ""))
 
 
-def _has_others(genesis: Genesis | None, register: str) -> bool:
-    if register:
-        return len(Register.decode(register).members) > 1
-    return genesis is not None and len(genesis.members) > 1
+def _has_others(initial_cluster: Genesis | None, topology: str) -> bool:
+    if topology:
+        return len(Register.decode(topology).members) > 1
+    return initial_cluster is not None and len(initial_cluster.members) > 1

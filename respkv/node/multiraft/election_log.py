@@ -21,7 +21,7 @@ class ElectionLog:
         self._campaigns: dict[int, int] = {}  # by partition: the last term that was logged
 
     def leader_changed(self, partition: int, raft: Raft) -> None:
-        """Log what has happened to a local replica whose leader or term has changed."""
+        """Log the election or leader change of a local replica whose leader or term has changed."""
         name = "metadata group" if partition == METADATA else f"partition {partition}"
         own, term, leader = self._view.own_number, raft.term, raft.leader_id
         last = self._last_leaders.get(partition, _NEVER_SEEN)

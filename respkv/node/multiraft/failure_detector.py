@@ -8,15 +8,16 @@ lasts, so this node does not blame its peers for it.
 from collections.abc import Callable
 from typing import Final
 
-SILENT_TIMEOUTS: Final = 2  # election timeouts; by then every follower has given up a silent leader
+# In election timeouts; by then every follower has given up on a silent leader
+SILENT_TIMEOUTS: Final = 2
 PROBE_TICKS: Final = 3  # peers that share a partition send something each tick, and need no probe
 
 
 class FailureDetector:
-    """Peers are named by their numbers.
+    """Tracks the reachability of peers, by node number.
 
-    `on_state(peer, reachable)` is called for each report of a link, and when a peer with an open
-    link falls silent or is heard again. `probe(peer)` sends a message that the peer answers.
+    `on_state(peer, reachable)` is called whenever a link opens or closes, and when a peer with an
+    open link falls silent or sends again. `probe(peer)` sends a message that the peer answers.
     """
 
     def __init__(self, on_state: Callable[[int, bool], None], probe: Callable[[int], None]) -> None:
@@ -26,7 +27,7 @@ class FailureDetector:
         self._silent_ticks: dict[int, int] = {}  # of each peer whose link is open
 
     def link_changed(self, peer: int, is_open: bool) -> None:
-        """Handle a link's report. A link opens by a handshake, which shows that the peer runs."""
+        """Handle a link that opened or closed. The opening handshake proves that the peer runs."""
         self.forget(peer)
         if is_open:
             self._silent_ticks[peer] = 0
@@ -37,10 +38,10 @@ class FailureDetector:
         self.silent.discard(peer)
         self._silent_ticks.pop(peer, None)
 
-    def tick(self, heard: set[int], election_timeout_ticks: int) -> None:
-        """Count one heartbeat interval, in which the peers in `heard` have sent a message."""
+    def tick(self, senders: set[int], election_timeout_ticks: int) -> None:
+        """Count one heartbeat interval, in which the peers in `senders` have sent a message."""
         for peer, ticks in list(self._silent_ticks.items()):
-            ticks = self._silent_ticks[peer] = 0 if peer in heard else ticks + 1
+            ticks = self._silent_ticks[peer] = 0 if peer in senders else ticks + 1
             if ticks == 0:
                 if peer in self.silent:
                     self.silent.remove(peer)

@@ -1,4 +1,4 @@
-"""The partitions on this node: opened, led, handed over, and who leads those elsewhere."""
+"""Multi-Raft: a node's Raft groups, their peer messages, leader balancing and leader discovery."""
 
 import contextlib
 import logging
@@ -41,15 +41,16 @@ from respkv.wire.run import Argv
 
 logger = logging.getLogger("respkv")
 
-BALANCE_TICKS: Final = 5  # between two partitions that change their leader for balance alone
+BALANCE_TICKS: Final = 5  # interval between two leadership transfers for balancing
 ANNOUNCE_TICKS: Final = 10
 
 
 class Partitions:
-    """`view` knows the leaders of all partitions; `replicas` holds this node's copies.
+    """Owns this node's replicas, ticks them, and routes peer messages to them.
 
-    `groups` has these and the metadata group's replica, if this node has one. Where the nodes look
-    like one server there is one partition, and no `router`.
+    `view` has the leaders of all partitions. `replicas` holds the local data replicas, and `groups`
+    adds the metadata group's replica, if this node has one. Replicated mode has one partition and
+    no `router`.
     """
 
     network: PeerNetwork
@@ -63,7 +64,7 @@ class Partitions:
         directory: str,
         adopt: Callable[[Replica], None],
     ) -> None:
-        """`starts`: how often the node was started; `adopt` is called with each replica."""
+        """`starts` is this node's start count. `adopt` is called with each opened replica."""
         self.view = view
         self.replicas: dict[int, Replica] = {}
         self.groups: dict[int, Replica] = {}
@@ -71,7 +72,7 @@ class Partitions:
         self.keepers: dict[int, SnapshotKeeper] = {}
         self.pairs = PairHeartbeats(view.own_number, self._step_replica)
         self.detector = FailureDetector(self._set_reachable, self._probe)
-        self._heard: set[int] = set()  # the peers that have sent a message since the last tick
+        self._senders: set[int] = set()  # the peers that have sent a message since the last tick
         self._elections = ElectionLog(view)
         self.calls = LeaderCalls(view, self.replicas, self.send, node.runtime, starts)
         parts = view, self.replicas, self.calls, node.runtime.monotonic_ms
@@ -79,11 +80,11 @@ class Partitions:
         self._users = Spreading(lambda keyspace: keyspace.users, b"RESPKV.USERS", *parts)
         self.calls.change_libraries = self._libraries.submit_command
         self.calls.change_users = self._users.submit
-        self.calls.take_change = self._take_change
+        self.calls.take_change = self._handle_change_request
         self.router: ClusterRouter | None = None
         self.take_node_call: Callable[[LeaderCall], None] = lambda _: None
-        # During CLIENT PAUSE: the nodes whose clients wait, and what others have sent meanwhile, by
-        # sender, term, start and number, as it comes more than once.
+        # During CLIENT PAUSE: the nodes that have paused their clients, and the batches that other
+        # nodes have forwarded. The key (sender, term, start, number) deduplicates retransmissions.
         self._paused_nodes: set[int] = set()
         self._held: dict[tuple[int, int, int, int], Forward] = {}
         self._starts = starts
@@ -95,23 +96,23 @@ class Partitions:
         self._adopt = adopt
         self._ticks = 0
 
-    def open(self, partition: int, voters: list[int], left: Left | None) -> Steps[None]:
-        """Open a partition that this node has a copy of, a snapshot's chunk each step.
+    def open(self, partition: int, voters: list[int], deleted: Left | None) -> Steps[None]:
+        """Open and recover a local replica incrementally, one snapshot chunk per step.
 
-        `voters` are those that the partition was created with. `left` is what this node has promised
-        if it had a copy before and deleted it: then it begins as a learner.
+        `voters` is the partition's initial configuration. `deleted` is the Raft state of an earlier
+        replica that this node deleted. If it is given, the new replica starts as a learner.
         """
         config, runtime = self._node.config, self._runtime
         replica = yield from recovering_replica(
             self._fs, self._directory, runtime.wal, runtime.log_writer, runtime,
             PartitionPeers(self, partition), partition=partition, node_id=self.view.own_number,
-            voters=voters if left is None else [], databases=config["databases"],
+            voters=voters if deleted is None else [], databases=config["databases"],
         )  # fmt: skip
-        if left is not None:
-            replica.raft.remember(left.term, left.vote, left.last_term, left.last_index)
+        if deleted is not None:
+            replica.raft.remember(deleted.term, deleted.vote, deleted.last_term, deleted.last_index)
         self._adopt(replica)
         replica.raft.offers_lease = config["read-consistency"] == "lease"
-        self._write_semantics(replica)
+        self._update_semantics(replica)
         self.groups[partition] = replica
         if partition != METADATA:
             self.replicas[partition] = replica
@@ -121,30 +122,30 @@ class Partitions:
         )
         self.keepers[partition].pace = self._pace
 
-    def take_over(self, replica: Replica, keeper: SnapshotKeeper) -> None:
-        """Go on with the only partition of a server that was alone until now."""
+    def take_over(self, replica: Replica, manager: SnapshotKeeper) -> None:
+        """Adopt the only replica of a standalone server that is switching to replicated mode."""
         replica.peers = PartitionPeers(self, 0)
-        keeper.pace = self._pace
+        manager.pace = self._pace
         self.groups[0] = self.replicas[0] = replica
-        self.keepers[0] = keeper
+        self.keepers[0] = manager
         self.pairs.add(0, replica.raft)
         self.view.set_leader(0, self.view.own_number, replica.raft.term)
 
     def close(self, partition: int, then: Callable[[], None]) -> None:
-        """Delete this node's copy of a partition; `then` is called once that is durable."""
-        replica, keeper = self.groups.pop(partition), self.keepers.pop(partition)
+        """Delete the local replica of a partition. `then` is called once that is durable."""
+        replica, manager = self.groups.pop(partition), self.keepers.pop(partition)
         self.replicas.pop(partition, None)
         self.pairs.remove(partition)
         self._runtime.wal.recovered.pop(partition, None)
 
         def dropped() -> None:
-            keeper.remove_all()
+            manager.remove_all()
             then()
 
-        keeper.close(lambda: self._runtime.log_writer.drop(replica, dropped))
+        manager.close(lambda: self._runtime.log_writer.drop(replica, dropped))
 
     def start(self) -> None:
-        """Begin with elections: the node that the ring prefers stands first."""
+        """Start elections and routing. Each partition's preferred leader campaigns first."""
         restarts = any([replica.raft.term for replica in self.replicas.values()])
         for partition in range(self.view.partitions):
             if restarts and partition not in self.replicas:
@@ -169,10 +170,12 @@ class Partitions:
     # --- running -----------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """One heartbeat interval has passed."""
+        """Advance all Raft groups and timers by one heartbeat interval."""
         self._ticks += 1
-        self.detector.tick(self._heard, self._node.config["cluster-election-timeout-ms"] // TICK_MS)
-        self._heard.clear()
+        self.detector.tick(
+            self._senders, self._node.config["cluster-election-timeout-ms"] // TICK_MS
+        )
+        self._senders.clear()
         if self._ticks % ANNOUNCE_TICKS == 0:
             for partition in self.groups:
                 self._announce(partition)
@@ -181,7 +184,7 @@ class Partitions:
         for beat in self.pairs.beats():
             self._send_pair(beat)
         for partition, replica in self.groups.items():
-            self._write_semantics(replica)
+            self._update_semantics(replica)
             replica.tick()
             self.keepers[partition].tick()
         self.calls.tick()
@@ -196,22 +199,22 @@ class Partitions:
             self.replicas[0].ask_for_copies()
         self._retry_held()
 
-    def _take_change(self, argv: Argv, again: bool, client: Client) -> None:
-        """Make a change for all partitions that another node has asked for."""
-        spreading = self._libraries if argv[0].upper() == b"FUNCTION" else self._users
-        spreading.change(argv, again, client)
+    def _handle_change_request(self, argv: Argv, again: bool, client: Client) -> None:
+        """Handle a peer's request to change the function libraries or the ACL."""
+        propagator = self._libraries if argv[0].upper() == b"FUNCTION" else self._users
+        propagator.change(argv, again, client)
 
     def _retry_held(self) -> None:
         if self.router is not None:
             self.router.retry_held()
 
-    def _write_semantics(self, replica: Replica) -> None:
-        """Have a replica make its entries by the semantics in use."""
-        if not replica.raft.is_held:  # else a batch runs already, by those before
+    def _update_semantics(self, replica: Replica) -> None:
+        """Make a replica write its new entries with the cluster's current semantics."""
+        if not replica.raft.is_held:  # a speculative batch must finish under the old semantics
             replica.raft.semantics = self.view.semantics
 
     def _balance(self) -> None:
-        """Ask to lead one partition that the ring prefers this node for, once it has caught up."""
+        """Request leadership of one caught-up partition whose preferred leader is this node."""
         own_number = self.view.own_number
         wanted = [
             partition
@@ -223,30 +226,30 @@ class Partitions:
             and not replica.leads
             and replica.applied_index == replica.raft.commit_index
         ]
-        if wanted:  # another each time: one that cannot change its leader does not block the rest
+        if wanted:  # rotate, so that one stuck transfer does not block the others
             replica = self.replicas[wanted[self._ticks // BALANCE_TICKS % len(wanted)]]
             replica.raft.ask_for_transfer()
             self._runtime.log_writer.touch(replica)
 
     def end_turn(self) -> None:
-        """Answer clients in WAIT that have enough copies, and reads whose copy has caught up."""
+        """Answer the WAIT calls and the reads that this turn's progress has satisfied."""
         if self._node.waiting:
             self._node.waiting.look()
         self.calls.look()
 
     def hold_all_but(self, paused_nodes: set[int]) -> None:
-        """Until the end of CLIENT PAUSE take batches of these nodes only."""
+        """Until CLIENT PAUSE ends, hold forwarded batches unless they come from these nodes."""
         self._paused_nodes = paused_nodes
 
     def take_held(self) -> None:
-        """The pause is over."""
+        """Process the forwarded batches that were held during CLIENT PAUSE."""
         self._paused_nodes = set()
         held, self._held = self._held, {}
         for message in held.values():
             self.replicas[0].take_forward(message)
 
     def leader_changed(self, partition: int, leader: int, term: int) -> None:
-        """A replica here has learnt who leads its partition."""
+        """Update the view and the routing after a local replica has learned of a new leader."""
         if partition in self.groups:
             self._elections.leader_changed(partition, self.groups[partition].raft)
         if partition == METADATA:
@@ -264,19 +267,19 @@ class Partitions:
             self._node.call_soon(self._end_shard_channels)
 
     def _end_shard_channels(self) -> None:
-        """End subscriptions to shard channels whose slots are not led here any more."""
+        """Unsubscribe clients from shard channels whose slots this node no longer leads."""
         router = self.router
         if router is not None:
             self._node.pubsub.end_shard_channels(lambda channel: not router.leads(channel))
 
-    def unsettled(self, register: Register) -> list[Replica]:
-        """Return the leaders here that may change their voters now, and may have reason to."""
+    def unsettled(self, topology: Register) -> list[Replica]:
+        """Return the local leaders that can reconfigure now, and are moving or off the topology."""
         found = []
         for partition, replica in self.groups.items():
             if replica.serving and replica.raft.configuration_is_committed:
-                now, place = replica.raft.configuration, register.places[partition]
-                is_moving = now.learners or now.outgoing or place.wanted or place.others
-                if is_moving or set(now.voters) != set(place.voters):
+                now, placement = replica.raft.configuration, topology.places[partition]
+                is_moving = now.learners or now.outgoing or placement.wanted or placement.others
+                if is_moving or set(now.voters) != set(placement.voters):
                     found.append(replica)
         return found
 
@@ -285,7 +288,7 @@ class Partitions:
         return all(map(self.view.live_leader, range(self.view.partitions)))
 
     def transfer(self, partition: int, to: int, forced: bool) -> None:
-        """Begin to make node `to` the leader; see `ClusterService`."""
+        """Start a leadership transfer to node `to`; see `ClusterService.transfer`."""
         replica = self.replicas.get(partition)
         if replica is None:
             return
@@ -301,14 +304,14 @@ class Partitions:
     # --- peers -------------------------------------------------------------------------------
 
     def send(self, partition: int, message: PeerMessage) -> None:
-        """Queue a message for its recipient; it leaves when the turn ends."""
+        """Queue a message to a peer. It is sent when the turn ends."""
         self.network.send(partition, message)
         self._runtime.request_sending()
 
     def _announce(self, partition: int) -> None:
-        """Tell the nodes without a copy of a partition that it is led here, by a bare heartbeat."""
+        """Announce this node's leadership to the nodes without a replica, by a bare heartbeat."""
         replica = self.groups[partition]
-        if replica.raft.role == LEADER:  # `leads` may be of a term that has just ended
+        if replica.raft.role == LEADER:  # `leads` may refer to a term that has just ended
             for number in self.view.nodes:
                 if not replica.raft.is_member(number):
                     self._announce_to(number, replica)
@@ -325,18 +328,18 @@ class Partitions:
         self._runtime.request_end_of_turn()
 
     def _probe(self, number: int) -> None:
-        """Ask a peer for its list of idle partitions: every release answers, even if it has none."""
+        """Probe a peer by requesting its idle partitions, which every release answers."""
         self._send_pair(PairMessage(ASK, self.view.own_number, number, 0))
 
     def take_message(self, partition: int, message: PeerMessage) -> None:
-        """Take what a peer has sent."""
-        self._heard.add(message.sender)
+        """Route a peer's message to the replica, snapshot manager or RPC layer that handles it."""
+        self._senders.add(message.sender)
         if isinstance(message, Message):
             replica = self.groups.get(partition)
             if replica is not None:
                 replica.step(message)
             elif message.kind == HEARTBEAT:
-                self._take_announced(partition, message)
+                self._handle_announcement(partition, message)
             return
         if isinstance(message, PairMessage):
             answer = self.pairs.step(message)
@@ -365,8 +368,8 @@ class Partitions:
         else:
             self.keepers[partition].take_ack(message)
 
-    def _take_announced(self, partition: int, heartbeat: Message) -> None:
-        """Learn who leads a partition that this node has no copy of."""
+    def _handle_announcement(self, partition: int, heartbeat: Message) -> None:
+        """Record the announced leader of a partition that has no local replica."""
         if partition == METADATA:
             self.metadata_leader = heartbeat.sender
             return
@@ -374,14 +377,14 @@ class Partitions:
         self._node.call_soon(self._retry_held)
 
     def peer_state(self, number: int, up: bool) -> None:
-        """The connections with another node have opened, or the last one has closed."""
+        """Handle the opening of a peer's connections, or the closing of the last one."""
         if number in self.view.nodes:
             self.detector.link_changed(number, up)
 
     def _set_reachable(self, number: int, up: bool) -> None:
         node = self.view.nodes.get(number)
         if node is None:
-            return  # no member any more
+            return  # no longer a member
         node.up = up
         for replica in self.groups.values():
             replica.node_changed(number, up)
@@ -396,17 +399,17 @@ class Partitions:
                 if replica.raft.leader_id == number:
                     replica.raft.leader_lost()
         why = ": its link is open, but it sends nothing" if number in self.detector.silent else ""
-        logger.info("node %s is %s%s", node.node_id, "connected" if up else "not reached", why)
+        logger.info("node %s is %s%s", node.node_id, "connected" if up else "unreachable", why)
 
-    # --- what commands ask -------------------------------------------------------------------
+    # --- queries for commands ----------------------------------------------------------------
 
     def keyspace(self, partition: int) -> Keyspace | None:
-        """Return this node's copy of a partition; None when it has none."""
+        """Return the keyspace of the local replica of a partition, or None if there is none."""
         replica = self.replicas.get(partition)
         return None if replica is None else replica.keyspace
 
     def followers(self) -> list[Follower]:
-        """Return the nodes that follow a partition led here, by their numbers."""
+        """Return the followers of the partitions that this node leads, by node number."""
         partitions: dict[int, int] = {}
         entries: dict[int, int] = {}
         for replica in self.replicas.values():
@@ -427,13 +430,13 @@ class Partitions:
         ]
 
     def replication_offset(self, number: int) -> int:
-        """Return how many entries are known here of the partitions that a node leads."""
+        """Return the sum of the local last log indexes of the partitions that a node leads."""
         rafts = [replica.raft for replica in self.replicas.values()]
         return sum([raft.last_index for raft in rafts if raft.leader_id == number])
 
 
 class PartitionPeers(Peers):
-    """The other nodes, for one partition."""
+    """Implements `Peers` for one partition's replica."""
 
     def __init__(self, partitions: Partitions, partition: int) -> None:
         self._partitions = partitions
@@ -442,19 +445,19 @@ class PartitionPeers(Peers):
     def send(
         self, message: Message | SnapshotChunk | SnapshotAck | Forward | ForwardAnswer
     ) -> None:
-        """Queue it for the peer."""
+        """Queue a message to a peer."""
         self._partitions.send(self._partition, message)
 
     def leader_changed(self, leader_id: int, term: int) -> None:
-        """Clients are sent to this leader from now on."""
+        """Redirect clients to this leader from now on."""
         self._partitions.leader_changed(self._partition, leader_id, term)
 
     def redirection(self, client: Client, leader_id: int, argv: list[bytes]) -> bytes:
-        """Return the error line that sends a client with this command to the leader."""
+        """Return the error that redirects a client's command to the leader."""
         router = self._partitions.router
         if router is None:
             return NoLeader().text
-        if not isinstance(client, Stream):  # a part of a gathering, which tells its own client
+        if not isinstance(client, Stream):  # part of a fan-out, which replies to the client itself
             return SlotNotServed().text
         view = self._partitions.view
         slot = -1

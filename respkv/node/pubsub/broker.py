@@ -1,6 +1,6 @@
-"""Pub/sub of one node: who has subscribed to what, and messages on their way to them.
+"""The pub/sub broker of one node: subscriptions, message delivery, and the replicas' notifier.
 
-A message is encoded once for each version of the protocol, however many clients it goes to.
+A message is encoded once for each RESP version, however many clients receive it.
 """
 
 from collections.abc import Callable, Iterable
@@ -14,7 +14,7 @@ from respkv.wire.reply import Push, encode
 
 
 class Kind:
-    """A kind of subscription."""
+    """A kind of subscription (channel, pattern or shard channel), and its reply keywords."""
 
     def __init__(self, letter: bytes) -> None:
         self.letter = letter
@@ -30,45 +30,48 @@ KINDS: Final = (CHANNEL, PATTERN, SHARD)
 
 
 class Subscriptions:
-    """What one client has subscribed to, in that order."""
+    """One client's subscriptions by kind, in the order in which it subscribed."""
 
     def __init__(self) -> None:
         self.names: dict[Kind, dict[bytes, None]] = {kind: {} for kind in KINDS}
 
     def count(self, kind: Kind) -> int:
-        """Return the count that a confirmation names; shard channels are counted separately."""
+        """Return the subscription count for a confirmation. Shard channels count separately."""
         if kind is SHARD:
             return len(self.names[SHARD])
         return len(self.names[CHANNEL]) + len(self.names[PATTERN])
 
 
 class Subscriber(Protocol):
-    """A client, as far as pub/sub is concerned."""
+    """The part of a client that pub/sub uses."""
 
     resp: int
     subscriptions: Subscriptions | None
 
     def listen(self, subscriptions: Subscriptions | None) -> None:
-        """Become a subscriber, or stop being one (None)."""
+        """Enter subscriber mode, or leave it if `subscriptions` is None."""
         ...
 
     def push(self, message: bytes) -> None:
-        """Send something that answers no command."""
+        """Send an out-of-band message."""
         ...
 
 
 class PubSub:
-    """Who has subscribed to what. Commands change it once their client's earlier ones are answered."""
+    """The subscription table of one node.
+
+    A command changes the table only after all earlier commands of its client have been answered.
+    """
 
     def __init__(self) -> None:
         self.subscribers: dict[Kind, dict[bytes, dict[Subscriber, None]]] = {
             kind: {} for kind in KINDS
         }
         self._patterns = PatternIndex()
-        # In a cluster, sends each message to the other nodes as well.
+        # With peers: forwards each published message to them.
         self.to_other_nodes: Callable[[bytes, bytes], None] | None = None
-        # Where several nodes look like one server: the same for shard channels, the subscribers at
-        # the other nodes, and who tells those of a change here.
+        # Replicated mode only: forwards shard messages, counts the peers' subscribers, and reports
+        # local subscription changes to the peers.
         self.to_other_shards: Callable[[bytes, bytes], None] | None = None
         self.elsewhere = Elsewhere()
         self.changed: Callable[[Kind, bytes], None] = lambda *_: None
@@ -94,41 +97,41 @@ class PubSub:
         return Push([kind.subscribed, name, own.count(kind)])
 
     def unsubscribe(self, client: Subscriber, kind: Kind, names: Iterable[bytes]) -> list[Push]:
-        """Unsubscribe from these, whether subscribed to or not, and return the confirmations."""
+        """Unsubscribe from `names`. Return a confirmation for each, subscribed or not."""
         return [self._unsubscribe(client, kind, name) for name in names]
 
     def unsubscribe_all(self, client: Subscriber, kind: Kind) -> list[Push]:
-        """Unsubscribe from all of a kind; there is one confirmation even if there were none."""
+        """Remove all subscriptions of a kind. One confirmation is sent even if there are none."""
         own = client.subscriptions
         if own is None or not own.names[kind]:
             return [Push([kind.unsubscribed, None, 0 if own is None else own.count(kind)])]
         return self.unsubscribe(client, kind, list(own.names[kind]))
 
     def forget(self, client: Subscriber) -> None:
-        """The client is gone, or has sent RESET."""
+        """Remove all subscriptions of a client that has disconnected or sent RESET."""
         own = client.subscriptions
         if own is not None:
             for kind in KINDS:
                 self.unsubscribe(client, kind, list(own.names[kind]))
 
     def end_shard_channels(self, is_gone: Callable[[bytes], bool]) -> None:
-        """Tell the subscribers of shard channels that are not served here any more."""
+        """Send sunsubscribe for the shard channels that this node no longer serves."""
         subscribers = self.subscribers[SHARD]
         for name in [name for name in subscribers if is_gone(name)]:
             for client in list(subscribers[name]):
                 client.push(encode(self._unsubscribe(client, SHARD, name), client.resp))
 
     def publish(self, channel: bytes, message: bytes) -> int:
-        """Send a message to all subscribers; return how many times it was sent.
+        """Publish a message on all nodes, and return the number of deliveries.
 
-        In cluster mode that is how many times it was sent on this node.
+        In cluster mode, only the deliveries on this node are counted.
         """
         if self.to_other_nodes is not None:
             self.to_other_nodes(channel, message)
         return self.deliver(channel, message) + self.elsewhere.receivers(channel)
 
     def deliver(self, channel: bytes, message: bytes) -> int:
-        """Send a message to the subscribers here; return how many times it was sent."""
+        """Deliver a message to the local subscribers, and return the number of deliveries."""
         sent = 0
         subscribers = self.subscribers[CHANNEL].get(channel)
         if subscribers is not None:
@@ -139,25 +142,25 @@ class PubSub:
         return sent
 
     def publish_to_shard(self, channel: bytes, message: bytes) -> int:
-        """Send a message to the shard channel's subscribers; return how many there are."""
+        """Publish a message to a shard channel, and return the number of its subscribers."""
         if self.to_other_shards is not None:
             self.to_other_shards(channel, message)
         return self.deliver_to_shard(channel, message) + self.elsewhere.count(SHARD.letter, channel)
 
     def deliver_to_shard(self, channel: bytes, message: bytes) -> int:
-        """Do the same for the subscribers here."""
+        """Deliver a message to a shard channel's local subscribers, and return their number."""
         subscribers = self.subscribers[SHARD].get(channel)
         if subscribers is None:
             return 0
         return _send(subscribers, Push([SHARD.message, channel, message]))
 
     def names(self, kind: Kind) -> list[bytes]:
-        """Return what has subscribers."""
+        """Return the channels or patterns that have subscribers."""
         here = self.subscribers[kind]
         return [*here, *[name for name in self.elsewhere.names(kind.letter) if name not in here]]
 
     def count(self, kind: Kind, name: bytes) -> int:
-        """Return how many clients have subscribed to this."""
+        """Return the number of subscribers of a channel or pattern."""
         here = len(self.subscribers[kind].get(name, ()))
         return here + self.elsewhere.count(kind.letter, name)
 
@@ -191,11 +194,11 @@ def _send(subscribers: dict[Subscriber, None], push: Push) -> int:
     return len(subscribers)
 
 
-# This node's clients that are told what others do: those that track keys, and subscribers.
+# --- notifications from replicas -------------------------------------------------------------
 
 
 class Audience:
-    """Implements `respkv.replica.runtime.Audience`."""
+    """Implements `respkv.replica.runtime.Notifier`: reaches tracking clients and subscribers."""
 
     def __init__(
         self, pubsub: PubSub, keys_changed: Callable[[Client | None, list[Change]], None]
@@ -204,7 +207,7 @@ class Audience:
         self.keys_changed = keys_changed
 
     def publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
-        """Send what a script publishes."""
+        """Publish a message on behalf of a script."""
         if to_shard:
             self._pubsub.publish_to_shard(channel, message)
         else:

@@ -1,8 +1,8 @@
-"""Finds which of many glob patterns match a channel, and tries only a few of them.
+"""An index of glob patterns that matches a channel without trying every pattern.
 
-A pattern only matches channels that begin with its own beginning, the text before its first special
-character. Patterns are indexed by their beginnings. A channel is looked up once for each length
-that a beginning has, and only the patterns found are tried.
+A pattern matches only channels that start with its literal prefix, the bytes before its first
+special character. Patterns are indexed by that prefix. A channel is looked up once for each
+distinct prefix length, and only the patterns found are tried.
 """
 
 from collections.abc import Callable
@@ -11,66 +11,66 @@ from typing import Final
 
 from respkv.commands.common.glob import check_length, matcher, matches_pieces
 
-BEGINNING_BYTES_MAX: Final = 32  # that many lookups at most
+PREFIX_BYTES_MAX: Final = 32  # bounds the number of lookups per channel
 
 
 class PatternIndex:
-    """A set of patterns."""
+    """A set of glob patterns, indexed by literal prefix."""
 
     def __init__(self) -> None:
-        self._by_beginning: dict[bytes, dict[bytes, Callable[[bytes], object]]] = {}
-        self._lengths: dict[int, int] = {}  # of beginnings, and how many of that length there are
+        self._by_prefix: dict[bytes, dict[bytes, Callable[[bytes], object]]] = {}
+        self._lengths: dict[int, int] = {}  # prefix length → number of such prefixes
 
     def add(self, pattern: bytes) -> None:
-        """Add a pattern that is not there yet.
+        """Add a pattern that is not in the index yet.
 
         Raises:
-            CommandError: it is too long; see `channel_matcher`.
+            CommandError: the pattern is too long; see `channel_matcher`.
         """
         matches = channel_matcher(pattern)
-        beginning = _beginning(pattern)
-        patterns = self._by_beginning.get(beginning)
+        prefix = _literal_prefix(pattern)
+        patterns = self._by_prefix.get(prefix)
         if patterns is None:
-            patterns = self._by_beginning[beginning] = {}
-            self._lengths[len(beginning)] = self._lengths.get(len(beginning), 0) + 1
+            patterns = self._by_prefix[prefix] = {}
+            self._lengths[len(prefix)] = self._lengths.get(len(prefix), 0) + 1
         patterns[pattern] = matches
 
     def remove(self, pattern: bytes) -> None:
-        """Remove one that is there."""
-        beginning = _beginning(pattern)
-        patterns = self._by_beginning[beginning]
+        """Remove a pattern that is in the index."""
+        prefix = _literal_prefix(pattern)
+        patterns = self._by_prefix[prefix]
         del patterns[pattern]
         if not patterns:
-            del self._by_beginning[beginning]
-            left = self._lengths[len(beginning)] - 1
+            del self._by_prefix[prefix]
+            left = self._lengths[len(prefix)] - 1
             if left:
-                self._lengths[len(beginning)] = left
+                self._lengths[len(prefix)] = left
             else:
-                del self._lengths[len(beginning)]
+                del self._lengths[len(prefix)]
 
     def matching(self, channel: bytes) -> list[bytes]:
-        """Return the patterns that match, in no particular order."""
+        """Return the patterns that match a channel, in no particular order."""
         found: list[bytes] = []
         for length in self._lengths:
-            patterns = self._by_beginning.get(channel[:length])
+            patterns = self._by_prefix.get(channel[:length])
             if patterns is not None and length <= len(channel):
                 found += [pattern for pattern, matches in patterns.items() if matches(channel)]
         return found
 
 
-def _beginning(pattern: bytes) -> bytes:
-    for position, byte in enumerate(pattern[:BEGINNING_BYTES_MAX]):
+def _literal_prefix(pattern: bytes) -> bytes:
+    for position, byte in enumerate(pattern[:PREFIX_BYTES_MAX]):
         if byte in b"*?[\\":
             return pattern[:position]
-    return pattern[:BEGINNING_BYTES_MAX]
+    return pattern[:PREFIX_BYTES_MAX]
 
 
 def channel_matcher(pattern: bytes) -> Callable[[bytes], object]:
-    """Return a function that is true of the channels `pattern` matches.
+    """Return a predicate for the channels that `pattern` matches.
 
-    The pattern `*` does not match the empty channel, though KEYS and SCAN take it for all keys.
-    Nearly all patterns have no special characters but stars. They need no regular expression, whose
-    compilation takes 100 us and more.
+    The pattern `*` does not match the empty channel, although KEYS and SCAN treat it as matching
+    every key. Nearly all patterns have no special character other than `*`. They are matched
+    without a regular expression, which takes 100 us or more to compile.
 
     Raises:
         CommandError: the pattern is too long.

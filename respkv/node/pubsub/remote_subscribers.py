@@ -1,19 +1,19 @@
-"""How many subscribers there are at other nodes, where several nodes look like one server."""
+"""Subscriber counts of the other nodes in replicated mode, for PUBLISH and PUBSUB replies."""
 
 from typing import Final
 
 from respkv.node.pubsub.pattern_index import PatternIndex
 
-CHANNELS: Final = b""  # the letters of `pubsub.Kind`
+CHANNELS: Final = b""  # the values of `broker.Kind.letter`
 PATTERNS: Final = b"p"
 SHARD_CHANNELS: Final = b"s"
 
 
 class Elsewhere:
-    """What the other nodes have told; in other modes there is nothing here."""
+    """The subscriber counts that peers have reported. Empty except in replicated mode."""
 
     def __init__(self) -> None:
-        # By kind and name: the nodes that have subscribers, and how many.
+        # kind → channel or pattern → node → number of subscribers
         self._counts: dict[bytes, dict[bytes, dict[int, int]]] = {
             CHANNELS: {},
             PATTERNS: {},
@@ -22,7 +22,7 @@ class Elsewhere:
         self._patterns = PatternIndex()
 
     def note(self, node: int, kind: bytes, name: bytes, count: int) -> None:
-        """Another node has so many subscribers to this now."""
+        """Record a peer's current number of subscribers of a channel or pattern."""
         names = self._counts[kind]
         if count:
             if name not in names:
@@ -38,22 +38,22 @@ class Elsewhere:
                     self._patterns.remove(name)
 
     def forget(self, node: int) -> None:
-        """A node is gone, or tells everything anew."""
+        """Drop a peer's counts, because it is gone or is about to resend all of them."""
         for kind, names in self._counts.items():
             for name in [name for name, nodes in names.items() if node in nodes]:
                 self.note(node, kind, name, 0)
 
     def names(self, kind: bytes) -> list[bytes]:
-        """Return what has subscribers."""
+        """Return the channels or patterns that have remote subscribers."""
         return list(self._counts[kind])
 
     def count(self, kind: bytes, name: bytes) -> int:
-        """Return how many clients have subscribed to this."""
+        """Return the number of remote subscribers of a channel or pattern."""
         nodes = self._counts[kind].get(name)
         return 0 if nodes is None else sum(nodes.values())
 
     def receivers(self, channel: bytes) -> int:
-        """Return how many times a message of a channel is sent at other nodes."""
+        """Return how many deliveries a message to this channel causes on other nodes."""
         patterns = self._patterns.matching(channel)
         return self.count(CHANNELS, channel) + sum(
             [self.count(PATTERNS, pattern) for pattern in patterns]

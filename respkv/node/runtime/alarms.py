@@ -16,30 +16,30 @@ class Alarms:
     """The active alarms of one node. Setting and clearing are cheap enough for every tick."""
 
     def __init__(self) -> None:
-        self.active: dict[str, str] = {}  # text by name
-        self.blocking: list[str] = []  # the names of those that keep the node from serving
+        self.active: dict[str, str] = {}  # message by alarm name
+        self.blocking: list[str] = []  # names of the alarms that take the node out of service
 
-    def set(self, name: str, text: str, blocks_serving: bool = False) -> None:
-        """Raise an alarm, or update its text. Only raising it is logged.
+    def set(self, name: str, message: str, blocks_serving: bool = False) -> None:
+        """Raise an alarm, or update its message. Only raising it is logged.
 
-        `name` is a lowercase identifier such as `disk_stalled`. `text` names the cause and a next
-        step, and may hold a number that changes. Tools show it after the node's address. With
-        `blocks_serving` the node fails readiness, and client-side caches are invalidated.
+        `name` is a lowercase identifier such as `disk_stalled`. `message` names the cause and a
+        next step, and may contain a number that changes. Tools show it after the node's address.
+        With `blocks_serving` the node fails readiness, and client-side caches are invalidated.
         """
         if name not in self.active:
-            logger.warning("alarm %s: %s", name, text)
-        self.active[name] = text
+            logger.warning("alarm %s: %s", name, message)
+        self.active[name] = message
         if blocks_serving and name not in self.blocking:
             self.blocking.append(name)
 
     def clear(self, name: str) -> None:
-        """End an alarm; do nothing if it is not active."""
+        """Clear an alarm. Do nothing if it is not active."""
         if self.active.pop(name, None) is not None:
             logger.info("alarm %s cleared", name)
             if name in self.blocking:
                 self.blocking.remove(name)
 
     def info_fields(self) -> dict[str, object]:
-        """Return the fields for INFO: `alarms` counts them, and `alarm_NAME` holds each text."""
-        texts = {INFO_PREFIX + name: text for name, text in sorted(self.active.items())}
-        return {"alarms": len(texts), **texts}
+        """Return the INFO fields: `alarms` is the count, and `alarm_NAME` is each message."""
+        messages = {INFO_PREFIX + name: message for name, message in sorted(self.active.items())}
+        return {"alarms": len(messages), **messages}

@@ -1,4 +1,4 @@
-"""The asyncio side of a replica: turns, clocks, syncs and the clients whose replies are ready."""
+"""The replicas' runtime on asyncio: turns, clocks, group commit and the flushing of replies."""
 
 import asyncio
 import os
@@ -19,62 +19,62 @@ from respkv.replica.runtime import Runtime
 from respkv.steps import Steps
 from respkv.system import system
 
-SLICE_SECONDS: Final = 0.005  # of long work, each turn
+SLICE_SECONDS: Final = 0.005  # time per turn for incremental work
 SLICE_MS: Final = 5
-# A small batch is synced here while at least 8 of 9 syncs take less time than this: another
-# process costs some 100 us more. With many clients, their next requests are read meanwhile.
+# A small batch is synced inline while at least 8 of 9 syncs are faster than this, since the sync
+# process adds about 100 us. Slower syncs go to that process, and the loop reads requests meanwhile.
 QUICK_SYNC_SECONDS: Final = 0.001
 QUICK_SYNCS_MIN: Final = 16
-NO_ROOM_SECONDS: Final = 0.1  # until it is tried again
-SEAL_SECONDS: Final = 0.01  # idle for so long, the last batch is sealed
+NO_ROOM_SECONDS: Final = 0.1  # retry interval for a write that found the disk full
+SEAL_SECONDS: Final = 0.01  # idle time after which the last batch is sealed
 
 
 class NodeRuntime(Runtime):
-    """The runtime on an event loop."""
+    """Implements `Runtime` on an asyncio event loop."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, wal: Wal, syncer: Syncer) -> None:
         self.chance = SeededChance(int.from_bytes(os.urandom(8), "little"))
         self.failed: asyncio.Future[None] = loop.create_future()
         self.log_writer: LogWriter
-        self.current_client: Client | None = None  # its input is being run
+        self.current_client: Client | None = None  # the client whose input is being dispatched
         self.on_end_of_turn: Callable[[], None] = lambda: None
-        self.send_messages: Callable[[], None] = lambda: None  # those to peers leave now
-        self.check_memory: Callable[[], None] | None = None  # while there is a limit
-        self.before_replies: Callable[[], None] | None = None  # once, in this turn
+        self.send_messages: Callable[[], None] = lambda: None  # flushes the messages to peers
+        self.check_memory: Callable[[], None] | None = None  # set while maxmemory is set
+        self.before_replies: Callable[[], None] | None = None  # one-shot hook for this turn
         self._loop = loop
         self._call_soon = loop.call_soon
         self._clock_ns = system.clock_ns()
         self.wal = wal
         self._syncer = syncer
         self._ready_clients: list[Client] = []
-        self._answered: list[Client] = []  # their replies wait only until the others have been read
+        self._answered: list[Client] = []  # flushed once all readable clients have been read
         self._last_answered: Client | None = None
         self._steps: deque[Steps[None]] = deque()
         self._turn_requested = False
         self._in_turn = False
-        self.syncs = 0  # of the log
-        self.sync_seconds = 0.0  # that all of them took
-        self._quick_syncs = 0  # recent ones; a slow one takes off 8
-        self.turn_seconds = 0.0  # a pause before each turn's end, to slow writes down
-        self.seals = False  # the log is open: an empty batch seals it when it is idle
+        self.syncs = 0  # number of WAL syncs
+        self.sync_seconds = 0.0  # total duration of those syncs
+        self._quick_syncs = 0  # score of recent syncs: +1 for a fast one, -8 for a slow one
+        self.turn_seconds = 0.0  # delay before the end of each turn, to throttle writes
+        self.seals = False  # once the WAL is open: seal it with an empty batch when idle
         self._seal_requested = False
         self._closed = False
         syncer.attach(loop, self._synced, self.fail)
 
     def close(self) -> None:
-        """Write nothing any more: the log is about to be closed."""
+        """Stop all writing, because the WAL is about to be closed."""
         self._closed = True
 
     def now_ms(self) -> int:
-        """Wall clock, Unix milliseconds."""
+        """Return the wall-clock time in Unix milliseconds."""
         return time.time_ns() // 1_000_000
 
     def monotonic_ms(self) -> int:
-        """A clock that also counts the time a machine was suspended."""
+        """Return monotonic milliseconds, including time during which the machine was suspended."""
         return self._clock_ns() // 1_000_000
 
     def request_end_of_turn(self) -> None:
-        """Have the turn ended once every socket that is readable now has been read."""
+        """Schedule the end of the turn, after every currently readable socket has been read."""
         if not self._turn_requested:
             self._turn_requested = True
             if self.turn_seconds:
@@ -83,15 +83,15 @@ class NodeRuntime(Runtime):
                 self._call_soon(self._end_turn)
 
     def request_sending(self) -> None:
-        """Have what was queued for peers or clients sent when the turn ends."""
+        """Make sure that a turn ends, so that queued messages and replies are sent."""
         if not self._in_turn:
             self.request_end_of_turn()
 
     def start_sync(self, lsn: int) -> None:
-        """Sync what was written: here if that is little and quick, or else in the helper process."""
-        self.send_messages()  # the followers write and sync meanwhile
+        """Sync the WAL: inline if the batch is small and syncs are fast, else in the background."""
+        self.send_messages()  # followers write and sync in parallel with the leader
         if (
-            not self.log_writer.wait_for_sync  # everysec: it covers the writes of a whole second
+            not self.log_writer.wait_for_sync  # everysec: one sync covers a second of writes
             or self.wal.written_bytes > STAGED_BYTES_MAX
             or self._quick_syncs < QUICK_SYNCS_MIN
         ):
@@ -120,8 +120,8 @@ class NodeRuntime(Runtime):
             return
         self.fail(
             LogFailed(
-                f"fdatasync of the log failed: {os.strerror(error)}. Nothing tells what of it is on "
-                "the disk, so the server stops: look at the disk, then start it again"
+                f"fdatasync of the log failed: {os.strerror(error)}. The state of the log on "
+                "disk is unknown, so the server stops: check the disk, then restart the server"
             )
         )
 
@@ -130,11 +130,11 @@ class NodeRuntime(Runtime):
             self._syncer.sync(self.wal.sync_file, lsn)
 
     def is_time_up(self, began_ms: int) -> bool:
-        """Return whether work has taken its slice of the loop."""
+        """Return whether work that began at `began_ms` has used up its time slice."""
         return self.monotonic_ms() - began_ms >= SLICE_MS
 
     def run_steps(self, steps: Steps[None]) -> None:
-        """Run them in slices, a step of each long work in turn."""
+        """Run a job incrementally, in time slices. Concurrent jobs take steps round-robin."""
         self._steps.append(steps)
         if len(self._steps) == 1:
             self._call_soon(self._run_slice)
@@ -142,9 +142,9 @@ class NodeRuntime(Runtime):
     def _run_slice(self) -> None:
         if self._closed:
             return
-        slice_ends = time.monotonic() + SLICE_SECONDS
+        slice_deadline = time.monotonic() + SLICE_SECONDS
         try:
-            while self._steps and time.monotonic() < slice_ends:
+            while self._steps and time.monotonic() < slice_deadline:
                 if next(self._steps[0], None) is None:
                     self._steps.popleft()
                 else:
@@ -162,9 +162,11 @@ class NodeRuntime(Runtime):
             self.request_sending()
 
     def input_answered(self, client: Client) -> None:
-        """Send the replies that a client's input has brought; at once if it seems to be alone.
+        """Send the replies that a client's input produced, at once if it seems to be the only
+        client.
 
-        With many clients, all reads and then all writes take a sixth less time than both in turn.
+        With many clients, doing all reads and then all writes takes a sixth less time than
+        alternating.
         """
         if client is self._last_answered:
             client.send_replies()
@@ -180,7 +182,7 @@ class NodeRuntime(Runtime):
             client.send_replies()
 
     def fail(self, error: BaseException) -> None:
-        """Stop the node: a broken invariant or a failed disk is never worked around."""
+        """Stop the node. A violated invariant or a failed disk is never worked around."""
         if not self.failed.done():
             self.failed.set_exception(error)
 
@@ -188,7 +190,7 @@ class NodeRuntime(Runtime):
         self._turn_requested = False
         if self._closed:
             return
-        if self._answered:  # they do not wait for the disk
+        if self._answered:  # these replies must not wait for the disk
             self._send_answered()
         self._in_turn = True
         try:
@@ -197,8 +199,8 @@ class NodeRuntime(Runtime):
             self.fail(error)
             return
         if self.before_replies is not None:
-            tell, self.before_replies = self.before_replies, None
-            tell()
+            hook, self.before_replies = self.before_replies, None
+            hook()
         self._in_turn = False
         self.send_messages()
         self._send_replies()
@@ -225,7 +227,7 @@ class NodeRuntime(Runtime):
             return
         self._note_sync(seconds)
         try:
-            # What became durable is applied in this same turn, not in the next one.
+            # Apply the newly durable entries in this turn, not in the next one.
             self._turn_requested = self._in_turn = True
             self.log_writer.synced(lsn)
             self._end_turn()

@@ -1,4 +1,4 @@
-"""Who syncs the log: the event loop itself, or somebody beside it."""
+"""Syncs the WAL, inline or in a background thread."""
 
 import asyncio
 import errno
@@ -14,29 +14,30 @@ Fail = Callable[[BaseException], None]
 
 
 class Syncer:
-    """Syncs in a thread. That works on every system; `SyncHelper` is faster where it can run."""
+    """Syncs in a thread, which is portable. `SyncHelper` is faster where it is supported."""
 
     def __init__(self, datasync: Callable[[int], None]) -> None:
-        self.lock_descriptor = -1  # holds the directory as long as another process may write there
+        self.lock_descriptor = -1  # the directory lock, held while a sync process may still write
         self._datasync = datasync
         self._on_synced: OnSynced = lambda lsn, written, error, seconds: None
 
     def attach(self, loop: asyncio.AbstractEventLoop, on_synced: OnSynced, fail: Fail) -> None:
-        """Have `on_synced(lsn, written, errno, seconds)` called for each sync, in the order asked.
+        """Register `on_synced(lsn, written, errno, seconds)`, called for each sync in order.
 
-        `fail` is called if nothing can be synced any more.
+        `fail` is called if syncing has become impossible.
         """
         self._loop = loop
         self._on_synced = on_synced
         self._thread = futures.ThreadPoolExecutor(1)
 
     def sync(self, file: File, lsn: int) -> None:
-        """Ask for what is staged to be written, and for an fdatasync of `file`."""
+        """Write the staged blocks of `file`, and start an fdatasync in the background."""
         file.write_staged()
-        self._thread.submit(self._sync_and_close, os.dup(file.fd), lsn)  # the log may close its own
+        # Duplicate the descriptor, because the WAL may close its own during the sync.
+        self._thread.submit(self._sync_and_close, os.dup(file.fd), lsn)
 
     def sync_here(self, file: File) -> tuple[bool, int]:
-        """Do the same while the event loop waits; return if it is written, and errno (0: durable)."""
+        """Write and sync inline. Return whether the write succeeded, and errno (0: durable)."""
         written = False
         try:
             file.write_staged()
@@ -47,7 +48,7 @@ class Syncer:
         return written, 0
 
     def close(self, loop: asyncio.AbstractEventLoop) -> None:
-        """Wait for the sync under way."""
+        """Wait for the sync in flight."""
         self._thread.shutdown()
 
     def _sync_and_close(self, fd: int, lsn: int) -> None:

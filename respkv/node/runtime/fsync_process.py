@@ -1,7 +1,7 @@
 """A forked process that calls fdatasync, so that neither the loop nor the GIL waits for the disk.
 
-A thread would learn of a finished sync up to 15 ms late while the loop is busy (the GIL switch
-interval); this answers over a socket pair in about 130 us and costs 16 us to ask.
+A thread reports a finished sync up to 15 ms late while the loop is busy (the GIL switch interval).
+The process replies over a socket pair in about 130 us, and a request costs 16 us.
 """
 
 import asyncio
@@ -19,17 +19,17 @@ from respkv.log.direct import BLOCK, STAGED_BYTES_MAX, write_blocks
 from respkv.log.files import File
 from respkv.node.runtime.fsync import Fail, OnSynced, Syncer
 
-_REQUEST = struct.Struct("<QQ")  # LSN, where to write the staged blocks that follow, if any
+_REQUEST = struct.Struct("<QQ")  # LSN, file offset of the staged blocks that follow, if any
 _FD = struct.Struct("@i")
-_ANSWER = struct.Struct("<Q?Id")  # LSN, whether it is written, errno (0: durable), seconds it took
-_ENDED = (
-    "the process that syncs the log has ended, perhaps killed for lack of memory, so the server "
-    "stops: start it again"
+_ANSWER = struct.Struct("<Q?Id")  # LSN, write succeeded, errno (0: durable), duration in seconds
+_EXITED_MESSAGE = (
+    "the process that syncs the log has exited, possibly killed for lack of memory, so the server "
+    "stops: restart the server"
 )
 
 
 class SyncHelper(Syncer):
-    """Start it before the event loop and before threads: it forks."""
+    """Syncs in a child process. Create it before the event loop and any thread, as it forks."""
 
     def __init__(self, datasync: Callable[[int], None]) -> None:
         super().__init__(datasync)
@@ -47,12 +47,12 @@ class SyncHelper(Syncer):
         self._shared: File | None = None
 
     def attach(self, loop: asyncio.AbstractEventLoop, on_synced: OnSynced, fail: Fail) -> None:
-        """Listen for the process's answers, and for its end."""
+        """Watch the socket for the sync process's replies, and for its exit."""
         self._on_synced = on_synced
         loop.add_reader(self._socket.fileno(), self._readable, loop, fail)
 
     def sync(self, file: File, lsn: int) -> None:
-        """Ask for what is staged to be written, and for an fdatasync of `file`."""
+        """Ask the sync process to write the staged blocks of `file`, and to fdatasync it."""
         offset, blocks = file.staged()
         request: list[bytes | memoryview] = [_REQUEST.pack(lsn, offset), blocks]
         if file is self._shared:
@@ -60,10 +60,10 @@ class SyncHelper(Syncer):
         else:
             fds = [file.fd] if self.lock_descriptor < 0 else [file.fd, self.lock_descriptor]
             socket.send_fds(self._socket, request, fds)
-            self._shared = file  # by identity: a closed file's descriptor number is used again
+            self._shared = file  # compared by identity, since descriptor numbers are reused
 
     def close(self, loop: asyncio.AbstractEventLoop) -> None:
-        """End the process and wait for it."""
+        """Stop the sync process, and wait for it to exit."""
         loop.remove_reader(self._socket.fileno())
         self._socket.close()
         os.waitpid(self.process_id, 0)
@@ -71,11 +71,11 @@ class SyncHelper(Syncer):
     def _readable(self, loop: asyncio.AbstractEventLoop, fail: Fail) -> None:
         try:
             answer = self._socket.recv(_ANSWER.size)
-        except ConnectionResetError:  # it has left a request unread
+        except ConnectionResetError:  # the process exited with a request unread
             answer = b""
         if not answer:
             loop.remove_reader(self._socket.fileno())
-            fail(LogFailed(_ENDED))
+            fail(LogFailed(_EXITED_MESSAGE))
             return
         lsn, written, error, seconds = _ANSWER.unpack(answer)
         if written and self._shared is not None:
@@ -84,10 +84,10 @@ class SyncHelper(Syncer):
 
 
 def _serve(requests: socket.socket, datasync: Callable[[int], None]) -> None:
-    """Sync until the parent is gone; signals of the terminal are for the parent."""
+    """Serve sync requests until the parent exits. SIGINT and SIGTERM are left to the parent."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
-    fds: tuple[int, ...] = ()  # the file, and what holds its directory
+    fds: tuple[int, ...] = ()  # the segment file and the directory lock
     request = bytearray(_REQUEST.size)
     memory = memoryview(mmap.mmap(-1, STAGED_BYTES_MAX + 2 * BLOCK))  # aligned
     while True:

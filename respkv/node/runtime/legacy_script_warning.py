@@ -1,4 +1,4 @@
-"""Warns of a logged script that was running when a process ended: it may end the next one, too."""
+"""Warns that a process died while running a script from the log: the next one may die too."""
 
 import logging
 from typing import Final
@@ -8,22 +8,22 @@ from respkv.log.script_mark import IN_SERVER, IN_SNAPSHOT, read_mark
 
 logger = logging.getLogger("respkv")
 
-_PROCESSES: Final = {IN_SERVER: "the server", IN_SNAPSHOT: "the process that builds snapshots"}
+_PROCESSES: Final = {IN_SERVER: "the server", IN_SNAPSHOT: "the snapshot process"}
 _AT_START: Final = (
-    "It may have been stopped from outside, so the script is run again. If this start ends or hangs "
-    "as well"
+    "It may have been killed externally, so the script runs again. If this start also crashes or "
+    "hangs"
 )
-_IN_SNAPSHOT: Final = "Without a snapshot the log grows. If the next one ends there as well"
+_IN_SNAPSHOT: Final = "Without a snapshot the log grows. If the next attempt also fails there"
 
 
 def warn_at_start(fs: FileSystem, directory: str) -> None:
-    """Warn if the last processes of this directory ended in a script."""
+    """Warn if the previous server or snapshot process of this directory died in a script."""
     for name in _PROCESSES:
         _warn(fs, directory, name, _AT_START)
 
 
 def warn_of_snapshot(fs: FileSystem, directory: str) -> None:
-    """Warn if building a snapshot has just ended in a script."""
+    """Warn if the snapshot process has just died in a script."""
     _warn(fs, directory, IN_SNAPSHOT, _IN_SNAPSHOT)
 
 
@@ -33,8 +33,9 @@ def _warn(fs: FileSystem, directory: str, name: str, advice: str) -> None:
         return
     text = repr(found.text)[2:-1]
     logger.warning(
-        "%s ended while it ran a script of the log: partition %d, entry %d.%d, '%s'. %s, kill the "
-        "server if it is still there, and see what dropping the script would lose with: respkv wal salvage %s",
+        "%s exited while running a script from the log: partition %d, entry %d.%d, '%s'. %s, kill "
+        "the server if it is still running, and check what dropping the script would lose with: "
+        "respkv wal salvage %s",
         _PROCESSES[name],
         found.partition,
         found.term,

@@ -1,24 +1,24 @@
-"""What parts of a node ask of the event loop."""
+"""The subset of the event loop that node components use, so that the simulator can replace it."""
 
 from collections.abc import Callable
 from typing import Protocol
 
 
 class Timer(Protocol):
-    """A scheduled call."""
+    """The handle of a scheduled callback."""
 
     def cancel(self) -> None:
-        """Drop the call."""
+        """Cancel the callback."""
         ...
 
 
 class Loop(Protocol):
-    """An asyncio loop, or virtual time."""
+    """An asyncio event loop, or the simulator's loop on virtual time."""
 
     def call_soon(self, call: Callable[[], object], /) -> object:
-        """Run something after the replies of this turn are on their way."""
+        """Schedule a callback to run after this turn's replies have been sent."""
         ...
 
     def call_later(self, seconds: float, call: Callable[[], object], /) -> Timer:
-        """Run something after a while."""
+        """Schedule a callback to run after `seconds`."""
         ...

@@ -1,4 +1,4 @@
-"""The peers of a node that is alone: none."""
+"""The `Peers` implementation of standalone mode."""
 
 from respkv.consensus.messages import Message
 from respkv.errors import LogFailed
@@ -9,17 +9,17 @@ from respkv.replica.runtime import Peers
 
 
 class NoPeers(Peers):
-    """Nothing is sent, and nobody is sent elsewhere."""
+    """The peers of a sole voter: there are no messages to send, and no redirects."""
 
     def send(
         self, message: Message | SnapshotChunk | SnapshotAck | Forward | ForwardAnswer
     ) -> None:
-        """One voter has no peers."""
+        """Raise LogFailed: a sole voter must never send a message."""
         raise LogFailed(f"a node without peers was asked to send to node {message.recipient}")
 
     def leader_changed(self, leader_id: int, term: int) -> None:
-        """Nobody needs to know."""
+        """Ignore the change: a standalone server has no routing to update."""
 
     def redirection(self, client: Client, leader_id: int, argv: list[bytes]) -> bytes:
-        """A sole voter without leadership is still loading."""
+        """Return LOADING: a sole voter is not the leader only while it is loading."""
         return b"LOADING Redis is loading the dataset in memory"

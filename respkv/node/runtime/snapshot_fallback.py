@@ -1,19 +1,20 @@
-"""Decides when the server writes snapshots itself, as their process lacks memory."""
+"""Decides when the server writes snapshots itself, because the snapshot process lacks memory."""
 
 from typing import Final
 
 from respkv.node.runtime.alarms import Alarms
 
 ALARM: Final = "snapshot_memory"
-OUT_OF_MEMORY_STATUS: Final = 12  # of the process when an allocation fails: ENOMEM
+# Exit status of the snapshot process when an allocation fails: ENOMEM
+OUT_OF_MEMORY_STATUS: Final = 12
 _KILLED_STATUS: Final = -9  # SIGKILL
-PROCESS_BYTES: Final = 32 << 20  # of the snapshot process without any data
+PROCESS_BYTES: Final = 32 << 20  # memory of the snapshot process without any data
 RETRY_SECONDS_MIN: Final = 300
 RETRY_SECONDS_MAX: Final = 3_600
 
 
 class SnapshotFallback:
-    """Each attempt may wake the OOM killer, so the pause between attempts doubles.
+    """Retries the snapshot process with exponential backoff, as each attempt risks an OOM kill.
 
     The process loads the last snapshot before it replays the log. Deleting data therefore helps it
     only once the server has written a smaller snapshot.
@@ -28,8 +29,8 @@ class SnapshotFallback:
     def is_needed(self, now: float, data_bytes: int, copy_bytes: int, headroom: int | None) -> bool:
         """Return whether the server must write the next snapshots itself.
 
-        The process would hold `copy_bytes` of the data at once. It is not even tried if the memory
-        limit leaves less `headroom`: Kubernetes then kills the whole container, at every start.
+        The process would hold `copy_bytes` of data at once. It is not started if the memory limit
+        leaves less `headroom`: Kubernetes would kill the entire container, after every restart.
         """
         if now < self._retry_at:
             return True
@@ -39,7 +40,7 @@ class SnapshotFallback:
         return True
 
     def process_ended(self, status: int, now: float, data_bytes: int) -> None:
-        """Take the snapshot process's exit status."""
+        """Handle the snapshot process's exit status."""
         if status == 0:
             self._clear()
         elif status == _KILLED_STATUS:
@@ -59,13 +60,13 @@ class SnapshotFallback:
             self._alarm_at_bytes = data_bytes
         self._alarms.set(
             ALARM,
-            f"the snapshot process {cause}. It needs as much memory again as the data "
+            f"the snapshot process {cause}. It needs extra memory equal to the data size "
             f"({data_bytes >> 20} MiB). For now the server writes snapshots itself, and writes "
             "wait meanwhile. Give the node more memory, or delete data and run SAVE",
         )
 
     def server_saved(self, data_bytes: int) -> None:
-        """Note that the server has written snapshots of so much data."""
+        """Note that the server wrote snapshots itself. Retry the process if the data has halved."""
         if data_bytes <= self._alarm_at_bytes // 2:
             self._clear()
 

@@ -1,4 +1,4 @@
-"""Snapshots of what this node holds: begun when due or asked for, built by a child process."""
+"""Schedules snapshots of the local replicas, when due or on request, in a child process."""
 
 import asyncio
 import logging
@@ -29,20 +29,21 @@ from respkv.system.portable import ONLY_WHEN_IDLE
 
 logger = logging.getLogger("respkv")
 
-AFTER_FAILURE_SECONDS: Final = 5  # until the next one begins by itself
-NICENESS: Final = 19  # of the process that builds them; see `niceness_of`
-LONG_LOG_BYTES: Final = 100 << 20  # replaying so much takes seconds
-WATCH_SECONDS: Final = 1.0  # between two checks whether the process is starved
-STARVED_SHARE: Final = 0.1  # of a core; niceness 19 gets 0.015 beside one busy process
-PATIENCE_SECONDS: Final = 30  # that a snapshot which nobody needs yet may be starved
+AFTER_FAILURE_SECONDS: Final = 5  # backoff before the next automatic snapshot
+NICENESS: Final = 19  # of the snapshot process; see `niceness_of`
+LONG_LOG_BYTES: Final = 100 << 20  # a log of this size takes seconds to replay
+WATCH_SECONDS: Final = 1.0  # interval of the check for CPU starvation
+# Of a core; niceness 19 gets 0.015 when it competes with one busy process
+STARVED_SHARE: Final = 0.1
+STARVED_SECONDS_MAX: Final = 30  # limit for a snapshot that nothing waits for
 WAIT_STEP_SECONDS: Final = 0.005
 
 
 def niceness_of(log_bytes: int, is_awaited: bool, is_cramped: bool) -> int:
-    """Return how far a snapshot gives way: not if somebody waits, or the log may run out of room.
+    """Return the snapshot process's niceness: 0 if it is awaited or disk space is low.
 
-    A long one that nobody waits for takes only idle cores. At any niceness a system would rather
-    leave it a core of its own, and let the server share one with a client.
+    A long snapshot that nothing waits for runs only on idle cores. At any ordinary niceness the
+    scheduler would give it a core of its own, and make the server share one with a client.
     """
     if is_cramped or is_awaited:
         return 0
@@ -50,77 +51,77 @@ def niceness_of(log_bytes: int, is_awaited: bool, is_cramped: bool) -> int:
 
 
 class Snapshots:
-    """One pass at a time, over all partitions or those that are due, and how the last one went."""
+    """Runs one snapshot pass at a time, over all or the due partitions, and records the result."""
 
     def __init__(
         self,
         config: Config,
         runtime: NodeRuntime,
-        keepers: Callable[[], list[SnapshotKeeper]],
+        managers: Callable[[], list[SnapshotKeeper]],
         spawn: Callable[[Coroutine[object, object, None]], None],
         fs: FileSystem,
         child: str,
         alarms: Alarms,
     ) -> None:
-        """`keepers` are those of the partitions here; `child` is the module that builds them."""
+        """`managers` returns those of the local replicas. `child` is the module to run."""
         self.running = False
-        self.is_requested = False  # a client has asked for a pass that has not ended yet
+        self.is_requested = False  # a pass that a client requested has not finished yet
         self.began = 0.0
         self.done = 0
         self.last_time = time.time()
         self.last_ok = True
         self.last_seconds = -1
-        self.comparing: Comparing | None = None  # with those of other nodes
+        self.comparing: Comparing | None = None  # checks digests against those of peers
         self._config = config
         self._runtime = runtime
-        self._keepers = keepers
+        self._managers = managers
         self._spawn = spawn
         self._fs = fs
         self._directory = str(config["dir"])
         self._child = child
         self._fallback = SnapshotFallback(alarms)
-        self._queued: list[Callable[[], None]] = []  # requests that came during a pass
+        self._queued: list[Callable[[], None]] = []  # requests that arrived during a pass
 
     def start(self, then: Callable[[bool], None] | None = None) -> None:
-        """Start a snapshot of everything acknowledged by now.
+        """Start a snapshot that covers every write acknowledged so far.
 
-        `then` learns whether it is durable. A pass that is under way ends first.
+        `then` receives whether the snapshot is durable. A pass that is in flight finishes first.
         """
         self.is_requested = True
         if self.running:
             self._queued.append(partial(self.start, then))
             return
-        keepers = self._keepers()
-        for keeper in keepers:
-            keeper.leader_begun = 0  # a snapshot there would be older
-        self._start(keepers, then, True)
+        managers = self._managers()
+        for manager in managers:
+            manager.leader_begun = 0  # the leader's snapshot would be older than this request
+        self._start(managers, then, True)
 
     def start_due(self) -> None:
-        """Start the snapshots that the log has grown long enough for."""
+        """Start the snapshots that are due because of the size of the log."""
         if not self.last_ok and time.time() - self.began < AFTER_FAILURE_SECONDS:
             return
         between, is_cluster = self._config["snapshot-log-bytes"], self._config["cluster-enabled"]
-        due = due_snapshots(self._keepers(), self._runtime.wal, between, oldest_only=is_cluster)
+        due = due_snapshots(self._managers(), self._runtime.wal, between, oldest_only=is_cluster)
         if due:
-            self._start(due, None, any([keeper.is_wanted for keeper in due]))
+            self._start(due, None, any([manager.is_wanted for manager in due]))
 
     def _start(
-        self, keepers: list[SnapshotKeeper], then: Callable[[bool], None] | None, is_awaited: bool
+        self, managers: list[SnapshotKeeper], then: Callable[[bool], None] | None, is_awaited: bool
     ) -> None:
         if not self.running:
             self.running = True
-            self._spawn(self._run(keepers, then, is_awaited))
+            self._spawn(self._run(managers, then, is_awaited))
 
     async def _run(
-        self, keepers: list[SnapshotKeeper], then: Callable[[bool], None] | None, is_awaited: bool
+        self, managers: list[SnapshotKeeper], then: Callable[[bool], None] | None, is_awaited: bool
     ) -> None:
         ok = False
         began = self.began = time.time()
         try:
-            if self._lacks_memory(keepers):
-                ok = await self._build_in_server(keepers)
+            if self._lacks_memory(managers):
+                ok = await self._build_in_server(managers)
             else:
-                ok = await self._build(keepers, is_awaited)
+                ok = await self._build(managers, is_awaited)
             self.last_ok = ok
             self.last_seconds = int(time.time() - began)
             if ok:
@@ -134,16 +135,16 @@ class Snapshots:
         for start in queued:
             start()
 
-    async def _build(self, keepers: list[SnapshotKeeper], is_awaited: bool) -> bool:
-        """Bring the partitions' snapshots up to date; return whether all are durable."""
+    async def _build(self, managers: list[SnapshotKeeper], is_awaited: bool) -> bool:
+        """Bring the partitions' snapshots up to date. Return whether all are durable."""
         runtime, loop = self._runtime, asyncio.get_running_loop()
         begun: asyncio.Future[list[SnapshotJob] | None] = loop.create_future()
-        begin_snapshots(keepers, runtime.wal, runtime.log_writer, begun.set_result)
+        begin_snapshots(managers, runtime.wal, runtime.log_writer, begun.set_result)
         jobs = await begun
         if jobs is None:
-            logger.error("no room for a snapshot")
+            logger.error("not enough disk space for a snapshot")
             return False
-        if not jobs:  # nothing new since the last ones: those are the answer
+        if not jobs:  # no new entries: the existing snapshots are current
             return True
         if self.comparing is not None:
             self.comparing.begun(jobs)
@@ -151,24 +152,24 @@ class Snapshots:
             status, output = await self._run_process(jobs, is_awaited)
         except OSError as error:
             logger.error("the snapshot process cannot be started: %s", error)
-            for keeper in keepers:
-                keeper.ended(False, lambda: None)
+            for manager in managers:
+                manager.ended(False, lambda: None)
             return False
-        # Only now: the process reads all of the segments to its end.
-        told = {}
+        # Record the results only after the process has exited: it reads the segments until then.
+        results = {}
         for line in output.decode().splitlines():
             partition, digest, problem = line.split(" ", 2)
-            told[int(partition)] = digest, problem
-        keeper_of = {keeper.partition: keeper for keeper in keepers}
+            results[int(partition)] = digest, problem
+        manager_of = {manager.partition: manager for manager in managers}
         has_failed = status != 0
         for job in jobs:
-            keeper = keeper_of[job.partition]
-            digest, problem = told.get(job.partition, ("-", ""))
-            if problem and keeper.needs(job):
+            manager = manager_of[job.partition]
+            digest, problem = results.get(job.partition, ("-", ""))
+            if problem and manager.needs(job):
                 has_failed = True
-                logger.error("no snapshot of partition %d: %s", job.partition, problem)
+                logger.error("snapshot of partition %d failed: %s", job.partition, problem)
             recorded: asyncio.Future[None] = loop.create_future()
-            keeper.ended(digest != "-", partial(recorded.set_result, None))
+            manager.ended(digest != "-", partial(recorded.set_result, None))
             await recorded
             if digest != "-":
                 logger.info(
@@ -177,45 +178,45 @@ class Snapshots:
                     job.index,
                     digest,
                 )
-                if self.comparing is not None and keeper.snapshot_index == job.index:
+                if self.comparing is not None and manager.snapshot_index == job.index:
                     self.comparing.durable(job.partition, job.index, digest)
         if status != 0:
-            logger.error("the snapshot process ended with status %d", status)
+            logger.error("the snapshot process exited with status %d", status)
             warn_of_snapshot(self._fs, self._directory)
         self._fallback.process_ended(status, time.monotonic(), self._data_bytes())
         return not has_failed
 
-    def _lacks_memory(self, keepers: list[SnapshotKeeper]) -> bool:
-        copy_bytes = max([keeper.copy_bytes() for keeper in keepers], default=0)
+    def _lacks_memory(self, managers: list[SnapshotKeeper]) -> bool:
+        copy_bytes = max([manager.copy_bytes() for manager in managers], default=0)
         return self._fallback.is_needed(
             time.monotonic(), self._data_bytes(), copy_bytes, system.memory_headroom()
         )
 
     def _data_bytes(self) -> int:
-        return sum([keeper.data_bytes() for keeper in self._keepers()])
+        return sum([manager.data_bytes() for manager in self._managers()])
 
-    async def _build_in_server(self, keepers: list[SnapshotKeeper]) -> bool:
-        """Do what `_build` does without a second copy of the data, one partition at a time."""
+    async def _build_in_server(self, managers: list[SnapshotKeeper]) -> bool:
+        """Write snapshots from the live keyspaces, one at a time, without a copy of the data."""
         runtime, loop = self._runtime, asyncio.get_running_loop()
         rolled: asyncio.Future[bool] = loop.create_future()
         runtime.log_writer.call_when_written(lambda: rolled.set_result(runtime.wal.roll()))
         if not await rolled:
-            logger.error("no room for a snapshot")
+            logger.error("not enough disk space for a snapshot")
             return False
         all_ok = True
-        for keeper in keepers:
-            if keeper.has_news():
+        for manager in managers:
+            if manager.has_news():
                 began = time.monotonic()
-                ok = await self._write_live(keeper)
+                ok = await self._write_live(manager)
                 recorded: asyncio.Future[None] = loop.create_future()
-                keeper.ended(ok, partial(recorded.set_result, None))
+                manager.ended(ok, partial(recorded.set_result, None))
                 await recorded
                 if ok:
                     logger.info(
                         "snapshot of partition %d at index %d is durable; the server wrote it "
                         "itself, and writes waited for %d ms",
-                        keeper.partition,
-                        keeper.snapshot_index,
+                        manager.partition,
+                        manager.snapshot_index,
                         (time.monotonic() - began) * 1000,
                     )
                 all_ok = all_ok and ok
@@ -223,8 +224,8 @@ class Snapshots:
             self._fallback.server_saved(self._data_bytes())
         return all_ok
 
-    async def _write_live(self, keeper: SnapshotKeeper) -> bool:
-        steps = keeper.writing_live()
+    async def _write_live(self, manager: SnapshotKeeper) -> bool:
+        steps = manager.writing_live()
         problem = "its state is being replaced, or a script's writes are not committed"
         try:
             while True:
@@ -236,13 +237,14 @@ class Snapshots:
             problem = str(error)
         finally:
             steps.close()
-        logger.error("no snapshot of partition %d: %s", keeper.partition, problem)
+        logger.error("snapshot of partition %d failed: %s", manager.partition, problem)
         return False
 
     async def _run_process(self, jobs: list[SnapshotJob], is_awaited: bool) -> tuple[int, bytes]:
-        """Run the snapshot process to its end; return its exit status and its output.
+        """Run the snapshot process to completion. Return its exit status and its output.
 
-        Only a privileged process may raise a priority again, so one that is starved is replaced.
+        Raising a process's priority again needs privileges, so a starved process is restarted
+        instead.
         """
         wal = self._runtime.wal
         niceness = niceness_of(wal.bytes_used(), is_awaited, wal.is_cramped())
@@ -267,11 +269,11 @@ class Snapshots:
             niceness = 0
 
     def _remove_script_mark(self) -> None:
-        """Forget which script the snapshot process ran: the server has ended it, not the script."""
+        """Remove the script mark: the server killed the process, so no script is to blame."""
         ScriptMark(self._fs, self._directory, IN_SNAPSHOT).remove()
 
     async def _starves(self, process_id: int, ended: "asyncio.Future[tuple[bytes, bytes]]") -> bool:
-        """Return True once the process gets too little CPU to be waited for, False at its end."""
+        """Return True once the process has been starved of CPU for too long, False if it exits."""
         used, starved_seconds = 0.0, 0.0
         while True:
             await asyncio.wait([ended], timeout=WATCH_SECONDS)
@@ -283,7 +285,7 @@ class Snapshots:
                 starved_seconds = 0.0
                 continue
             starved_seconds += WATCH_SECONDS
-            if starved_seconds >= PATIENCE_SECONDS or self._is_needed():
+            if starved_seconds >= STARVED_SECONDS_MAX or self._is_needed():
                 return True
 
     def _is_needed(self) -> bool:
@@ -291,7 +293,7 @@ class Snapshots:
         wal = self._runtime.wal
         return (
             self.is_requested
-            or any([keeper.is_wanted for keeper in self._keepers()])
+            or any([manager.is_wanted for manager in self._managers()])
             or wal.is_cramped()
             or wal.bytes_held() > self._config["log-bytes-max"] // 2
         )
@@ -307,8 +309,8 @@ class Snapshots:
             ",".join([f"{job.partition}:{job.index}:{job.term}" for job in jobs]),
             *jobs[0].segments,
         ]
-        # Not by the event loop: uvloop forks, which takes the longer the more data there is, and the
-        # loop for Windows starts no processes.
+        # Not through the event loop: uvloop forks, which gets slower as the data grows, and the
+        # loop used on Windows cannot start processes.
         return subprocess.Popen(
             command,
             stdin=subprocess.DEVNULL,

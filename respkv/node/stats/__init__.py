@@ -1,1 +1,1 @@
-"""Observability: SLOWLOG, LATENCY, MONITOR, error counts, alarms and readiness."""
+"""Observability: SLOWLOG, LATENCY, MONITOR, error counts and readiness."""

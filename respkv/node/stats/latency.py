@@ -1,4 +1,4 @@
-"""LATENCY's events: what has taken long lately, by kind, with one sample a second at most."""
+"""The latency monitor behind LATENCY: recent spikes by event, at most one sample per second."""
 
 from collections import deque
 from typing import Final
@@ -9,7 +9,7 @@ GRAPH_HEIGHT: Final = 4
 
 
 class Event:
-    """The samples of one kind, as (Unix seconds, milliseconds)."""
+    """The samples of one latency event, as (Unix seconds, milliseconds)."""
 
     def __init__(self) -> None:
         self.samples: deque[tuple[int, int]] = deque(maxlen=SAMPLES_MAX)
@@ -17,13 +17,13 @@ class Event:
 
 
 class Latency:
-    """The events by name; see the module's text."""
+    """The latency monitor's events, by name."""
 
     def __init__(self) -> None:
         self.events: dict[str, Event] = {}
 
     def add(self, name: str, time: int, milliseconds: int) -> None:
-        """Note that something took so long; of one second the longest is kept."""
+        """Record a sample. Of several samples in one second, the highest is retained."""
         event = self.events.setdefault(name, Event())
         event.longest = max(event.longest, milliseconds)
         if event.samples and event.samples[-1][0] == time:
@@ -31,7 +31,7 @@ class Latency:
         event.samples.append((time, milliseconds))
 
     def reset(self, names: list[str]) -> int:
-        """Forget these events, or all; return how many there were."""
+        """Delete the named events, or all if `names` is empty. Return how many were deleted."""
         known = [name for name in names or list(self.events) if name in self.events]
         for name in set(known):
             del self.events[name]
@@ -39,7 +39,7 @@ class Latency:
 
 
 def graph(name: str, event: Event, now: int) -> str:
-    """Draw the latest samples as columns, with the age of each below it, read downwards."""
+    """Draw LATENCY GRAPH: one column per recent sample, with its age written vertically below."""
     samples = list(event.samples)[-GRAPH_WIDTH:]
     lengths = [length for _, length in samples]
     low, high = min(lengths), max(lengths)
@@ -66,20 +66,20 @@ def _age(seconds: int) -> str:
 
 
 def report(latency: Latency, threshold: int) -> str:
-    """Say in words what was slow, and what to do."""
+    """Return the LATENCY DOCTOR report: a summary of each event, and a next step."""
     if not latency.events:
         if threshold:
-            return f"Nothing has taken {threshold} ms or more since this server began to watch.\n"
+            return f"No latency spikes of {threshold} ms or more have been recorded.\n"
         return (
-            "Nothing is watched. CONFIG SET latency-monitor-threshold 100 notes what takes 100 ms or "
-            "more.\n"
+            "The latency monitor is off. To record commands that take 100 ms or more, run "
+            "CONFIG SET latency-monitor-threshold 100.\n"
         )
     lines = []
     for name, event in latency.events.items():
         lengths = [length for _, length in event.samples]
         lines.append(
-            f"{name}: {len(lengths)} times, {sum(lengths) // len(lengths)} ms on average, "
+            f"{name}: {len(lengths)} samples, {sum(lengths) // len(lengths)} ms on average, "
             f"{event.longest} ms at most."
         )
-    lines.append("SLOWLOG GET shows which commands took long, and LATENCY GRAPH when.")
+    lines.append("SLOWLOG GET shows which commands were slow, and LATENCY GRAPH shows when.")
     return "\n".join([*lines, ""])

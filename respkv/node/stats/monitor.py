@@ -1,4 +1,4 @@
-"""MONITOR: clients that see each command of this node's other clients."""
+"""MONITOR: streams the commands of this node's clients to the monitoring clients."""
 
 import time
 from collections.abc import Callable
@@ -21,7 +21,7 @@ _SHOWN: Final = [
 
 
 class Monitors:
-    """Who listens; `changed` is called when that changes."""
+    """The clients in MONITOR mode. `changed` is called when one is added or removed."""
 
     def __init__(self, changed: Callable[[], None]) -> None:
         self._changed = changed
@@ -31,31 +31,31 @@ class Monitors:
         return len(self._clients)
 
     def add(self, client: Session) -> None:
-        """Show this client what others send from now on."""
+        """Start streaming commands to this client."""
         self._clients[client.id] = client
         client.monitors = True
         self._changed()
 
     def forget(self, client: Session) -> None:
-        """The client listens no more, or has left."""
+        """Stop streaming to a client that has disconnected or sent RESET."""
         if self._clients.pop(client.id, None) is not None:
             client.monitors = False
             self._changed()
 
     def tell(self, client: Session, command: Command, argv: Argv) -> None:
-        """Show a client's command, unless it is an administrator's."""
+        """Report a client's command, unless it is flagged ADMIN or SKIP_MONITOR."""
         if command.flags & SCRIPT or not command.flags & (ADMIN | SKIP_MONITOR):
             self._show(client.db, client.peer.encode(), argv)
 
     def tell_script_call(self, db: int, argv: Argv) -> None:
-        """Show what a script calls."""
+        """Report a command that a script has called."""
         self._show(db, b"lua", argv)
 
-    def _show(self, db: int, who: bytes, argv: Argv) -> None:
+    def _show(self, db: int, origin: bytes, argv: Argv) -> None:
         argv, now = redacted(argv), time.time()
         for client in self._clients.values():
             words = b" ".join([_quoted(argument) for argument in shown_to(client.rights, argv)])
-            client.push(b"+%.6f [%d %b] %b\r\n" % (now, db, who, words))
+            client.push(b"+%.6f [%d %b] %b\r\n" % (now, db, origin, words))
 
 
 def _quoted(argument: bytes) -> bytes:

@@ -1,4 +1,4 @@
-"""Whether a node should be sent clients, as INFO reports it to probes and tools."""
+"""Readiness: whether a node should receive clients, as INFO reports it to probes and tools."""
 
 from collections.abc import Callable
 from typing import Final
@@ -14,23 +14,23 @@ CATCHING_UP: Final = "catching_up"
 
 
 class Readiness:
-    """On a node with peers `HealthMonitor` keeps the fields current."""
+    """A node's readiness state. On a node with peers, `HealthMonitor` updates the fields."""
 
     def __init__(self, alarms: Alarms) -> None:
         self.is_replaying = False  # the last phase of loading: a member applies its own log
-        self.replication = ""  # NO_LEADER, NO_QUORUM or CATCHING_UP; empty if all is well
+        self.replication = ""  # NO_LEADER, NO_QUORUM or CATCHING_UP; empty if healthy
         self.on_cut_off: Callable[[], None] = lambda: None  # closes subscribers of other ports
         self.cluster_fields: Callable[[], dict[str, object]] = dict
         self._alarms = alarms
 
     def reason(self, is_loading: bool) -> str:
-        """Return why the node is not ready; empty if it is."""
+        """Return why the node is not ready, or "" if it is ready."""
         if is_loading:
             return REPLAYING if self.is_replaying else LOADING
         return min(self._alarms.blocking, default=self.replication)
 
     def info_fields(self, is_loading: bool) -> dict[str, object]:
-        """Return the fields for INFO."""
+        """Return the readiness fields of INFO."""
         reason = self.reason(is_loading)
         state: dict[str, object] = {"ready": 0, "not_ready": reason} if reason else {"ready": 1}
         return {**state, **self.cluster_fields()}

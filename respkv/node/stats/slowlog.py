@@ -1,4 +1,4 @@
-"""SLOWLOG's commands, and how a command is shown to others: shortened, and without passwords."""
+"""The slow log: records slow commands for SLOWLOG and LATENCY, truncated and redacted."""
 
 from collections import deque
 from collections.abc import Callable
@@ -15,7 +15,7 @@ from respkv.node.routing.reply_order import Stream
 from respkv.node.stats.latency import Latency
 from respkv.wire.run import Argv
 
-ARGUMENTS_MAX: Final = 32  # the last of them tells how many more there were
+ARGUMENTS_MAX: Final = 32  # the last argument is replaced with the number of omitted ones
 ARGUMENT_BYTES_MAX: Final = 128
 _SECRET_OPTIONS: Final = frozenset(
     (
@@ -23,11 +23,11 @@ _SECRET_OPTIONS: Final = frozenset(
         *(b"TLS-KEY-FILE-PASS", b"TLS-CLIENT-KEY-FILE-PASS"),
     )
 )
-_AUTH_WORDS: Final = {b"AUTH": 1, b"AUTH2": 2}  # of MIGRATE: how many secrets follow
+_AUTH_WORDS: Final = {b"AUTH": 1, b"AUTH2": 2}  # MIGRATE options, and how many secrets follow each
 
 
 class SlowCommand:
-    """One entry; `peer` and `name` are its client's."""
+    """One slow log entry. `peer` and `name` are the client's address and name."""
 
     def __init__(
         self, number: int, time: int, microseconds: int, argv: Argv, peer: bytes, name: bytes
@@ -36,17 +36,17 @@ class SlowCommand:
         self.time = time
         self.microseconds = microseconds
         self._argv = shortened(argv)
-        self._is_whole = self._argv == argv
+        self._is_complete = self._argv == argv
         self.peer = peer
         self.name = name
 
     def argv_for(self, user: User | None) -> Argv:
-        """Return the command as a user may see it."""
-        return list(shown_to(user, self._argv, self._is_whole))
+        """Return the command, redacted according to the reader's permissions."""
+        return list(shown_to(user, self._argv, self._is_complete))
 
 
 class SlowLog:
-    """The last commands that took long, the latest first."""
+    """The most recent slow commands, newest first."""
 
     def __init__(self) -> None:
         self._commands: deque[SlowCommand] = deque()
@@ -56,26 +56,26 @@ class SlowLog:
         return len(self._commands)
 
     def add(
-        self, time: int, microseconds: int, argv: Argv, peer: bytes, name: bytes, most: int
+        self, time: int, microseconds: int, argv: Argv, peer: bytes, name: bytes, max_length: int
     ) -> None:
-        """Add a command, and drop the oldest above `most`."""
+        """Add a command, and drop the oldest entries beyond `max_length`."""
         entry = SlowCommand(self._next_number, time, microseconds, redacted(argv), peer, name)
         self._commands.appendleft(entry)
         self._next_number += 1
-        while len(self._commands) > most:
+        while len(self._commands) > max_length:
             self._commands.pop()
 
     def latest(self, count: int) -> list[SlowCommand]:
-        """Return so many of the latest; all if `count` is negative."""
+        """Return the newest `count` entries, or all if `count` is negative."""
         return list(islice(self._commands, None if count < 0 else count))
 
     def clear(self) -> None:
-        """Forget all; later ones go on with the numbers."""
+        """Delete all entries. Entry ids are not reset."""
         self._commands.clear()
 
 
 def shortened(argv: Argv) -> Argv:
-    """Return a command that takes little memory, however long it is."""
+    """Return a command truncated in argument count and argument length, to bound its memory."""
     shown = [_shortened_argument(argument) for argument in argv[:ARGUMENTS_MAX]]
     more = len(argv) - ARGUMENTS_MAX + 1
     if more > 1:
@@ -91,7 +91,7 @@ def _shortened_argument(argument: bytes) -> bytes:
 
 
 def redacted(argv: Argv) -> Argv:
-    """Return a command without the passwords in it."""
+    """Return a command with its passwords redacted."""
     name = argv[0].upper()
     if name == b"AUTH":
         return _hide(argv, range(1, len(argv)))
@@ -111,44 +111,44 @@ def redacted(argv: Argv) -> Argv:
     return argv
 
 
-def _hide(argv: Argv, places: "range | list[int]") -> Argv:
-    return [REDACTED if at in places else argument for at, argument in enumerate(argv)]
+def _hide(argv: Argv, indexes: "range | list[int]") -> Argv:
+    return [REDACTED if at in indexes else argument for at, argument in enumerate(argv)]
 
 
-# Notes the commands that took long, for SLOWLOG and LATENCY.
+# --- recording -------------------------------------------------------------------------------
 
 
 class SlowCalls:
-    """`now_ms` returns Unix milliseconds; `usage` times the commands."""
+    """Feeds the slow log and the latency monitor with the timings that `CommandStats` reports."""
 
-    def __init__(self, config: Config, now_ms: Callable[[], int], usage: Usage) -> None:
+    def __init__(self, config: Config, now_ms: Callable[[], int], stats: Usage) -> None:
         self.log = SlowLog()
         self.latency = Latency()
         self._config = config
         self._now_ms = now_ms
-        self._usage = usage
-        usage.tell_slow = self._took_long
+        self._stats = stats
+        stats.tell_slow = self._record_slow
 
     def config_changed(self) -> None:
-        """Follow the options that say how long is long."""
+        """Apply the thresholds of the slow log and the latency monitor."""
         config = self._config
         slower, longer = config["slowlog-log-slower-than"], config["latency-monitor-threshold"]
-        self._usage.slow_seconds = min(
+        self._stats.slow_seconds = min(
             slower / 1e6 if slower >= 0 else SLOW_NEVER, longer / 1e3 if longer else SLOW_NEVER
         )
-        self._usage.counts_durations = config["latency-tracking"]
+        self._stats.counts_durations = config["latency-tracking"]
 
-    def _took_long(self, _: object, argv: Argv, seconds: float, client: object) -> None:
+    def _record_slow(self, _: object, argv: Argv, seconds: float, client: object) -> None:
         command = lookup(argv[0])
         if command is None or command.flags & (INTERNAL | SKIP_SLOWLOG):
             return
         if isinstance(client, Stream):
             client = client.connection
-        peer, name = b"?:0", b""  # another node's client
+        peer, name = b"?:0", b""  # a client of another node
         if isinstance(client, Session):
             peer, name = client.peer.encode(), client.name
         elif client is not None:
-            return  # this node has asked itself, for a client's larger command
+            return  # an internal subrequest of a client's command
         config, now, microseconds = self._config, self._now_ms() // 1000, int(seconds * 1e6)
         if 0 <= config["slowlog-log-slower-than"] <= microseconds:
             self.log.add(now, microseconds, argv, peer, name, config["slowlog-max-len"])
