@@ -1,4 +1,4 @@
-"""LATENCY's events: what has taken long lately, by kind, with one sample a second at most."""
+"""The latency monitor behind LATENCY: recent spikes by event, at most one sample per second."""
 
 from collections import deque
 from typing import Final
@@ -9,7 +9,7 @@ GRAPH_HEIGHT: Final = 4
 
 
 class Event:
-    """The samples of one kind, as (Unix seconds, milliseconds)."""
+    """The samples of one latency event, as (Unix seconds, milliseconds)."""
 
     def __init__(self) -> None:
         self.samples: deque[tuple[int, int]] = deque(maxlen=SAMPLES_MAX)
@@ -17,13 +17,13 @@ class Event:
 
 
 class Latency:
-    """The events by name; see the module's text."""
+    """The latency monitor's events, by name."""
 
     def __init__(self) -> None:
         self.events: dict[str, Event] = {}
 
     def add(self, name: str, time: int, milliseconds: int) -> None:
-        """Note that something took so long; of one second the longest is kept."""
+        """Record a sample. Of several samples in one second, the highest is retained."""
         event = self.events.setdefault(name, Event())
         event.longest = max(event.longest, milliseconds)
         if event.samples and event.samples[-1][0] == time:
@@ -31,7 +31,7 @@ class Latency:
         event.samples.append((time, milliseconds))
 
     def reset(self, names: list[str]) -> int:
-        """Forget these events, or all; return how many there were."""
+        """Delete the named events, or all if `names` is empty. Return how many were deleted."""
         known = [name for name in names or list(self.events) if name in self.events]
         for name in set(known):
             del self.events[name]
@@ -39,7 +39,7 @@ class Latency:
 
 
 def graph(name: str, event: Event, now: int) -> str:
-    """Draw the latest samples as columns, with the age of each below it, read downwards."""
+    """Draw LATENCY GRAPH: one column per recent sample, with its age written vertically below."""
     samples = list(event.samples)[-GRAPH_WIDTH:]
     lengths = [length for _, length in samples]
     low, high = min(lengths), max(lengths)
