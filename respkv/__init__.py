@@ -1,9 +1,9 @@
 """respkv: a Redis Cluster you can pip install, that never loses a write it acknowledged.
 
-The names in `__all__`, here and in `respkv.testing`, stay as they are in later releases. Every other
-module and name is internal, and may change in any release.
+The names in `__all__`, here and in `respkv.testing`, are stable across releases. Every other module
+and name is internal, and may change in any release.
 
-PYTEST_DONT_REWRITE: else pytest warns where a program has imported this before the plugin.
+PYTEST_DONT_REWRITE: without this, pytest warns if respkv was imported before its plugin was loaded.
 """
 
 from importlib import import_module
@@ -21,12 +21,12 @@ if TYPE_CHECKING:
     from respkv.embedded.group import Error
     from respkv.embedded.server import Server
 else:
-    _HOMES = {"Cluster": "cluster", "Error": "group", "Node": "cluster", "Server": "server"}
+    _MODULE_OF = {"Cluster": "cluster", "Error": "group", "Node": "cluster", "Server": "server"}
 
     def __getattr__(name: str) -> object:
-        """Load a public name when it is used: every server and every pytest imports this module."""
+        """Import public names lazily: every server and every pytest run imports this module."""
         if name == "testing":
             return import_module("respkv.testing")
-        if name not in _HOMES:
+        if name not in _MODULE_OF:
             raise AttributeError(f"module 'respkv' has no attribute {name!r}")
-        return getattr(import_module(f"respkv.embedded.{_HOMES[name]}"), name)
+        return getattr(import_module(f"respkv.embedded.{_MODULE_OF[name]}"), name)

@@ -1,4 +1,4 @@
-"""`python -m respkv` is `respkv`."""
+"""Entry point for `python -m respkv`, equivalent to the `respkv` command."""
 
 import sys
 

@@ -1,9 +1,9 @@
-"""Time and chance, passed in as arguments so that a log replays alike on every machine."""
+"""Injectable clock and random number generator, so that a log replays identically everywhere."""
 
 from typing import TYPE_CHECKING, Final, Protocol
 
 if TYPE_CHECKING:
-    from mypy_extensions import u64  # compiled, it wraps around; interpreted, the mask does that
+    from mypy_extensions import u64  # wraps around when compiled; MASK does that when interpreted
 
 MASK: Final = (1 << 64) - 1
 _TIME_MAX_MS: Final = (1 << 63) - 1
@@ -13,14 +13,14 @@ SECOND_MIXER: Final = 0x94D049BB133111EB
 
 
 class Clock:
-    """Where a node reads time; the simulator turns its own by hand."""
+    """A node's source of time; the simulator substitutes a virtual clock."""
 
     def now_ms(self) -> int:
         """Return wall-clock time in Unix milliseconds; it may jump either way."""
         raise NotImplementedError
 
     def monotonic_ms(self) -> int:
-        """Return milliseconds that never go back; the origin is arbitrary."""
+        """Return monotonic time in milliseconds, from an arbitrary origin."""
         raise NotImplementedError
 
 
@@ -49,14 +49,14 @@ class SeededChance:
 
 
 def shifted_ms(time_ms: int, by_ms: int) -> int:
-    """Return the sum, limited to a signed 64-bit number: clients may name any time that fits one."""
+    """Return the sum, clamped to signed 64 bits: clients may pass any time in that range."""
     if not by_ms:
         return time_ms
     return max(-_TIME_MAX_MS - 1, min(_TIME_MAX_MS, time_ms + by_ms))
 
 
 def seed_of(term: int, index: int, position: int) -> int:
-    """Return the seed of the command at `position` of an entry: same on all replicas, new for each."""
+    """Return the RNG seed for the command at `position` of an entry, the same on all replicas."""
     of_term: u64 = term
     of_index: u64 = index
     of_position: u64 = position if position >= 0 else position & MASK

@@ -1,27 +1,27 @@
-"""The unit of replication: one log entry holds every command one turn proposed for a partition."""
+"""The Raft log entry, which holds all commands that one turn proposed for a partition."""
 
 from typing import Final
 
 COMMANDS: Final = 0  # payload is RESP commands, starting in database 0
-NOOP: Final = (
-    1  # a new leader's first entry (Raft paper, section 8): no payload, commits older terms
-)
+NOOP: Final = 1  # a new leader's empty first entry, which commits older terms (Raft paper, 8)
 
-CONFIGURATION: Final = 2  # who votes and who learns from this entry on (consensus/configuration.py)
+CONFIGURATION: Final = 2  # a membership change (consensus/configuration.py)
 
-VOID: Final = 3  # payload: the index of an earlier entry that nobody applies
+VOID: Final = 3  # payload: the index of an earlier entry that every replica must skip
 
-FORWARDED: Final = 4  # commands of a follower's clients; the payload begins with their origin
+FORWARDED: Final = 4  # commands forwarded by a follower; the payload starts with their origin
 
-# What a logged command does is fixed by this number, and so is what the nodes of a cluster write and
-# say to each other; see "Semantics" in replica/DESIGN.md. This is the newest that we know.
+# The semantics version fixes the behavior of logged commands, and the formats that a cluster's
+# nodes store and exchange; see "Semantics" in replica/DESIGN.md. This is the newest supported
+# version.
 SEMANTICS: Final = 5
-UNTOLD_SEMANTICS: Final = 3  # what a node knows that does not say so: the release before did not
+UNTOLD_SEMANTICS: Final = 3  # assumed for a node of an older release, which announces none
+VOID_SEMANTICS: Final = 4  # all members understand VOID entries
 CLOCK_OFFSET_SEMANTICS: Final = 5  # nodes compare their clocks, and leaders log RESPKV.CLOCK
 
 
 class Entry:
-    """One position of a partition's log; `time_ms` is log time, which never falls.
+    """One entry of a partition's log; `time_ms` is its log time, which never decreases.
 
     Its Unix time is `time_ms` plus `Keyspace.clock_offset_ms` once the entry is applied.
     """
@@ -45,7 +45,7 @@ class Entry:
         self.semantics = semantics
 
     def without_payload(self) -> "Entry":
-        """Return what is applied in the place of an entry that is void: nothing but its time."""
+        """Return the no-op applied in place of a voided entry, which only advances log time."""
         return Entry(self.term, self.index, self.time_ms, b"", NOOP, self.semantics)
 
     def __repr__(self) -> str:

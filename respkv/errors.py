@@ -1,14 +1,14 @@
-"""Every error a client can see, with its exact text, and those that stop a replica or a link.
+"""Error replies to clients, and the exceptions that stop a replica or close a peer connection.
 
-Texts are those of redis-server 7.0.15. Raise a new instance each time: one kept in a module
-constant would grow its traceback on every raise.
+Where Redis has the same error, the text is that of redis-server 7.0.15. Raise a new instance each
+time: an instance stored in a module constant would grow its traceback on every raise.
 """
 
 from typing import ClassVar
 
 
 class CommandError(Exception):
-    """An answer to the client, alike on every replica; `text` is the error line without its '-'."""
+    """An error reply, identical on every replica; `text` is the error line without its '-'."""
 
     default_text: ClassVar[bytes] = b"ERR"
 
@@ -18,7 +18,7 @@ class CommandError(Exception):
 
 
 class InvariantViolation(Exception):
-    """The state is not what the code relies on: this replica stops rather than guess."""
+    """An internal invariant does not hold: the replica stops rather than guess."""
 
 
 class CommittedEntryConflict(InvariantViolation):
@@ -27,31 +27,31 @@ class CommittedEntryConflict(InvariantViolation):
     def __init__(self, leader_id: int, index: int) -> None:
         super().__init__(
             f"the leader (node number {leader_id}) lacks committed entry {index}: other nodes were "
-            "restored from older copies, or lost unsynced writes. This node stops and keeps its "
-            "log, which may be the only copy of acknowledged writes: respkv wal dump DIR lists it. "
-            "To rejoin without them, move the directory away, start again, and run the respkv "
-            "cluster replace command that the node then logs"
+            "restored from older copies, or lost unsynced writes. This node is stopping to preserve "
+            "its log, which may be the only copy of acknowledged writes; list them with: respkv "
+            "wal dump DIR. To rejoin without them, move the directory away, restart the node, and "
+            "run the 'respkv cluster replace' command that it then logs"
         )
 
 
 class LogFailed(Exception):
-    """The log could not be written or synced: this node stops, as its promises are void."""
+    """A WAL write or sync failed: the node stops, as it can no longer guarantee durability."""
 
 
 class FrameError(Exception):
-    """What a peer sent are no frames: nothing after them on this connection can be trusted."""
+    """A peer sent invalid framing, so the rest of the connection's data cannot be trusted."""
 
 
 class WrongFrameVersion(FrameError):
-    """A node whose frames have another layout."""
+    """The peer uses a different version of the frame format."""
 
 
 class WrongChecksum(FrameError):
-    """A frame that was damaged on its way."""
+    """A frame was corrupted in transit."""
 
 
 class PeerCodecError(Exception):
-    """Bytes that are no message of this version."""
+    """A peer message is malformed, or unknown to this version."""
 
 
 class NotLeader(Exception):
@@ -67,9 +67,9 @@ class NotReady(Exception):
 
 
 class TakesLong(Exception):
-    """A script that only reads takes so long that others have to go on meanwhile.
+    """A read-only script has exceeded its time slice and must let other clients run.
 
-    It has changed nothing, so it is begun again where that is possible: in a batch.
+    It has changed nothing, so it is restarted in a batch, where it can be preempted.
     """
 
 
@@ -92,7 +92,7 @@ class NotAFloat(CommandError):
 
 
 class BadSyntax(CommandError):
-    """Options that do not exist or do not go together."""
+    """Unknown or incompatible command options."""
 
     default_text = b"ERR syntax error"
 
@@ -104,13 +104,13 @@ class NoScript(CommandError):
 
 
 class InvalidStreamId(CommandError):
-    """No id of a stream's entry, or one of a form that is not allowed here."""
+    """A stream ID that is malformed, or of a form that the command does not allow."""
 
     default_text = b"ERR Invalid stream ID specified as stream command argument"
 
 
 class NoSuchGroup(CommandError):
-    """A consumer group that is not there, or its key is not; `where` names the command."""
+    """The consumer group or its key does not exist; `where` names the command."""
 
     def __init__(self, key: bytes, group: bytes, where: bytes = b"") -> None:
         super().__init__(
@@ -120,7 +120,7 @@ class NoSuchGroup(CommandError):
 
 
 class NoSuchGroupOfKey(CommandError):
-    """A consumer group that is not there, of a stream that is."""
+    """The stream exists, but the consumer group does not."""
 
     def __init__(self, key: bytes, group: bytes) -> None:
         super().__init__(
@@ -129,7 +129,7 @@ class NoSuchGroupOfKey(CommandError):
 
 
 class BadSubcommand(CommandError):
-    """Arguments that no subcommand takes like that."""
+    """An unknown subcommand, or one with the wrong number of arguments."""
 
     def __init__(self, container: bytes, subcommand: bytes) -> None:
         super().__init__(
@@ -139,7 +139,7 @@ class BadSubcommand(CommandError):
 
 
 class NoSuchKey(CommandError):
-    """A command that needs an existing key."""
+    """The command requires a key that does not exist."""
 
     default_text = b"ERR no such key"
 
@@ -151,7 +151,7 @@ class StringTooLong(CommandError):
 
 
 class WouldOverflow(CommandError):
-    """An increment leaves 64 bits."""
+    """An increment would overflow a signed 64-bit integer."""
 
     default_text = b"ERR increment or decrement would overflow"
 
@@ -171,7 +171,7 @@ class WrongArity(CommandError):
 
 
 class NotForSubscribers(CommandError):
-    """A RESP2 client that has subscribed to something sends another command."""
+    """A RESP2 client in subscriber mode sent a command that is not allowed in that mode."""
 
     def __init__(self, command: bytes) -> None:
         super().__init__(
@@ -181,7 +181,7 @@ class NotForSubscribers(CommandError):
 
 
 class Huge(CommandError):
-    """A command would keep other clients waiting, and `refuse-huge-commands` is on."""
+    """A command would block other clients for too long, and `refuse-huge-commands` is on."""
 
     default_text = (
         b"ERR this would keep other clients waiting, and refuse-huge-commands is on: "
@@ -190,7 +190,7 @@ class Huge(CommandError):
 
 
 class Discarded(CommandError):
-    """EXEC is refused, for the reason that another error line gives."""
+    """EXEC is refused; `reason` is the error that caused it."""
 
     def __init__(self, reason: bytes) -> None:
         super().__init__(
@@ -199,13 +199,13 @@ class Discarded(CommandError):
 
 
 class InvalidDatabase(CommandError):
-    """A database number that is not there."""
+    """A database index that is out of range."""
 
     default_text = b"ERR DB index is out of range"
 
 
 class InvalidCursor(CommandError):
-    """A SCAN cursor that is no unsigned 64-bit integer."""
+    """A SCAN cursor that is not an unsigned 64-bit integer."""
 
     default_text = b"ERR invalid cursor"
 
@@ -217,7 +217,7 @@ class SameObject(CommandError):
 
 
 class IncrementNotFinite(CommandError):
-    """INCRBYFLOAT whose result is no finite number."""
+    """INCRBYFLOAT would produce NaN or infinity."""
 
     default_text = b"ERR increment would produce NaN or Infinity"
 
@@ -229,25 +229,25 @@ class OffsetOutOfRange(CommandError):
 
 
 class NotHyperLogLog(CommandError):
-    """A string that is not in the form of a HyperLogLog."""
+    """A string that is not a valid HyperLogLog."""
 
     default_text = b"WRONGTYPE Key is not a valid HyperLogLog string value."
 
 
 class CorruptedHyperLogLog(CommandError):
-    """A sparse HyperLogLog whose runs are not those of 16,384 registers."""
+    """A sparse HyperLogLog whose runs do not add up to 16,384 registers."""
 
     default_text = b"INVALIDOBJ Corrupted HLL object detected"
 
 
 class BadPayload(CommandError):
-    """RESTORE of something that DUMP has not made, or that was damaged since."""
+    """A RESTORE payload with an unsupported version or a wrong checksum."""
 
     default_text = b"ERR DUMP payload version or checksum are wrong"
 
 
 class BadDataFormat(CommandError):
-    """RESTORE of a payload whose checksum is right and whose content is not."""
+    """A RESTORE payload with a valid checksum but malformed content."""
 
     default_text = b"ERR Bad data format"
 
@@ -259,7 +259,7 @@ class BusyKey(CommandError):
 
 
 class Unblocked(CommandError):
-    """A call that waited, ended by something else than what it waited for."""
+    """A blocked call was forcibly unblocked without being served."""
 
     default_text = (
         b"UNBLOCKED force unblock from blocking operation, instance state changed "
@@ -268,11 +268,11 @@ class Unblocked(CommandError):
 
 
 class ProtocolError(CommandError):
-    """The stream cannot be understood from here on: answer, then close."""
+    """The client's input cannot be parsed any further: reply, then close the connection."""
 
 
 class LogTimeBehind(Exception):
-    """A read met a deadline past by the leader's clock but not by log time: it joins the batch."""
+    """A read found a key expired by the leader's clock but not by log time: retry in a batch."""
 
 
 class CrossSlot(CommandError):
@@ -282,9 +282,9 @@ class CrossSlot(CommandError):
 
 
 class Moved(CommandError):
-    """Another node leads the key's partition: cluster clients go there, and remember it.
+    """Redirects a cluster client to the leader of the key's partition.
 
-    An empty `host` means the one that the client is talking to, as in Redis.
+    As in Redis, an empty `host` means the host that the client is connected to.
     """
 
     def __init__(self, slot: int, host: bytes, port: int) -> None:
@@ -292,41 +292,41 @@ class Moved(CommandError):
 
 
 class SlotNotServed(CommandError):
-    """The key's partition had no leader for as long as the command could be held."""
+    """The key's partition had no leader before the command's wait timed out."""
 
     default_text = b"CLUSTERDOWN Hash slot not served"
 
 
 class NoLeader(CommandError):
-    """Where all nodes look like one server, none of them has led for as long as a command waits."""
+    """Replicated mode: no leader was elected before the command's wait timed out."""
 
     default_text = (
-        b"MASTERDOWN no node leads: this one does not reach a majority of the others. "
+        b"MASTERDOWN no leader: this node cannot reach a majority of the nodes. "
         b"The command was not run"
     )
 
 
 class LeadersChanged(CommandError):
-    """A command for all partitions met one whose leader does not answer, or leads no more."""
+    """A fan-out command reached a partition whose leader is unresponsive or has stepped down."""
 
     default_text = (
-        b"TRYAGAIN The leader of a partition changed meanwhile; the command has run on the others"
+        b"TRYAGAIN The leader of a partition changed; the command has run on the other partitions"
     )
 
 
 class MapIsOld(CommandError):
-    """A node is back that tells of its share of the keys, and this client may not know it.
+    """A master has rejoined that this client's slot map may lack, so its results would be partial.
 
-    The prefix is the one at which most cluster clients ask for a new map and repeat the command.
+    CLUSTERDOWN is the prefix that makes most cluster clients refresh the slot map and retry.
     """
 
     default_text = (
-        b"CLUSTERDOWN A master has come back: ask for CLUSTER SLOTS, and repeat the command at each"
+        b"CLUSTERDOWN A master has come back: reload CLUSTER SLOTS and retry on every master"
     )
 
 
 class KeylessInTransaction(CommandError):
-    """A command for all partitions inside MULTI, which runs on one."""
+    """A fan-out command inside MULTI, although a transaction runs on a single partition."""
 
     default_text = (
         b"ERR Commands for all slots are not allowed inside a transaction in cluster mode"
@@ -336,7 +336,7 @@ class KeylessInTransaction(CommandError):
 class TryAgain(CommandError):
     """The command was dropped before it reached the log: it did not and will not run.
 
-    Redis sends the prefix while a slot is being moved; clients wait a little and repeat.
+    Redis sends TRYAGAIN during slot migration; clients wait briefly and retry.
     """
 
     default_text = b"TRYAGAIN The leader of this slot is changing; the command was not executed"
@@ -349,11 +349,11 @@ class ClusterDisabled(CommandError):
 
 
 class SelectInCluster(CommandError):
-    """SELECT of another database than 0, which is all that a cluster has."""
+    """SELECT of a database other than 0, the only one in cluster mode."""
 
     default_text = b"ERR SELECT is not allowed in cluster mode"
 
 
-def quoted(text: bytes) -> bytes:
-    """Return a client's text as an error line repeats it: up to the first zero byte, as C does."""
-    return text.partition(b"\0")[0]
+def quoted(argument: bytes) -> bytes:
+    """Return a client's argument as error replies quote it: up to the first NUL, as in C."""
+    return argument.partition(b"\0")[0]

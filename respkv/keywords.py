@@ -1,17 +1,17 @@
-"""Options as Python programs give them: `maxmemory="1gb"`, `protected_mode=False`."""
+"""Converts Python keyword options, such as `protected_mode=False`, to configuration directives."""
 
 import os
 from collections.abc import Mapping
 
 
 def directives(options: Mapping[str, object]) -> dict[str, str]:
-    """Return their names and texts as a command line has them."""
-    return {name.replace("_", "-"): _text(value) for name, value in options.items()}
+    """Return the options as directive names and values, in command-line form."""
+    return {name.replace("_", "-"): _format_value(value) for name, value in options.items()}
 
 
-def _text(value: object) -> str:
+def _format_value(value: object) -> str:
     if isinstance(value, bool):
         return "yes" if value else "no"
     if isinstance(value, list | tuple):
-        return " ".join(map(_text, value))
+        return " ".join(map(_format_value, value))
     return os.fsdecode(value) if isinstance(value, bytes | os.PathLike) else str(value)

@@ -1,14 +1,14 @@
-"""How processes that this package starts find the package again."""
+"""Builds the command line for child processes that run a respkv module."""
 
 import os
 import sys
 
 
 def run_module(name: str) -> list[str]:
-    """Return the command that runs one of its modules.
+    """Return the command that runs the module `name` with this interpreter.
 
-    What lies in the current directory, such as somebody's `redis.py`, is not taken for a module,
-    unless the package itself was found there.
+    The current directory is excluded from `sys.path`, so that a user's `redis.py` cannot shadow a
+    real module, unless respkv itself was imported from there.
     """
     top = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
     try:

@@ -1,6 +1,7 @@
-"""Long work in steps: a generator whose owner decides what happens between them.
+"""Incremental work: generators that yield between steps, so that the caller can do other work.
 
-Each step yields how many bytes of input it has dealt with; the result is the generator's.
+Each step yields the number of input bytes it has processed. The generator's return value is the
+result.
 """
 
 from collections.abc import Generator
@@ -12,7 +13,7 @@ Steps = Generator[int, None, Result]
 
 
 def free_some(held: list[list[Any]]) -> bool:
-    """Drop some of what lists hold, less than a millisecond's; return whether any was left."""
+    """Lazy free: release under 1 ms worth of items from `held`; return False if there were none."""
     while held and not held[-1]:
         held.pop()
     if not held:
@@ -25,7 +26,7 @@ def free_some(held: list[list[Any]]) -> bool:
 
 
 def finish(steps: Steps[Result]) -> Result:
-    """Run all steps at once."""
+    """Run all steps without yielding, and return the result."""
     while True:
         try:
             next(steps)

@@ -1,1 +1,1 @@
-"""Raft, sans-io: `step`, `tick` and `propose` go in, `ready` comes out."""
+"""Sans-io Raft core: `step`, `tick` and `propose` are its inputs, `ready` is its output."""

@@ -1,4 +1,4 @@
-"""The members of a Raft group: its voters and its learners (thesis, chapter 4)."""
+"""Raft membership: the voters and learners of a group (thesis, chapter 4)."""
 
 import json
 
@@ -6,10 +6,10 @@ from respkv.entry import CONFIGURATION, Entry
 
 
 class Configuration:
-    """The members, never changed once made; `replacements` is a text that only the owner reads.
+    """An immutable Raft configuration; `replacements` is a string that is opaque to Raft.
 
-    While `outgoing` is not empty, several voters are changing at once (joint consensus, thesis 4.3).
-    Then a majority of `voters` and a majority of `outgoing`, the voters before, decide together.
+    A non-empty `outgoing` marks a joint configuration (thesis 4.3). Every decision then needs both
+    a majority of `voters` and a majority of `outgoing`, the previous voters.
     """
 
     def __init__(
@@ -25,11 +25,11 @@ class Configuration:
         self.outgoing = outgoing or []
 
     def electorates(self) -> list[list[int]]:
-        """Return the lists of voters whose majorities decide together."""
+        """Return the voter sets that must each reach a majority: two during joint consensus."""
         return [self.voters, self.outgoing] if self.outgoing else [self.voters]
 
     def all_voters(self) -> list[int]:
-        """Return everybody who votes, once each."""
+        """Return the incoming and outgoing voters, without duplicates."""
         return list(dict.fromkeys([*self.voters, *self.outgoing]))
 
     def encode(self) -> bytes:
@@ -39,15 +39,15 @@ class Configuration:
             "learners": self.learners,
             "replacements": self.replacements,
         }
-        if self.outgoing:  # else a member may not know this field
+        if self.outgoing:  # omitted when empty: an older release may not know the field
             fields["outgoing"] = self.outgoing
         return json.dumps(fields, separators=(",", ":")).encode()
 
     def may_become(self, other: "Configuration") -> bool:
-        """Return whether a single entry may replace this configuration with the other.
+        """Return whether a single entry may safely replace this configuration with `other`.
 
-        If only one voter joins or leaves, any two majorities have a member in common (thesis 4.1).
-        For more there is one in between that has both lists of voters (thesis 4.3).
+        If only one voter joins or leaves, any old and any new majority intersect (thesis 4.1).
+        Larger changes must pass through a joint configuration (thesis 4.3).
         """
         if set(other.all_voters()) & set(other.learners):
             return False
@@ -63,7 +63,7 @@ class Configuration:
 
 
 def decode_configuration(payload: bytes) -> Configuration:
-    """Return what `encode` wrote.
+    """Decode the payload of a CONFIGURATION entry.
 
     Raises:
         ValueError: the payload is not a configuration.
@@ -79,7 +79,7 @@ def decode_configuration(payload: bytes) -> Configuration:
 
 
 class ConfigurationHistory:
-    """The configuration at the start of the log in memory, and every later one in that log."""
+    """The configuration at the log's base index, and every later one in the log."""
 
     def __init__(self, base_index: int, base: Configuration, entries: list[Entry]) -> None:
         self._known: list[tuple[int, Configuration]] = [(base_index, base)]
@@ -98,14 +98,14 @@ class ConfigurationHistory:
         return self._known[-1][0]
 
     def at(self, index: int) -> Configuration:
-        """Return the configuration in force at `index`, which is not before the log's base."""
+        """Return the configuration in effect at `index`, which must not precede the log's base."""
         for first, configuration in reversed(self._known):
             if first <= index:
                 return configuration
         return self._known[0][1]
 
     def append(self, entry: Entry) -> None:
-        """Add the configuration that a new last entry holds."""
+        """Add the configuration of a newly appended CONFIGURATION entry."""
         self._known.append((entry.index, decode_configuration(entry.payload)))
 
     def truncate(self, index: int) -> bool:
@@ -116,11 +116,11 @@ class ConfigurationHistory:
         return len(self._known) < count
 
     def compact(self, index: int) -> None:
-        """Forget configurations that were replaced at or before `index`."""
+        """Drop the configurations that were superseded at or before `index`."""
         while len(self._known) > 1 and self._known[1][0] <= index:
             del self._known[0]
 
     def restart(self, index: int, configuration: Configuration, last_index: int) -> None:
-        """Start from a snapshot's configuration; keep later ones up to `last_index`."""
+        """Restart from a snapshot's configuration, retaining later ones up to `last_index`."""
         later = [known for known in self._known if index < known[0] <= last_index]
         self._known = [(index, configuration), *later]

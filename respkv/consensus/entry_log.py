@@ -1,6 +1,7 @@
-"""Raft's view of the log: the term of every entry after the snapshot, and the newest entries.
+"""Raft's in-memory log: the term of every entry after the snapshot, and a cache of the newest.
 
-Older entries are evicted from memory. Raft never reads them back: its owner does.
+Older entries are evicted from memory. Raft never reads them back; its caller reads them from the
+WAL.
 """
 
 from bisect import bisect_left
@@ -9,13 +10,13 @@ from typing import Final
 from respkv.entry import Entry
 from respkv.errors import InvariantViolation
 
-ENTRY_OVERHEAD_BYTES: Final = 200  # the object, its numbers and the header of its payload
+ENTRY_OVERHEAD_BYTES: Final = 200  # the Entry object, its integers and its payload's header
 
 
 class EntryLog:
-    """Entries `first_index` .. `last_index`; (base_index, base_term) is the one before them.
+    """Entries `first_index` .. `last_index`; (base_index, base_term) is the entry before them.
 
-    Those after `evicted_index` are cached in memory.
+    Entries after `evicted_index` are cached in memory.
     """
 
     def __init__(
@@ -27,7 +28,7 @@ class EntryLog:
         self.evicted_index = base_index
         self.cached_bytes = 0
         self._entries: list[Entry] = []
-        # The evicted entries as runs of one term: the last index of each run, and its term.
+        # Run-length encoded terms of the evicted entries: each run's last index, and its term.
         self._run_ends: list[int] = []
         self._run_terms: list[int] = []
         for entry in entries:
@@ -35,11 +36,11 @@ class EntryLog:
                 self._note_evicted(entry.index, entry.term)
             else:
                 self.append(entry)
-        self._handed_over = self.last_index  # last index that `take_unwritten` returned
+        self._returned_index = self.last_index  # last index that `pop_unwritten` returned
 
     @property
     def first_index(self) -> int:
-        """Index of the first entry held (or the next one, when none is)."""
+        """Index of the first entry, or of the next one if the log is empty."""
         return self.base_index + 1
 
     @property
@@ -53,7 +54,7 @@ class EntryLog:
         return self._entries[-1].term if self._entries else self.term_at(self.evicted_index)
 
     def term_at(self, index: int) -> int:
-        """Return the term of the entry at `index`, 0 when it is not held."""
+        """Return the term of the entry at `index`, or 0 if the log does not contain it."""
         position = index - self.evicted_index - 1
         if position >= 0:
             return self._entries[position].term if position < len(self._entries) else 0
@@ -62,10 +63,10 @@ class EntryLog:
         return self._run_terms[bisect_left(self._run_ends, index)]
 
     def slice(self, first: int, last: int) -> list[Entry]:
-        """Return the cached entries first..last, both included."""
+        """Return the cached entries first..last, inclusive."""
         base = self.evicted_index + 1
         if first < base:
-            raise InvariantViolation(f"entry {first} is not in memory; {base} is the first")
+            raise InvariantViolation(f"entry {first} is not cached; the cache starts at {base}")
         return self._entries[first - base : last - base + 1]
 
     def append(self, entry: Entry) -> None:
@@ -83,20 +84,20 @@ class EntryLog:
         del self._entries[position:]
         if index <= self.evicted_index:
             term = self.term_at(index - 1)
-            kept = bisect_left(self._run_ends, index - 1)
-            del self._run_ends[kept:]
-            del self._run_terms[kept:]
+            runs_left = bisect_left(self._run_ends, index - 1)
+            del self._run_ends[runs_left:]
+            del self._run_terms[runs_left:]
             self._note_evicted(index - 1, term)
-        self._handed_over = min(self._handed_over, index - 1)
+        self._returned_index = min(self._returned_index, index - 1)
 
     def take_unwritten(self) -> list[Entry]:
-        """Return the entries that no earlier call has returned."""
-        entries = self.slice(self._handed_over + 1, self.last_index)
-        self._handed_over = self.last_index
+        """Return the entries appended since the last call; the caller writes them to the WAL."""
+        entries = self.slice(self._returned_index + 1, self.last_index)
+        self._returned_index = self.last_index
         return entries
 
     def evict(self, last: int, bytes_max: int) -> None:
-        """Evict the oldest entries until `bytes_max` are cached, but none after index `last`."""
+        """Evict the oldest entries until at most `bytes_max` are cached, none after `last`."""
         count = 0
         for entry in self._entries:
             if entry.index > last or self.cached_bytes <= bytes_max:
@@ -123,10 +124,10 @@ class EntryLog:
             covered = bisect_left(self._run_ends, index + 1)
             del self._run_ends[:covered]
             del self._run_terms[:covered]
-        self._handed_over = max(self._handed_over, index)
+        self._returned_index = max(self._returned_index, index)
 
     def restart(self, index: int, term: int) -> None:
-        """Continue after a snapshot; later entries stay if the log holds the snapshot's entry."""
+        """Restart after a snapshot; later entries remain if the log has the snapshot's entry."""
         if self.term_at(index) == term and index > self.base_index:
             self.compact(index)
             return
@@ -135,7 +136,7 @@ class EntryLog:
         self._run_terms = []
         self.cached_bytes = 0
         self.base_index, self.base_term = index, term
-        self.evicted_index = self._handed_over = index
+        self.evicted_index = self._returned_index = index
 
     def _note_evicted(self, index: int, term: int) -> None:
         if self._run_terms and self._run_terms[-1] == term:

@@ -1,18 +1,18 @@
-"""What a leader knows of its followers, and how far a majority of the voters has got."""
+"""The leader's progress tracker: follower state, and quorums over match indexes and read rounds."""
 
 from respkv.consensus.configuration import Configuration
 from respkv.consensus.progress import Progress
 
 
 class Electorate:
-    """Voters of whom a majority decides: some followers, and mostly the leader too."""
+    """One voter set that decides by majority: followers and, unless it was removed, the leader."""
 
     def __init__(self, followers: list[Progress], has_leader: bool) -> None:
         self.followers = followers
         self._has_leader = has_leader
 
     def majority(self, reached: list[int], own: int) -> int:
-        """Return the highest number that a majority has reached, given those of the followers."""
+        """Return the highest value reached by a majority, given the followers' and the leader's."""
         if self._has_leader:
             reached.append(own)
         reached.sort()
@@ -20,7 +20,7 @@ class Electorate:
 
 
 class Followers:
-    """Progress of all voters and learners but the leader itself; empty unless this member leads."""
+    """The progress of every voter and learner except the leader; empty on a non-leader."""
 
     def __init__(self, node_id: int) -> None:
         self.progress: dict[int, Progress] = {}
@@ -28,7 +28,7 @@ class Followers:
         self._electorates: list[Electorate] = []
 
     def configure(self, configuration: Configuration, next_index: int) -> None:
-        """Follow a change of members; a new member is sent the log from `next_index` on."""
+        """Apply a configuration change; replication to a new member starts at `next_index`."""
         peers = [*configuration.all_voters(), *configuration.learners]
         for peer in list(self.progress):
             if peer not in peers:
@@ -45,14 +45,15 @@ class Followers:
         ]
 
     def clear(self) -> None:
-        """Forget all: a term has ended."""
+        """Discard all progress when leadership begins or ends."""
         self.progress = {}
         self._electorates = []
 
     def majority_match(self, own: int) -> int:
-        """Return the last index that a majority holds durably; `own` is the leader's last one.
+        """Return the highest index that is durable on a quorum; `own` is the leader's durable
+        index.
 
-        Where several electorates decide together, a majority of each holds it.
+        During joint consensus a quorum is a majority of each voter set.
         """
         lowest = -1
         for electorate in self._electorates:
@@ -62,11 +63,11 @@ class Followers:
         return lowest
 
     def majority_round(self, last: int, match_min: int = 0) -> int:
-        """Return the latest read round that a majority of voters has answered.
+        """Return the latest read round that a quorum has acknowledged.
 
-        With `match_min`, only voters that hold the log durably up to that index count. A lease
-        needs this: a voter remembers a term, and that it may have promised in it, only once the
-        term is on disk.
+        With `match_min`, only voters whose log is durable up to that index count. Leases need this:
+        after a restart, a voter knows that it may have made a promise only if the term is on its
+        disk.
         """
         lowest = last if self._electorates else 0
         for electorate in self._electorates:
@@ -78,9 +79,9 @@ class Followers:
         return lowest
 
     def take_heard(self) -> dict[int, bool]:
-        """Return which members were heard from since the last call."""
-        heard = {peer: progress.heard_lately for peer, progress in self.progress.items()}
-        heard[self._node_id] = True
+        """Return which members have been active since the last call, and reset the flags."""
+        active = {peer: progress.heard_lately for peer, progress in self.progress.items()}
+        active[self._node_id] = True
         for progress in self.progress.values():
             progress.heard_lately = False
-        return heard
+        return active

@@ -1,4 +1,4 @@
-"""What replicas of one partition say to each other (Raft paper, figure 2; thesis 6.4 and 9.6)."""
+"""Raft messages between the replicas of a partition (paper, figure 2; thesis 6.4 and 9.6)."""
 
 from typing import Final
 
@@ -36,18 +36,23 @@ NO_ENTRIES: Final[list[Entry]] = []
 
 
 class Message:
-    """One message; never changed once sent, so a network may deliver it twice or late.
+    """A Raft message; immutable once sent, so the network may duplicate or delay it.
 
-    (index, log_term) is the last log entry of a candidate, or the entry before `entries`. In an
-    append reply, `index` is the last entry that matches, or the rejected one together with a hint
-    where to look next. `context` is the number of a read round; in a vote request it is 1 if the
-    leader itself asked for the election. A heartbeat's `index` is 1 if its read round may extend
-    the leader's lease. In TIMEOUT_NOW, `index` is where the follower's log must end before it
-    stands for election. In a heartbeat's reply, `hint_index` is an entry that the follower refuses
-    to apply (`replica/apply/poison_entries.py`). READ asks the leader what the follower has to apply before
-    it may answer a read; COMMITTED answers with that `index` and the follower's `context`. Without a
-    `context` it only says that an entry which the follower waits for is committed. Its `hint_index`
-    is what all voters have on disk.
+    The meaning of the fields depends on the kind:
+    - PRE_VOTE, VOTE: (`index`, `log_term`) is the candidate's last entry. `context` is 1 if the
+      election is a leadership transfer.
+    - APPEND: (`index`, `log_term`) is the entry before `entries`.
+    - APPEND_REPLY: `index` is the last matching entry. With `reject` it is the rejected index, and
+      (`hint_index`, `hint_term`) is the last entry that could match.
+    - HEARTBEAT: `context` is the read round; `index` is 1 if that round may extend the lease.
+    - HEARTBEAT_REPLY: `context` is the acknowledged round; `hint_index` is an entry that the
+      follower refuses to apply (`replica/apply/poison_entries.py`).
+    - TIMEOUT_NOW: the follower campaigns once its log ends at `index`. With `reject`, the follower
+      declines the transfer.
+    - READ: a follower's ReadIndex request, numbered by `context`.
+    - COMMITTED: answers READ with the read index in `index` and the same `context`. With `context`
+      0 it only reports that an entry awaited by the follower is committed. `hint_index` is the
+      highest index that is durable on all members.
     """
 
     __slots__ = (

@@ -1,19 +1,19 @@
-"""One heartbeat per pair of nodes replaces those of all partitions that are at rest; sans-io.
+"""Coalesced heartbeats: one message per pair of nodes covers all quiescent partitions; sans-io.
 
     leader's node                          follower's node
-    BEAT: number, digest of its list ───►  its own list has the same digest: restarts all timers
+    BEAT: number, digest of its list ───►  own list has the same digest: restarts all timers
                                      ◄───  its own next BEAT acknowledges the number
-    or
+                                           or
                                      ◄───  ASK
-    LIST: number, the list           ───►  restarts the timers of those that agree, takes an ordinary
-                                           heartbeat for each of the others
-                                     ◄───  ACK: number, those others
+    LIST: number, the list           ───►  restarts the timers of the matching rows, and steps an
+                                           ordinary heartbeat for each other row
+                                     ◄───  ACK: number, the rows that did not match
 
-The list names (partition, term, last index) for each partition that the sender leads and whose
-receiver has all entries, all of them committed, and knows it. Both nodes work out their list afresh
-each time and store none. So when a partition's leader is gone, no list contains it, and its
-followers time out. Messages may come late, twice or never: a BEAT says no more than the ordinary
-heartbeats it replaces. It confirms no reads: only ordinary heartbeats acknowledge read rounds.
+The list has a row (partition, term, last index) for each partition that the sender leads and in
+which the receiver is quiescent: it has every entry, and knows that all are committed. Both nodes
+recompute their list from Raft's state each time. So a partition whose leader is gone appears in no
+list, and its followers time out. Messages may be delayed, duplicated or lost: a BEAT asserts no
+more than the heartbeats it replaces. Only ordinary heartbeats acknowledge read rounds.
 """
 
 import hashlib
@@ -30,13 +30,13 @@ ASK: Final = 3
 LIST: Final = 4
 
 PAIR_KIND_NAMES: Final = {BEAT: "beat", ACK: "ack", ASK: "ask", LIST: "list"}
-BEATS_REMEMBERED: Final = 16  # lists included; later acknowledgements do not count
+BEATS_REMEMBERED: Final = 16  # including LIST messages; acknowledgements of older ones are ignored
 
 Resting = tuple[int, int, int]  # partition, term, last index
 
 
 class PairMessage:
-    """What one node says to another about all partitions that both hold."""
+    """A node-to-node heartbeat message that covers all partitions the two nodes share."""
 
     __slots__ = ("acked", "digest", "kind", "number", "recipient", "resting", "sender")
 
@@ -55,7 +55,8 @@ class PairMessage:
         self.recipient = recipient
         self.number = number  # of this beat, or of the one being answered
         self.digest = digest
-        self.acked = acked  # the peer's last BEAT that this node agreed with; 0: none lately
+        # The peer's last BEAT whose digest matched here; 0: none since the last beat
+        self.acked = acked
         self.resting = resting
 
     def __repr__(self) -> str:
@@ -65,18 +66,19 @@ class PairMessage:
         )
 
 
-def digest_of(resting: list[Resting]) -> int:
+def digest_of(rows: list[Resting]) -> int:
     """Return a 64-bit digest of the list."""
-    numbers = [number for row in resting for number in row]
+    numbers = [number for row in rows for number in row]
     packed = struct.pack(f"<{len(numbers)}Q", *numbers)
     return int.from_bytes(hashlib.blake2b(packed, digest_size=8).digest(), "little")
 
 
 class PairHeartbeats:
-    """One node's part; the owner calls `beats` each tick and sends what `beats` and `step` return.
+    """Sends and receives a node's coalesced heartbeats.
 
-    `step_replica(partition, message)` is called with ordinary heartbeats, as if the leader had sent
-    them, so that code which watches a replica's messages sees these too.
+    The caller invokes `beats` on every tick, and sends the messages that `beats` and `step` return.
+    Ordinary heartbeats that are derived from a LIST go through `step_replica(partition, message)`,
+    as if the leader had sent them, so that code which observes a replica's messages sees them too.
     """
 
     def __init__(self, node_id: int, step_replica: Callable[[int, Message], None]) -> None:
@@ -84,34 +86,35 @@ class PairHeartbeats:
         self._step_replica = step_replica
         self._rafts: dict[int, Raft] = {}  # by partition, in ascending order
         self._number = 0
-        # For each peer, the list that each recent beat stood for, by the beat's number.
+        # For each peer, the rows that each recent beat covered, by beat number.
         self._sent: dict[int, dict[int, list[Resting]]] = {}
         self._agreed: dict[int, int] = {}  # by peer, the number to acknowledge next
-        # The last list to each peer, and from it (negative), with its digest: most beats repeat it.
+        # Digest cache, as most beats repeat the last list: key `peer` for sent, `-peer` for
+        # received.
         self._digests: dict[int, tuple[list[Resting], int]] = {}
 
     def add(self, partition: int, raft: Raft) -> None:
-        """Include this partition from now on; while it rests, it sends no heartbeats of its own."""
+        """Add a partition; it sends no heartbeats of its own to quiescent followers from now on."""
         raft.paired = True
         self._rafts[partition] = raft
         self._rafts = dict(sorted(self._rafts.items()))
 
     def remove(self, partition: int) -> None:
-        """Leave out a partition that this node has no copy of any more."""
+        """Remove a partition whose replica has left this node."""
         del self._rafts[partition]
 
     def forget(self, peer: int) -> None:
-        """Forget a node that is no longer a member."""
+        """Discard the state for a node that has left the cluster."""
         self._sent.pop(peer, None)
         self._agreed.pop(peer, None)
         self._digests.pop(peer, None)
         self._digests.pop(-peer, None)
 
     def beats(self) -> list[PairMessage]:
-        """Return this tick's heartbeats: one to each node that holds a copy of something here.
+        """Return this tick's heartbeats, one for each peer that shares a partition with this node.
 
-        Call this before the replicas' own ticks: a replica that still has something to send is not
-        at rest yet.
+        Call this before ticking the replicas: a replica that still has something to send is not
+        quiescent yet.
         """
         self._number += 1
         led: dict[int, list[Resting]] = {}
@@ -126,11 +129,11 @@ class PairHeartbeats:
         return [self._beat(peer, rows) for peer, rows in led.items()]
 
     def step(self, message: PairMessage) -> PairMessage | None:
-        """Take a message of a peer and return the answer."""
+        """Handle a peer's message and return the reply, if any."""
         kind = message.kind
         sender = message.sender
         if kind == BEAT:
-            self._take_ack(sender, message.acked, ())
+            self._handle_ack(sender, message.acked, ())
             agreeing = self._followed(sender)
             if self._digest(-sender, agreeing) != message.digest:
                 return PairMessage(ASK, self._node_id, sender, message.number)
@@ -144,8 +147,8 @@ class PairHeartbeats:
             self._remember(sender, rows)
             return PairMessage(LIST, self._node_id, sender, self._number, resting=rows)
         if kind == LIST:
-            return self._take_list(message)
-        self._take_ack(sender, message.number, message.resting)
+            return self._handle_list(message)
+        self._handle_ack(sender, message.number, message.resting)
         return None
 
     def _beat(self, peer: int, rows: list[Resting]) -> PairMessage:
@@ -153,10 +156,10 @@ class PairHeartbeats:
         acked = self._agreed.pop(peer, 0)
         return PairMessage(BEAT, self._node_id, peer, self._number, self._digest(peer, rows), acked)
 
-    def _digest(self, way: int, rows: list[Resting]) -> int:
-        last = self._digests.get(way)
+    def _digest(self, key: int, rows: list[Resting]) -> int:
+        last = self._digests.get(key)
         if last is None or last[0] != rows:
-            last = self._digests[way] = (rows, digest_of(rows))
+            last = self._digests[key] = (rows, digest_of(rows))
         return last[1]
 
     def _remember(self, peer: int, rows: list[Resting]) -> None:
@@ -173,7 +176,7 @@ class PairHeartbeats:
         ]
 
     def _followed(self, leader: int) -> list[Resting]:
-        """Return the list that this node expects from the leader."""
+        """Return the rows that this node expects from `leader`."""
         return [
             (partition, raft.term, raft.commit_index)
             for partition, raft in self._rafts.items()
@@ -182,7 +185,7 @@ class PairHeartbeats:
             and raft.commit_index == raft.log.last_index
         ]
 
-    def _take_list(self, message: PairMessage) -> PairMessage:
+    def _handle_list(self, message: PairMessage) -> PairMessage:
         agreeing = self._followed(message.sender)
         others = [row for row in message.resting if row not in agreeing]
         for partition, term, index in message.resting:
@@ -197,7 +200,7 @@ class PairHeartbeats:
             )
         return PairMessage(ACK, self._node_id, message.sender, message.number, resting=others)
 
-    def _take_ack(self, peer: int, number: int, others: Sequence[Resting]) -> None:
+    def _handle_ack(self, peer: int, number: int, others: Sequence[Resting]) -> None:
         for row in self._sent.get(peer, {}).get(number, []):
             if row not in others:
                 partition, term, _ = row

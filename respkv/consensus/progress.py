@@ -1,4 +1,4 @@
-"""What a leader knows of one follower, and how much it may send ahead of acknowledgements."""
+"""The leader's replication progress for one follower, with flow control for pipelined appends."""
 
 from typing import Final
 
@@ -8,22 +8,23 @@ STALLED_AFTER_TICKS: Final = 3
 
 
 class Progress:
-    """`match` is the last index known to be durable there; `next` is the next one to send.
+    """`match` is the last index known to be durable on the follower; `next` is the next to send.
 
-    While probing, one append is sent and its answer awaited; afterwards appends are pipelined.
+    While probing, the leader sends one append and waits for the reply. Once the logs are known to
+    match, appends are pipelined.
     """
 
     def __init__(self, next_index: int) -> None:
         self.match = 0
         self.next = next_index
-        self.commit_sent = 0  # the last commit index that the follower was told
+        self.commit_sent = 0  # the last commit index sent to the follower
         self.awaits = 0  # an entry whose commit the follower's clients wait for
         self.probing = True
         self.probe_sent = False
         self.needs_snapshot = False
         self.heard_lately = True  # since the last check-quorum
-        self.silent_ticks = 0  # since the follower was last heard
-        self.unacknowledged_ticks = 0  # for which it has owed an acknowledgement of entries
+        self.silent_ticks = 0  # since the last message from the follower
+        self.unacknowledged_ticks = 0  # since the follower last acknowledged outstanding entries
         self.round_acknowledged = 0
         self.stands_before = 0  # an entry that the follower refuses to apply; 0: none
         self._in_flight: list[tuple[int, int]] = []  # (last index, bytes) of each append
@@ -31,7 +32,7 @@ class Progress:
         self._ticks_without_ack = 0
 
     def heard(self) -> None:
-        """Note a sign of life from the follower."""
+        """Record that a message has arrived from the follower."""
         self.heard_lately = True
         self.silent_ticks = 0
 
@@ -56,14 +57,14 @@ class Progress:
             self.next = last_index + 1
 
     def matched(self, index: int) -> bool:
-        """Take an acknowledgement; return whether it brought anything new."""
+        """Handle an acknowledgement; return whether it advanced `match` or ended a probe."""
         was_probing = self.probing
         while self._in_flight and self._in_flight[0][0] <= index:
             self._in_flight_bytes -= self._in_flight.pop(0)[1]
         self._ticks_without_ack = self.unacknowledged_ticks = 0
         self.probing = False
         self.probe_sent = False
-        # A late acknowledgement may end a probe that is further ahead, and was never delivered.
+        # A late acknowledgement may end a probe that was further ahead and never delivered.
         self.next = max(self.match + 1 if was_probing else self.next, index + 1)
         if index <= self.match:
             return was_probing
@@ -71,7 +72,7 @@ class Progress:
         return True
 
     def probe(self, next_index: int) -> None:
-        """Stop pipelining and find out where the follower's log is."""
+        """Stop pipelining, and probe for the index at which the follower's log matches."""
         self.probing = True
         self.probe_sent = False
         self.next = max(next_index, self.match + 1)
@@ -80,7 +81,7 @@ class Progress:
         self._ticks_without_ack = 0
 
     def tick(self) -> bool:
-        """Count a tick; return whether unanswered appends now count as lost and are sent again."""
+        """Advance one tick; return whether unacknowledged appends timed out and must be resent."""
         self.silent_ticks += 1
         if not self._in_flight and not self.probe_sent:
             return False

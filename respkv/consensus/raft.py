@@ -1,8 +1,8 @@
 """One member of a Raft group, sans-io (Ongaro and Ousterhout 2014; Ongaro's thesis 2014).
 
-`DESIGN.md` beside this file maps sections of both to the functions here. The owner calls `step`,
-`tick` and `propose`, then drains `ready()`: it writes the entries, sends the messages (some only
-once the write is durable), applies up to `commit_index`, and reports `persisted`.
+`DESIGN.md` in this folder maps the sections of both to functions. The caller drives the member with
+`step`, `tick` and `propose`, then drains `ready()`: it writes the entries, sends the messages (some
+only after the write is durable), applies up to `commit_index`, and calls `persisted`.
 """
 
 from typing import Final
@@ -38,21 +38,22 @@ PRE_CANDIDATE: Final = 1
 CANDIDATE: Final = 2
 LEADER: Final = 3
 
-BY_TIMEOUT: Final = 0  # what made a member a candidate
+BY_TIMEOUT: Final = 0  # values of `Raft.election_trigger`
 BY_TRANSFER: Final = 1
-BY_REQUEST: Final = 2  # of its owner, without a pre-vote
+BY_REQUEST: Final = 2  # requested by the caller, without a pre-vote
 
-CAUGHT_UP_ENTRIES: Final = 64  # a learner no further behind than this counts as caught up
+CAUGHT_UP_ENTRIES: Final = 64  # a learner at most this many entries behind counts as caught up
 APPEND_BYTES_MAX: Final = 1 << 20
 APPEND_ENTRIES_MAX: Final = 128
 
 
 class Raft:
-    """A voter or learner; `vote` and `leader_id` are 0 for none, so node ids start at 1.
+    """The Raft state machine of one voter or learner.
 
-    `configuration` is the one in the snapshot; None: the group still has its first `voters`.
-    With `on_disk`, `entries` is only an outline of the log: the last entry of each term, and those
-    of the kinds CONFIGURATION and VOID.
+    `vote` and `leader_id` are 0 for none, so node IDs start at 1. `configuration` is the
+    snapshot's; None means that the group still has its initial `voters`. With `on_disk`, `entries`
+    is only an outline of the log: the last entry of each term, and all CONFIGURATION and VOID
+    entries.
     """
 
     def __init__(
@@ -64,7 +65,7 @@ class Raft:
         snapshot_index: int,
         snapshot_term: int,
         entries: list[Entry],
-        chance: Chance,
+        rng: Chance,
         configuration: Configuration | None = None,
         on_disk: bool = False,
     ) -> None:
@@ -72,52 +73,57 @@ class Raft:
         self.term = term
         self.vote = vote
         self.role = FOLLOWER
-        self.leader_id = 0  # whom clients are sent to: the leader, or the target of a transfer
-        self._confirmed_leader = (0, 0)  # the last term and node that were heard leading
+        self.leader_id = 0  # where clients are redirected: the leader, or the target of a transfer
+        self._confirmed_leader = (0, 0)  # (term, node) of the last leader that sent a message
         self.log = EntryLog(snapshot_index, snapshot_term, entries, on_disk)
         self.commit_index = snapshot_index
         self.log_time_ms = max((entry.time_ms for entry in entries), default=0)
         self.elections_started = 0
-        self.election_trigger = BY_TIMEOUT  # of the last one
+        self.election_trigger = BY_TIMEOUT  # of the last election
         self.truncations = 0
-        self.transfers = 0  # how often this member has handed leadership over
-        self.paired = False  # `PairHeartbeats` sends its heartbeats while it is at rest
-        self.semantics: int = SEMANTICS  # of its own entries; it stays while this `is_held`
+        self.transfers = 0  # leadership transfers that this member has started
+        self.paired = False  # `PairHeartbeats` sends the heartbeats for quiescent followers
+        self.semantics: int = SEMANTICS  # of the entries it appends; constant while `is_held`
         self._ready = Ready()
-        self._protected_index = 0  # known to be committed from before the start
+        self._protected_index = 0  # known to have been committed before the last restart
         self._persisted_index = self.log.last_index
-        self._transfer_to = 0  # the follower that leadership is being handed to
+        self._transfer_to = 0  # the target of a pending leadership transfer
         self._transfer_ticks = 0
-        # A follower has been told to take over. Nothing is appended until the election is decided:
-        # the follower's log must not be shorter than a voter's.
+        # TIMEOUT_NOW has been sent. Nothing is appended until the election is decided, because the
+        # target can only win if its log is not shorter than the other voters'.
         self.is_handing_over = False
-        self._stands_at = 0  # stand for election once the log ends at this index; 0: not asked to
-        # The owner is already preparing the next entry: nothing else may be appended before it.
+        # Campaign once the log ends at this index; 0: no TIMEOUT_NOW is pending
+        self._stands_at = 0
+        # The caller has reserved the next index for speculative execution: append nothing else.
         self.is_held = False
-        self.may_lead = True  # False: this node stops soon and must not become leader
-        self.lost_state = False  # True: its state is being replaced, so it must not lead
-        self.stands_before = 0  # an entry that this member refuses to apply; the leader is told
-        # Index of a skipped entry → index of the VOID entry that says so, committed or not.
+        self.may_lead = True  # False: this node is shutting down and must not become leader
+        # True: the state machine is being replaced, so this member must not lead
+        self.lost_state = False
+        self.stands_before = 0  # an entry that this member refuses to apply; reported to the leader
+        # Index of a skipped entry → index of the VOID entry that skips it, committed or not.
         self.voids = {int(entry.payload): entry.index for entry in entries if entry.kind == VOID}
-        self.takes_over = True  # False: declines a handover, since its disk is full
-        self.declined: list[int] = []  # followers that declined a handover
+        self.takes_over = True  # False: declines leadership transfers because its disk is full
+        self.declined: list[int] = []  # followers that declined a leadership transfer
         self._votes: dict[int, bool] = {}
         self._followers = Followers(node_id)
         self.read_rounds = ReadRounds()
-        self.held_by_all = 0  # what the leader last said that every voter has on disk
-        self._asked: dict[int, tuple[int, int]] = {}  # round → the follower that asked, its number
+        # The highest index durable on all members, as the leader last reported
+        self.held_by_all = 0
+        # Read round → (follower, number of its READ request)
+        self._follower_reads: dict[int, tuple[int, int]] = {}
         self._first_of_term = 0  # index of this leader's first entry
         self.offers_lease = False  # True: acknowledged read rounds may renew a lease
-        # A promise made before a restart still binds the voter. Without a term it has made none.
-        self._timer = ElectionTimer(chance, promised=term != 0)
+        # A lease promise made before a restart still binds the voter. In term 0 it has made none.
+        self._timer = ElectionTimer(rng, promised=term != 0)
         self._configurations = ConfigurationHistory(
             snapshot_index, configuration or Configuration(voters, []), entries
         )
-        self.voters = voters  # all that vote; the majorities of all electorates decide together
+        # Both sets during joint consensus; a quorum is a majority of each electorate
+        self.voters = voters
         self.electorates = [voters]
         self.learners: list[int] = []
-        self._votes_here = True
-        # Where the log ended when this member left earlier; see `_take_vote_request`.
+        self._is_voter = True
+        # (term, index) of the last entry when this member was removed; see `_handle_vote_request`.
         self.left_at = (0, 0)
         self._configure()
 
@@ -132,22 +138,22 @@ class Raft:
         return min(self.commit_index, self._persisted_index)
 
     def term_at(self, index: int) -> int:
-        """Return the term of the entry at `index`, 0 when the log does not hold it."""
+        """Return the term of the entry at `index`, or 0 if the log does not contain it."""
         return self.log.term_at(index)
 
     def matching(self, index: int) -> int:
-        """Return how many followers are known to hold the log durably up to `index`."""
+        """Return how many followers are known to have a durable log up to `index`."""
         return sum([progress.match >= index for progress in self._followers.progress.values()])
 
     def lags(self) -> dict[int, int]:
-        """Return how many entries each follower may still lack; empty unless this member leads."""
+        """Return each follower's replication lag in entries; empty on a non-leader."""
         return {
             peer: self.log.last_index - progress.match
             for peer, progress in self._followers.progress.items()
         }
 
     def unresponsive_peers(self) -> list[int]:
-        """Return the followers that do not apply this leader's entries at present.
+        """Return the followers that are not currently replicating this leader's entries.
 
         They need a snapshot, or have been silent or acknowledged nothing for an election timeout.
         """
@@ -159,24 +165,24 @@ class Raft:
             >= self._timer.timeout_ticks
         ]
 
-    # --- what the owner calls ----------------------------------------------------------------
+    # --- interface for the caller -------------------------------------------------------------
 
     def set_election_timeout(self, ticks: int) -> None:
         """Set this member's election timeout; members of a group may use different ones."""
         self._timer.set_timeout(ticks)
 
     def protect_committed(self, term: int, index: int) -> None:
-        """Never truncate up to an entry that this member saw committed before a start.
+        """Forbid truncating up to an entry that this member saw committed before its restart.
 
-        The entry may not have reached the disk. Earlier entries of the same term are then still a
-        prefix of the same leader's log, and so committed.
+        The entry itself may not have reached the disk. Earlier entries of the same term are then
+        still a prefix of the same leader's log, and therefore committed.
         """
         index = min(index, self.log.last_index)
         if term and self.log.term_at(index) == term:
             self._protected_index = max(self._protected_index, index)
 
     def follower_restarted(self, peer: int) -> bool:
-        """Forget what a follower has acknowledged, and probe its log; return whether it follows."""
+        """Reset a restarted follower's progress and probe its log; return whether it is tracked."""
         progress = self._followers.progress.get(peer)
         if progress is not None:
             progress.match = 0
@@ -184,7 +190,7 @@ class Raft:
         return progress is not None
 
     def tick(self) -> bool:
-        """Count one heartbeat interval; return whether `ready` has something new."""
+        """Advance one heartbeat interval; return whether `ready` may have new output."""
         self._timer.tick()
         if self.role != LEADER:
             if not self._timer.is_due() or not self.may_lead or self.lost_state:
@@ -202,21 +208,21 @@ class Raft:
         for peer, progress in self._followers.progress.items():
             if progress.tick():
                 busy = True
-            if not self._rests(progress):
+            if not self._is_quiescent(progress):
                 self._send_heartbeat(peer, progress)
                 busy = True
         return busy
 
     def heartbeats(self) -> list[Message]:
-        """Return a leader's heartbeats: all that it may send while it `is_held`."""
-        return [self._heartbeat(*place) for place in self._followers.progress.items()]
+        """Return a heartbeat for each follower: all that a leader may send while it `is_held`."""
+        return [self._heartbeat(*item) for item in self._followers.progress.items()]
 
     def campaign(self) -> None:
-        """Stand for election at once, without a pre-vote: for a sole voter at start."""
+        """Campaign immediately, without a pre-vote; used by a sole voter at startup."""
         self._become_candidate()
 
     def stand_first(self) -> None:
-        """Stand for election as soon as no lease may rely on a promise from before the start."""
+        """Campaign as soon as any lease promise made before the restart has expired."""
         is_alone = self.configuration_is_committed and self._has_quorum({self.node_id: True})
         if self._timer.has_promised() and not is_alone:
             self._timer.expire_in_turn(0)
@@ -224,21 +230,22 @@ class Raft:
             self.start_pre_vote()
 
     def force_election(self) -> None:
-        """Stand for election without a pre-vote; if a leader is alive, ask it to hand over instead.
+        """Campaign without a pre-vote or, if a leader is alive, request a leadership transfer.
 
-        A candidate keeps its term: starting a new one at each call would keep it from ever winning.
+        A candidate stays in its term: starting a new one on every call would prevent it from
+        winning.
         """
-        if self._hears_leader():
+        if self._has_live_leader():
             self.ask_for_transfer()
         elif self.role != CANDIDATE:
             self._become_candidate()
 
     def transfer(self, to: int) -> None:
-        """Hand leadership over to a follower that has, or is being sent, the whole log.
+        """Start a leadership transfer to the voter `to` (thesis 3.10).
 
-        The follower stands for election at once, and voters grant it their votes although they
-        still hear the leader (thesis 3.10). The leader gives up if it cannot send the whole log
-        within an election timeout.
+        Once the target has been sent the entire log it campaigns immediately, and voters grant it
+        their votes even though the leader is alive. The transfer is abandoned if the log cannot be
+        sent within an election timeout.
         """
         if (
             self.role == LEADER
@@ -250,22 +257,21 @@ class Raft:
             self._transfer_ticks = 0
 
     def ask_for_transfer(self) -> None:
-        """Ask the leader to hand over to this follower."""
+        """Ask the leader to transfer leadership to this follower."""
         if self.role == FOLLOWER and self.leader_id:
             self._send(TRANSFER_REQUEST, self.leader_id)
 
-    def _hand_over(self) -> None:
+    def _advance_transfer(self) -> None:
         progress = self._followers.progress.get(self._transfer_to)
         if progress is None or self.is_held:
             return
         if (
             not progress.probing
-            and progress.match >= self.commit_index  # what was sent to it lately does arrive
+            and progress.match >= self.commit_index  # the target is acknowledging recent appends
             and progress.next > self.log.last_index
         ):
-            # The leader need not wait for the follower to acknowledge everything. The order says
-            # where the log ends, and a single sync there covers both the last entries and the
-            # follower's vote.
+            # There is no need to wait for the last acknowledgements. TIMEOUT_NOW carries the last
+            # index, and a single sync on the target covers both the last entries and its vote.
             self._send(TIMEOUT_NOW, self._transfer_to, index=self.log.last_index)
             self.is_handing_over = True
             self._transfer_to = 0
@@ -278,11 +284,11 @@ class Raft:
     ) -> Entry:
         """Append an entry to the leader's log and return it.
 
-        The follower `for_follower` is told at once when it is committed.
+        The follower `for_follower` is notified as soon as the entry is committed.
 
         Raises:
-            NotLeader: this voter does not lead; carries the leader's id if known.
-            NotReady: it `is_handing_over`.
+            NotLeader: this member is not the leader; carries the leader's ID if known.
+            NotReady: a leadership transfer is in progress (`is_transferring`).
         """
         if self.role != LEADER:
             raise NotLeader(self.leader_id)
@@ -299,17 +305,17 @@ class Raft:
             self._append_own(self.log_time_ms, b"%d" % index, VOID)
 
     def report(self) -> None:
-        """Tell the leader which entry this follower refuses to apply (`stands_before`)."""
+        """Report to the leader which entry this follower refuses to apply (`halted_before`)."""
         if self.leader_id:
             self._send(HEARTBEAT_REPLY, self.leader_id, hint_index=self.stands_before)
 
     def resign(self) -> None:
-        """Stop leading at once, without handing over."""
+        """Step down immediately, without a leadership transfer."""
         if self.role == LEADER:
             self._become_follower(self.term, 0)
 
     def standing(self) -> dict[int, int]:
-        """Return, by follower, the entry that it has told this leader it refuses to apply."""
+        """Return, for each halted follower, the index of the entry that it refuses to apply."""
         return {
             peer: progress.stands_before
             for peer, progress in self._followers.progress.items()
@@ -317,7 +323,9 @@ class Raft:
         }
 
     def ask_read_index(self) -> int:
-        """Do on a follower what `read_index` does on the leader.
+        """Request a read index from the leader (follower read); return the request's number.
+
+        The answer arrives in `Ready.reads`, as for `read_index`.
 
         Raises:
             NotLeader: no leader is known.
@@ -328,31 +336,31 @@ class Raft:
         self._send(READ, self.leader_id, context=self.read_rounds.last)
         return self.read_rounds.last
 
-    def _take_read(self, message: Message) -> None:
-        """Answer a follower, at once if it is all that the leader needs for a majority.
+    def _handle_read(self, message: Message) -> None:
+        """Handle a follower's ReadIndex request; reply at once if the two of them form a quorum.
 
-        It still followed this leader when it asked, and no later: that proves nothing for reads
-        which others have asked for since, so it acknowledges no round.
+        The request proves only that the follower recognized this leader when it was sent. That says
+        nothing about reads that others have started since, so it acknowledges no read round.
         """
         progress = self._followers.progress.get(message.sender)
         if progress is None or self.term_at(self.commit_index) != self.term:
-            return  # the follower asks again
+            return  # the follower retries
         if self._has_quorum({self.node_id: True, message.sender: True}):
-            self._tell_committed(message.sender, progress, self.commit_index, message.context)
+            self._send_committed(message.sender, progress, self.commit_index, message.context)
             return
         number = self.read_rounds.begin(self.commit_index, 0)
-        self._asked[number] = (message.sender, message.context)
+        self._follower_reads[number] = (message.sender, message.context)
         self._send_heartbeats()
 
     def read_index(self, now_ms: int = 0) -> int:
-        """Start a read round and return its number; `Ready.reads` tells when it is confirmed.
+        """Start a ReadIndex round and return its number; `Ready.reads` reports its confirmation.
 
         The caller applies up to the index given there, then reads locally (thesis, section 6.4).
-        Once a quorum has answered the round, `ReadRounds.lease_from_ms` becomes `now_ms`.
+        Once a quorum has acknowledged the round, `ReadRounds.lease_from_ms` becomes `now_ms`.
 
         Raises:
-            NotLeader: this voter does not lead.
-            NotReady: it has not yet committed an entry of its own term.
+            NotLeader: this member is not the leader.
+            NotReady: the leader has not yet committed an entry of its own term.
         """
         if self.role != LEADER:
             raise NotLeader(self.leader_id)
@@ -364,9 +372,9 @@ class Raft:
         return number
 
     def persisted(self, term: int, index: int) -> bool:
-        """Note that the log is durable here up to (term, index), unless that was replaced.
+        """Record that the local log is durable up to (term, index), unless that entry was replaced.
 
-        Return whether `ready` has something since then.
+        Return whether the commit index has advanced as a result.
         """
         if self.log.term_at(index) != term or index <= self._persisted_index:
             return False
@@ -378,19 +386,19 @@ class Raft:
         return self.commit_index != commit_index
 
     def compact(self, index: int) -> None:
-        """Forget entries up to `index`; a durable snapshot or the applied state covers them."""
+        """Discard the entries up to `index`, which a snapshot or the applied state covers."""
         if index > self.commit_index:
             raise InvariantViolation(f"compacting {index}, committed is {self.commit_index}")
         self.log.compact(index)
         self._configurations.compact(index)
-        self._keep_voids(index + 1, self.log.last_index)
+        self._prune_voids(index + 1, self.log.last_index)
 
     def evict(self, bytes_max: int) -> None:
-        """Shrink the cache of entries to `bytes_max`; only durable, committed ones are evicted."""
+        """Shrink the entry cache to `bytes_max`, evicting only durable, committed entries."""
         self.log.evict(min(self._persisted_index, self.commit_index), bytes_max)
 
     def send_stored(self, peer: int, entries: list[Entry]) -> None:
-        """Send a follower the entries that the owner has just read for `Ready.lagging`."""
+        """Send a follower the entries that the caller has read from disk for `Ready.lagging`."""
         progress = self._followers.progress[peer]
         while entries and progress.may_send():
             entries = entries[self._send_append(peer, progress, entries) :]
@@ -398,20 +406,20 @@ class Raft:
     def install_snapshot(
         self, index: int, term: int, time_ms: int, configuration: Configuration | None = None
     ) -> bool:
-        """Restart the log after an installed snapshot; False if all of it is committed already.
+        """Restart the log after a snapshot; return False if `index` is already committed.
 
-        `time_ms` is the snapshot's log time: entries that this voter proposes later must not be
-        older. `configuration` is the one in the snapshot; None: it has not changed.
+        `time_ms` is the snapshot's log time: entries that this member proposes later must not be
+        older. `configuration` is the snapshot's; None means unchanged.
         """
         if index <= self.commit_index:
             return False
         if index <= self._protected_index and self.log.term_at(index) != term:
             raise CommittedEntryConflict(self.leader_id, index)
         self.log_time_ms = max(self.log_time_ms, time_ms)
-        as_of_it = configuration or self.configuration_at(index)
+        snapshot_configuration = configuration or self.configuration_at(index)
         self.log.restart(index, term)
-        self._configurations.restart(index, as_of_it, self.log.last_index)
-        self._keep_voids(index + 1, self.log.last_index)
+        self._configurations.restart(index, snapshot_configuration, self.log.last_index)
+        self._prune_voids(index + 1, self.log.last_index)
         self._configure()
         self.commit_index = index
         self._persisted_index = max(self._persisted_index, index)
@@ -420,7 +428,7 @@ class Raft:
         return True
 
     def snapshot_sent(self, peer: int, index: int, ok: bool) -> None:
-        """Go on with appends to `peer`: the transfer of a snapshot to it has ended."""
+        """Resume replication to `peer` after a snapshot transfer has succeeded or failed."""
         progress = self._followers.progress.get(peer)
         if progress is None or not progress.needs_snapshot:
             return
@@ -431,11 +439,11 @@ class Raft:
         progress.probe(progress.match + 1)
 
     def ready(self) -> Ready | None:
-        """Return what the owner has to do since the last call, None if nothing."""
+        """Return the work that has accumulated since the last call, or None if there is none."""
         if self.role == LEADER:
             for peer, progress in self._followers.progress.items():
                 self._send_appends(peer, progress)
-            self._hand_over()
+            self._advance_transfer()
         ready = self._ready
         ready.entries = self.log.take_unwritten()
         if ready.is_empty():
@@ -447,32 +455,31 @@ class Raft:
 
     @property
     def configuration(self) -> Configuration:
-        """The latest in the log, committed or not: it takes effect as soon as it is appended."""
+        """The latest configuration, committed or not: it takes effect as soon as it is appended."""
         return self._configurations.latest
 
     @property
     def configuration_is_committed(self) -> bool:
-        """Whether the latest configuration can no longer be taken back."""
+        """Whether the latest configuration is committed, and so cannot be rolled back."""
         return self._configurations.latest_index <= self.commit_index
 
     @property
     def configuration_index(self) -> int:
-        """Index of the latest configuration's entry, or of the snapshot that it was found in."""
+        """Index of the latest configuration's entry, or of the snapshot that contained it."""
         return self._configurations.latest_index
 
     def configuration_at(self, index: int) -> Configuration:
-        """Return the configuration in force at `index`, which is not before the log's base."""
+        """Return the configuration in effect at `index`, which must not precede the log's base."""
         return self._configurations.at(index)
 
     def propose_configuration(self, configuration: Configuration) -> Entry:
-        """Append a configuration to the leader's log; it takes effect at once.
+        """Append a configuration to the leader's log; it takes effect immediately.
 
         Raises:
-            NotLeader: this member does not lead.
-            NotReady: the latest configuration is not committed yet, or no entry of this term is; or
-                this member `is_handing_over` or `is_held`.
-            InvariantViolation: more than one voter would change at once, without a joint
-                configuration in between.
+            NotLeader: this member is not the leader.
+            NotReady: the latest configuration is not committed yet, no entry of this term is
+                committed, or this member `is_transferring` or `is_held`.
+            InvariantViolation: more than one voter would change without a joint configuration.
         """
         if self.role != LEADER:
             raise NotLeader(self.leader_id)
@@ -488,11 +495,11 @@ class Raft:
         return self._append_own(self.log_time_ms, configuration.encode(), CONFIGURATION)
 
     def is_member(self, peer: int) -> bool:
-        """Return whether a node has, or is being sent, a copy: as a voter or as a learner."""
+        """Return whether `peer` is a voter or a learner."""
         return peer in self.voters or peer in self.learners
 
     def has_caught_up(self, peer: int) -> bool:
-        """Return whether a follower or learner of this leader holds about all of the log."""
+        """Return whether a follower or learner is within `CAUGHT_UP_ENTRIES` of the log's end."""
         progress = self._followers.progress.get(peer)
         return (
             progress is not None
@@ -507,15 +514,15 @@ class Raft:
         self.voters = configuration.all_voters()
         self.electorates = configuration.electorates()
         self.learners = configuration.learners
-        self._votes_here = self.node_id in self.voters
+        self._is_voter = self.node_id in self.voters
         if self.role == LEADER:
-            # After two changes a majority of the old configuration may share no voter with ours,
-            # and could elect a leader.
+            # End the lease: after two changes, a majority of the old configuration may share no
+            # voter with the current one, and could elect another leader.
             self.read_rounds.lease_from_ms = 0
             self._followers.configure(configuration, self.log.last_index + 1)
 
     def remember(self, term: int, vote: int, last_term: int, last_index: int) -> None:
-        """Take over what this member promised before it left, and where its log ended then."""
+        """Restore the term, vote and last entry that this member had when it was removed."""
         self.left_at = (last_term, last_index)
         if term > self.term:
             self.term, self.vote = term, vote
@@ -523,22 +530,22 @@ class Raft:
     # --- messages ----------------------------------------------------------------------------
 
     def step(self, message: Message) -> None:
-        """Take one message; any may come late, twice or never."""
+        """Handle one message; messages may be delayed, duplicated or lost."""
         kind = message.kind
         if message.term > self.term:
             if kind == PRE_VOTE or (kind == PRE_VOTE_REPLY and not message.reject):
-                pass  # speaks of a term that nobody has entered yet
-            elif kind == VOTE and not message.context and self._hears_leader():
-                return  # one that cannot hear the live leader must not depose it (thesis 4.2.3)
+                pass  # a pre-vote carries a future term that no member has entered yet
+            elif kind == VOTE and not message.context and self._has_live_leader():
+                return  # a partitioned member must not depose a live leader (thesis 4.2.3)
             else:
                 self._become_follower(message.term, 0)
         elif message.term < self.term:
             self._answer_old_term(message)
             return
         if kind == APPEND:
-            self._take_append(message)
+            self._handle_append(message)
         elif kind == APPEND_REPLY:
-            self._take_append_reply(message)
+            self._handle_append_reply(message)
         elif kind == HEARTBEAT:
             self._follow(message.sender)
             if message.index:
@@ -551,11 +558,11 @@ class Raft:
                 context=message.context,
             )
         elif kind == HEARTBEAT_REPLY:
-            self._take_heartbeat_reply(message)
+            self._handle_heartbeat_reply(message)
         elif kind in (PRE_VOTE, VOTE):
-            self._take_vote_request(message)
+            self._handle_vote_request(message)
         elif kind in (PRE_VOTE_REPLY, VOTE_REPLY):
-            self._take_vote_reply(message)
+            self._handle_vote_reply(message)
         elif kind == TIMEOUT_NOW:
             if message.reject:
                 self.is_handing_over = False
@@ -564,11 +571,11 @@ class Raft:
                 self._send(TIMEOUT_NOW, message.sender, reject=True)
             elif self.role == FOLLOWER and message.sender == self.leader_id:
                 self._stands_at = message.index
-                self._stand_if_asked()
+                self._campaign_if_requested()
         elif kind == TRANSFER_REQUEST and self.role == LEADER:
             self.transfer(message.sender)
         elif kind == READ and self.role == LEADER:
-            self._take_read(message)
+            self._handle_read(message)
         elif kind == COMMITTED:
             self._follow(message.sender)
             self._commit_to(min(message.commit, self.log.last_index))
@@ -576,21 +583,21 @@ class Raft:
             if message.context:
                 self._ready.reads.append((message.context, message.index))
 
-    def _stand_if_asked(self) -> None:
-        """Stand for election, as the leader asked, once its whole log is here.
+    def _campaign_if_requested(self) -> None:
+        """Campaign for a leadership transfer once the leader's entire log has arrived.
 
-        The order may overtake the last entries. If this log is longer than the order says, the
-        order is out of date: the leader has given up the transfer.
+        TIMEOUT_NOW may overtake the last entries. If the local log is longer than the index in that
+        message, the message is stale: the leader has abandoned the transfer.
         """
         last_index = self.log.last_index
         if self._stands_at and last_index >= self._stands_at:
             is_due = last_index == self._stands_at and self.log.last_term == self.term
             self._stands_at = 0
             if is_due:
-                self._become_candidate(asked=True)
+                self._become_candidate(is_transfer=True)
 
     def _answer_old_term(self, message: Message) -> None:
-        """Let a leader or candidate of an old term learn of the new one."""
+        """Reply to a leader or pre-candidate of a stale term, so that it learns the current one."""
         if message.kind in (APPEND, HEARTBEAT):
             self._send(APPEND_REPLY, message.sender, index=message.index, reject=True)
         elif message.kind == PRE_VOTE:
@@ -626,7 +633,7 @@ class Raft:
 
     # --- elections (paper 5.2, 5.4.1; thesis 9.6) ---------------------------------------------
 
-    def _hears_leader(self) -> bool:
+    def _has_live_leader(self) -> bool:
         if self.role == LEADER or self._timer.has_promised():
             return True
         return self.leader_id != 0 and self._timer.heard_lately()
@@ -640,30 +647,30 @@ class Raft:
         self.leader_id = leader_id
         self._followers.clear()
         self.read_rounds.end_term()
-        self._asked.clear()
+        self._follower_reads.clear()
         self._transfer_to = 0
         self.is_handing_over = False
         self._stands_at = 0
         self._timer.draw()
 
     def start_pre_vote(self) -> None:
-        """Ask whether an election could be won; asking deposes no live leader (thesis 9.6)."""
+        """Start a pre-vote: test for a quorum without deposing a live leader (thesis 9.6)."""
         self.leader_id = 0
         self._timer.draw(leaderless=True)
-        if not self._votes_here:
+        if not self._is_voter:
             return
         self.role = PRE_CANDIDATE
         self._votes = {self.node_id: True}
         if self._has_quorum(self._votes):
             self._become_candidate()
             return
-        self._request_votes(PRE_VOTE, self.term + 1, asked=False)
+        self._request_votes(PRE_VOTE, self.term + 1, is_transfer=False)
 
-    def _become_candidate(self, asked: bool = False) -> None:
-        if not self._votes_here:
+    def _become_candidate(self, is_transfer: bool = False) -> None:
+        if not self._is_voter:
             return
-        unasked = BY_TIMEOUT if self.role == PRE_CANDIDATE else BY_REQUEST
-        self.election_trigger = BY_TRANSFER if asked else unasked
+        trigger = BY_TIMEOUT if self.role == PRE_CANDIDATE else BY_REQUEST
+        self.election_trigger = BY_TRANSFER if is_transfer else trigger
         self.role = CANDIDATE
         self.leader_id = 0
         self.term += 1
@@ -675,9 +682,9 @@ class Raft:
         if self._has_quorum(self._votes):
             self._become_leader()
             return
-        self._request_votes(VOTE, self.term, asked)
+        self._request_votes(VOTE, self.term, is_transfer)
 
-    def _request_votes(self, kind: int, term: int, asked: bool) -> None:
+    def _request_votes(self, kind: int, term: int, is_transfer: bool) -> None:
         for peer in self.voters:
             if peer != self.node_id:
                 message = Message(
@@ -687,28 +694,28 @@ class Raft:
                     term,
                     index=self.log.last_index,
                     log_term=self.log.last_term,
-                    context=int(asked),
+                    context=int(is_transfer),
                 )
-                # The candidate's vote for itself must be durable before anybody can count it.
+                # The candidate's own vote must be durable before its requests are sent.
                 if kind == VOTE:
                     self._ready.messages_after_sync.append(message)
                 else:
                     self._ready.messages.append(message)
 
-    def _take_vote_request(self, message: Message) -> None:
-        # A member that has left and come back votes as if it still had the log of that time.
+    def _handle_vote_request(self, message: Message) -> None:
+        # A member that was removed and added again votes as if it still had its former log.
         own_end = max((self.log.last_term, self.log.last_index), self.left_at)
         up_to_date = (message.log_term, message.index) >= own_end
         if message.kind == PRE_VOTE:
-            granted = up_to_date and message.term > self.term and not self._hears_leader()
+            granted = up_to_date and message.term > self.term and not self._has_live_leader()
             self._send(
                 PRE_VOTE_REPLY,
                 message.sender,
                 reject=not granted,
                 term=message.term if granted else self.term,
             )
-            if not up_to_date and self.role == FOLLOWER and not self._hears_leader():
-                self._stand_instead()
+            if not up_to_date and self.role == FOLLOWER and not self._has_live_leader():
+                self._campaign_instead()
             return
         granted = up_to_date and self.vote in (0, message.sender) and self.role == FOLLOWER
         if granted and self.vote == 0:
@@ -717,16 +724,16 @@ class Raft:
         if granted:
             self._timer.restart()
             if message.context:
-                # The candidate will probably win, so requests for the leader may wait there.
+                # The transfer target will probably win, so clients are sent there to wait.
                 self.leader_id = message.sender
         self._send(VOTE_REPLY, message.sender, reject=not granted, after_sync=True)
 
-    def _stand_instead(self) -> None:
-        """Stand for election at once: the voter whose turn it was cannot win, as it lacks entries."""
+    def _campaign_instead(self) -> None:
+        """Start a pre-vote now: the voter that went first cannot win, as its log is behind."""
         if self.may_lead and self.takes_over and not self.lost_state:
             self.start_pre_vote()
 
-    def _take_vote_reply(self, message: Message) -> None:
+    def _handle_vote_reply(self, message: Message) -> None:
         if message.kind == PRE_VOTE_REPLY:
             if self.role != PRE_CANDIDATE or (not message.reject and message.term != self.term + 1):
                 return
@@ -758,7 +765,7 @@ class Raft:
         self._send_heartbeats()
 
     def _check_quorum(self) -> None:
-        """Step down when no quorum was heard for an election timeout (thesis 6.2)."""
+        """Step down if no quorum has been active for an election timeout (thesis 6.2)."""
         if self._timer.heard_lately():
             return
         self._timer.restart()
@@ -782,11 +789,11 @@ class Raft:
         elif entry.kind == VOID:
             self.voids[int(entry.payload)] = entry.index
 
-    def _keep_voids(self, first: int, last: int) -> None:
-        """Forget voids whose VOID entry is not in first..last: replaced, or in a snapshot."""
+    def _prune_voids(self, first: int, last: int) -> None:
+        """Drop the voids whose VOID entry is outside first..last: truncated or compacted."""
         if self.voids:
-            kept = [(index, by) for index, by in self.voids.items() if first <= by <= last]
-            self.voids = dict(kept)
+            remaining = [(index, by) for index, by in self.voids.items() if first <= by <= last]
+            self.voids = dict(remaining)
 
     def _send_appends(self, peer: int, progress: Progress) -> None:
         while progress.may_send():
@@ -844,11 +851,11 @@ class Raft:
             self._become_follower(self.term, leader_id)
         self._timer.restart()
 
-    def _take_append(self, message: Message) -> None:
+    def _handle_append(self, message: Message) -> None:
         self._follow(message.sender)
         self._check_committed(message)
         if message.index < self.commit_index:
-            # An old message: everything up to the commit index matches by now.
+            # A stale append: the logs already match up to the commit index.
             self._reply_append(message.sender, self.commit_index)
             return
         if self.log.term_at(message.index) != message.log_term:
@@ -858,23 +865,23 @@ class Raft:
         for entry in message.entries:
             if entry.index <= self.log.last_index:
                 if self.log.term_at(entry.index) == entry.term:
-                    continue  # held already: only a conflict may truncate
+                    continue  # already present: only a conflict may truncate
                 self.log.truncate(entry.index)
                 if self._configurations.truncate(entry.index):
                     self._configure()
-                self._keep_voids(0, entry.index - 1)
+                self._prune_voids(0, entry.index - 1)
                 self._persisted_index = min(self._persisted_index, entry.index - 1)
                 self.truncations += 1
             self._append(entry)
             self.log_time_ms = max(self.log_time_ms, entry.time_ms)
         self._commit_to(min(message.commit, last_new))
         self._reply_append(message.sender, last_new)
-        self._stand_if_asked()
+        self._campaign_if_requested()
 
     def _check_committed(self, message: Message) -> None:
         """Raise if an append contradicts a committed entry, which Raft rules out (paper 5.4.3).
 
-        By log matching it is enough to compare the last committed index that the append covers.
+        By the Log Matching Property, comparing the last committed index in the append is enough.
         """
         committed = max(self.commit_index, self._protected_index)
         if message.index > committed:
@@ -882,7 +889,7 @@ class Raft:
         count = min(committed - message.index, len(message.entries))
         index = message.index + count
         term = message.entries[count - 1].term if count else message.log_term
-        if index < self.log.base_index:  # compacted, but terms never fall along a log
+        if index < self.log.base_index:  # compacted, but terms never decrease along a log
             conflicts = term > self.log.base_term
         else:
             conflicts = term != self.log.term_at(index)
@@ -893,7 +900,7 @@ class Raft:
         self._send(APPEND_REPLY, leader_id, index=index, after_sync=True)
 
     def _reject_append(self, message: Message) -> None:
-        """Name the last entry that could match, to skip whole terms at once (paper 5.3, end)."""
+        """Reject with a hint of the last entry that could match, to skip terms (paper 5.3, end)."""
         hint_index = min(message.index, self.log.last_index)
         hint_term = self.log.term_at(hint_index)
         while hint_index > self.commit_index and hint_term > message.log_term:
@@ -908,7 +915,7 @@ class Raft:
             hint_term=hint_term,
         )
 
-    def _take_append_reply(self, message: Message) -> None:
+    def _handle_append_reply(self, message: Message) -> None:
         progress = self._followers.progress.get(message.sender)
         if self.role != LEADER or progress is None:
             return
@@ -917,7 +924,7 @@ class Raft:
             if message.index <= self.log.last_index and progress.matched(message.index):
                 if message.index > self.commit_index:
                     self._advance_commit()
-                self._tell_awaited(message.sender, progress)
+                self._notify_commit(message.sender, progress)
             return
         stale = message.index <= progress.match or (
             progress.probing and message.index != progress.next - 1
@@ -930,28 +937,28 @@ class Raft:
         progress.probe(hint_index + 1)
 
     def _advance_commit(self) -> None:
-        """Commit what a majority holds durably, if it is of this term (paper 5.4.2)."""
+        """Commit the highest index durable on a quorum, if it is of this term (paper 5.4.2)."""
         index = self._followers.majority_match(self._persisted_index)
         if index > self.commit_index and self.log.term_at(index) == self.term:
             self._commit_to(index)
             for peer, progress in self._followers.progress.items():
-                self._tell_awaited(peer, progress)
-            if not self._votes_here and self.configuration_is_committed:
-                self._become_follower(self.term, 0)  # it has been removed (thesis 4.2.2)
+                self._notify_commit(peer, progress)
+            if not self._is_voter and self.configuration_is_committed:
+                self._become_follower(self.term, 0)  # this leader has been removed (thesis 4.2.2)
 
-    def _tell_awaited(self, peer: int, progress: Progress) -> None:
-        """Tell a follower at once when an entry that its clients wait for is committed.
+    def _notify_commit(self, peer: int, progress: Progress) -> None:
+        """Notify a follower as soon as an entry that its clients wait for is committed.
 
-        Clients of the previous leader wait for the first entry of this term, to learn what became
-        of their last commands.
+        The previous leader's clients wait for the first entry of this term, which decides the
+        outcome of their last commands.
         """
         known = min(progress.match, self.commit_index)
         if progress.commit_sent < self._first_of_term <= known:
             self._send_heartbeat(peer, progress)
         elif progress.commit_sent < progress.awaits <= known:
-            self._tell_committed(peer, progress)
+            self._send_committed(peer, progress)
 
-    def _tell_committed(
+    def _send_committed(
         self, peer: int, progress: Progress, read_index: int = 0, context: int = 0
     ) -> None:
         progress.commit_sent = min(progress.match, self.commit_index)
@@ -996,8 +1003,12 @@ class Raft:
             context=self.read_rounds.last,
         )
 
-    def _rests(self, progress: Progress) -> bool:
-        """Whether a follower has the whole log, committed, knows it, and owes no read an answer."""
+    def _is_quiescent(self, progress: Progress) -> bool:
+        """Return whether a follower is quiescent, so that a pair heartbeat can cover it.
+
+        A quiescent follower has the entire log, knows that all of it is committed, and has
+        acknowledged every open read round.
+        """
         index = self.log.last_index
         return (
             self.paired
@@ -1012,34 +1023,36 @@ class Raft:
         )
 
     def resting_peers(self) -> list[int]:
-        """Return the followers that need no heartbeats of this partition's own at the moment."""
+        """Return the followers that currently need no per-partition heartbeats."""
         return [
-            peer for peer, progress in self._followers.progress.items() if self._rests(progress)
+            peer
+            for peer, progress in self._followers.progress.items()
+            if self._is_quiescent(progress)
         ]
 
     def leader_lives(self) -> None:
-        """Restart the timer: the leader's node says that it still leads in this term."""
+        """Restart the election timer: a pair heartbeat confirmed the leader of this term."""
         self._timer.restart()
 
     def follower_lives(self, peer: int, term: int) -> None:
-        """Count a follower as heard from: its node says that it still follows in this term."""
+        """Mark a follower as active: a pair heartbeat confirmed that it follows in `term`."""
         progress = self._followers.progress.get(peer)
         if progress is not None and term == self.term:
             progress.heard()
 
     def leader_lost(self) -> None:
-        """Stand for election soon, as the leader's node cannot be reached; each voter in turn.
+        """Campaign soon, because the leader's node is unreachable.
 
-        This member no longer refuses the others' pre-votes for the leader's sake. Voters that stood
-        at the same time would split the votes. A voter that hears from the leader after all goes on
-        following it.
+        The voters campaign one after another, in configuration order, to avoid a split vote. This
+        member also stops rejecting pre-votes on the leader's behalf. If a message from the leader
+        arrives after all, the timer restarts and the member remains a follower.
         """
         if self.role == FOLLOWER and self.leader_id:
             others = [voter for voter in self.voters if voter != self.leader_id]
-            turn = others.index(self.node_id) if self.node_id in others else len(others)
-            self._timer.expire_in_turn(turn)
+            rank = others.index(self.node_id) if self.node_id in others else len(others)
+            self._timer.expire_in_turn(rank)
 
-    def _take_heartbeat_reply(self, message: Message) -> None:
+    def _handle_heartbeat_reply(self, message: Message) -> None:
         progress = self._followers.progress.get(message.sender)
         if self.role != LEADER or progress is None:
             return
@@ -1049,7 +1062,7 @@ class Raft:
         self._confirm_rounds()
 
     def _confirm_rounds(self) -> None:
-        """Hand out the rounds that a quorum has acknowledged."""
+        """Release the reads of all rounds that a quorum has acknowledged."""
         rounds = self.read_rounds
         if not rounds.any_open():
             return
@@ -1060,8 +1073,10 @@ class Raft:
         if rounds.may_lease and self.offers_lease:
             leased = self._followers.majority_round(rounds.last, self._first_of_term)
         for number, read_index in rounds.close(confirmed, leased):
-            peer, context = self._asked.pop(number, (0, 0)) if self._asked else (0, 0)
+            peer, context = (
+                self._follower_reads.pop(number, (0, 0)) if self._follower_reads else (0, 0)
+            )
             if not peer:
                 self._ready.reads.append((number, read_index))
             elif peer in self._followers.progress:
-                self._tell_committed(peer, self._followers.progress[peer], read_index, context)
+                self._send_committed(peer, self._followers.progress[peer], read_index, context)

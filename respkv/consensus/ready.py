@@ -1,11 +1,15 @@
-"""What the owner of a `Raft` has to do next."""
+"""The output of `Raft`: state to persist, messages to send and confirmed reads."""
 
 from respkv.consensus.messages import Message
 from respkv.entry import Entry
 
 
 class Ready:
-    """Write `hard_state` and `entries`, and send; `raft.py` says what has to wait for what."""
+    """One batch of Raft output.
+
+    The caller writes `hard_state` and `entries`. It may send `messages` at once, but
+    `messages_after_sync` only when that write is durable.
+    """
 
     def __init__(self) -> None:
         self.hard_state: tuple[int, int] | None = None  # term, vote: write together with entries
@@ -14,7 +18,8 @@ class Ready:
         self.messages_after_sync: list[Message] = []
         self.reads: list[tuple[int, int]] = []  # (round, index that must be applied first)
         self.snapshot_peers: list[int] = []
-        # (follower, index of its next entry, which is evicted): read it, and call `send_stored`
+        # (follower, next index) where that entry is evicted: read from disk, then call
+        # `send_stored`.
         self.lagging: list[tuple[int, int]] = []
 
     def is_empty(self) -> bool:

@@ -1,4 +1,4 @@
-"""The steps by which a partition's leader moves its copies, each safe by itself."""
+"""Plans a partition's membership change as a sequence of individually safe configurations."""
 
 from collections.abc import Callable, Collection
 
@@ -6,36 +6,37 @@ from respkv.consensus.configuration import Configuration
 
 
 def next_configuration(
-    now: Configuration,
+    current: Configuration,
     wanted: list[int],
     members: Collection[int],
     may_learn: Callable[[int], bool],
     has_caught_up: Callable[[int], bool],
 ) -> Configuration | None:
-    """Return the next step towards `wanted` as the voters; None: nothing to do yet.
+    """Return the next configuration on the way to the voters `wanted`; None: nothing to do yet.
 
-    Newcomers learn first. A lost voter, which is not among the cluster's `members`, leaves before
-    they vote; all others leave in the same step: see consensus/DESIGN.md.
+    New replicas catch up as learners first. A lost voter, one that is not among the cluster's
+    `members`, is removed before they are promoted. Other voters are replaced in a single joint
+    configuration. See consensus/DESIGN.md.
     """
-    voters = now.voters
-    if now.outgoing:
-        return Configuration(voters, now.learners)
-    coming = [number for number in wanted if number not in voters]
-    learners = [number for number in coming if may_learn(number)]
-    if set(learners) != set(now.learners):
+    voters = current.voters
+    if current.outgoing:
+        return Configuration(voters, current.learners)
+    joining = [number for number in wanted if number not in voters]
+    learners = [number for number in joining if may_learn(number)]
+    if set(learners) != set(current.learners):
         return Configuration(voters, learners)
     ready = [number for number in learners if has_caught_up(number)]
     leaving = [number for number in voters if number not in wanted]
     lost = [number for number in leaving if number not in members]
     if lost and (ready or len(voters) > len(wanted)):
         return Configuration([number for number in voters if number != lost[0]], learners)
-    if lost or not (coming or leaving):
+    if lost or not (joining or leaving):
         return None
     if not leaving and ready:
         rest = [number for number in learners if number != ready[0]]
         return Configuration([*voters, ready[0]], rest)
-    if not coming:
+    if not joining:
         return Configuration([number for number in voters if number != leaving[0]], [])
-    if len(ready) == len(coming):
+    if len(ready) == len(joining):
         return Configuration(wanted, [], outgoing=voters)
     return None

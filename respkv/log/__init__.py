@@ -1,1 +1,1 @@
-"""The durable log of a node: segments, batches and records, and snapshots."""
+"""A node's durable storage: the write-ahead log (segments, batches, records) and snapshot files."""

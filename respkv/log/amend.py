@@ -1,4 +1,4 @@
-"""Gives an entry in a closed log another payload of the same size, so that nothing else moves."""
+"""Replaces an entry's payload in a closed WAL with one of the same size, so no offset changes."""
 
 from respkv.entry import Entry
 from respkv.log.files import FileSystem, join
@@ -9,18 +9,19 @@ from respkv.log.segment import read_segment, segment_names
 def amend_entry(
     fs: FileSystem, directory: str, partition: int, entry: Entry, payload: bytes
 ) -> None:
-    """Write the entry's segment anew, with `payload` in place of the entry's own.
+    """Rewrite the entry's segment with `payload` in place of the entry's own.
 
-    The log must be whole, and nobody may have it open. A crash leaves either the old segment or a
-    complete new one.
+    The log must be intact and not open. The segment is replaced atomically: a crash leaves either
+    the old file or the complete new one.
 
     Raises:
-        ValueError: the log does not hold this entry, or the payload has another size.
+        ValueError: the log does not contain the entry, or the payload has a different size.
     """
     if len(payload) != len(entry.payload):
-        raise ValueError(f"{len(payload)} bytes cannot stand in the place of {entry}")
+        raise ValueError(f"the new payload for {entry} has a different size: {len(payload)} bytes")
     head = pack_entry_head(partition, entry)
-    for name in reversed(segment_names(fs, directory)):  # the copy written last is valid
+    # The last write of an entry is the valid one
+    for name in reversed(segment_names(fs, directory)):
         segment = read_segment(fs, directory, name)
         for batch in reversed(segment.batches):
             at = _last_record(batch.records, head + entry.payload)
@@ -31,13 +32,13 @@ def amend_entry(
             packed = pack_batch(
                 batch.offset, segment.salt, batch.lsn, batch.durable_lsn, records, batch.count
             )
-            _write_anew(fs, directory, name, batch.offset, packed)
+            _rewrite_segment(fs, directory, name, batch.offset, packed)
             return
     raise ValueError(f"{entry} of partition {partition} is not in the log")
 
 
 def _last_record(records: bytes, record: bytes) -> int:
-    """Return where a record begins, -1 if nowhere; payloads may hold the same bytes."""
+    """Return the offset of the last occurrence of `record`, or -1; skip matches inside payloads."""
     at = records.rfind(record)
     while at >= 0:
         try:
@@ -49,7 +50,7 @@ def _last_record(records: bytes, record: bytes) -> int:
     return at
 
 
-def _write_anew(fs: FileSystem, directory: str, name: str, offset: int, batch: bytes) -> None:
+def _rewrite_segment(fs: FileSystem, directory: str, name: str, offset: int, batch: bytes) -> None:
     path = join(directory, name)
     old = fs.open(path)
     data = old.read_at(0, old.size())

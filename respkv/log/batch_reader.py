@@ -1,4 +1,4 @@
-"""Reads single batches of a segment, so that no reader needs the whole file in memory."""
+"""Reads individual batches from a WAL segment without loading the entire file."""
 
 from typing import Final
 
@@ -9,7 +9,7 @@ _READ_AHEAD_BYTES: Final = 32 << 10  # one system call serves many small batches
 
 
 class SegmentFile:
-    """One use of a segment file: recycling gives the file another name and another salt."""
+    """One incarnation of a segment file: recycling gives the file a new name and a new salt."""
 
     def __init__(self, fs: FileSystem, path: str, salt: int) -> None:
         self.fs = fs
@@ -18,7 +18,7 @@ class SegmentFile:
 
 
 class BatchReader:
-    """An open segment file. Batches that are written after it was opened may not be seen."""
+    """A buffered segment reader; batches written after it was opened may not be visible."""
 
     def __init__(self, segment: SegmentFile) -> None:
         self._salt = segment.salt
@@ -36,7 +36,7 @@ class BatchReader:
             return None
         batch = unpack_batch(self._window, offset, salt, self._window_at)
         if size > _READ_AHEAD_BYTES:
-            self._window = b""  # the batch has a copy
+            self._window = b""  # release the buffer: the batch has its own copy
         return batch
 
     def close(self) -> None:
@@ -44,7 +44,7 @@ class BatchReader:
         self._file.close()
 
     def _load(self, offset: int, size: int) -> bool:
-        """Bring these bytes into the window; return False if the file ends before them."""
+        """Read this range into the buffer; return False if it extends past the end of the file."""
         if offset + size > self._size:
             return False
         if offset < self._window_at or offset + size > self._window_at + len(self._window):

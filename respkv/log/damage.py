@@ -1,13 +1,13 @@
-"""Why a log is refused; every text names the file and what its owner can do."""
+"""Errors that make recovery refuse a log; each message names the file and the next step."""
 
 
 class LogDamaged(Exception):
-    """The log has lost something that was durable. Recovery must not guess what it was."""
+    """Durable data is missing or corrupt. Recovery must not guess what it was."""
 
     def __init__(self, file: str, offset: int, why: str) -> None:
         super().__init__(
-            f"{file} is damaged at byte {offset}: {why}. Restore the file, or see what a repair "
-            f"would lose with: respkv wal salvage DIR"
+            f"{file} is damaged at byte {offset}: {why}. Restore the file, or run "
+            "'respkv wal salvage DIR' to see what a repair would lose"
         )
         self.file = file
         self.offset = offset
@@ -15,27 +15,27 @@ class LogDamaged(Exception):
 
 
 class MemberDamaged(LogDamaged):
-    """The log of a cluster's member is damaged; the other members have all acknowledged writes."""
+    """A cluster member's log is damaged; the other members still have all acknowledged writes."""
 
     def __init__(self, damage: LogDamaged, node_id: str) -> None:
         super().__init__(damage.file, damage.offset, damage.why)
         self.args = (
-            f"{damage.file} is damaged at byte {damage.offset}: {damage.why}. This node does not "
-            "know any more what it has promised to the others, so it is no member any more unless "
-            "the file is restored. To have it back with the others' data: move the directory away, "
-            f"start again, and run against a running node: respkv cluster replace {node_id}",
+            f"{damage.file} is damaged at byte {damage.offset}: {damage.why}. This node has "
+            "lost its Raft state and cannot rejoin unless the file is restored. To rebuild it from "
+            "the other nodes, move the directory away, restart the node, and run this against a "
+            f"live node: respkv cluster replace {node_id}",
         )
 
 
 class ForeignDirectory(Exception):
-    """The directory holds what a server of another kind has written."""
+    """The data directory was written by a different kind of server."""
 
 
 class UnknownFormat(Exception):
-    """A newer version wrote the directory."""
+    """The data directory was written by a newer version."""
 
     def __init__(self, file: str, found: str) -> None:
         super().__init__(
-            f"{file} says {found!r}, which this version does not know: a newer one wrote it; "
-            f"start that one, or give this one a directory of its own with --dir"
+            f"{file} has the unsupported format {found!r}, written by a newer version; "
+            "run that version, or choose another directory with --dir"
         )

@@ -1,8 +1,8 @@
-"""A log file that is written past the page cache, in whole blocks, and only when it is synced.
+"""Direct I/O for the WAL: batches are staged in memory and written as whole blocks at each sync.
 
-A sync through the page cache has to find, lock and mark the pages first, which costs 40 us more CPU
-for each sync of each node. Staged data exists nowhere else: a process that is killed loses what it
-has not synced, just as a machine that loses power does.
+A sync through the page cache must first find, lock and mark the dirty pages, which costs 40 us more
+CPU per sync on each node. Staged data exists only in this process: killing the process loses
+unsynced data, just as a power loss does.
 """
 
 import errno
@@ -14,26 +14,27 @@ from typing import Final
 from respkv.log.files import File
 from respkv.system import system
 
-BLOCK: Final = 4096  # bytes; what disks and file systems ask direct writes to be aligned to
+BLOCK: Final = 4096  # bytes; the alignment that disks and file systems require for direct I/O
 STAGED_BYTES_MAX: Final = 64 << 10  # larger writes go through the page cache
-READ_BYTES: Final = 1 << 20  # at once; the buffer takes this besides the result
-NO_DIRECT_WRITES: Final = (errno.EINVAL, errno.EOPNOTSUPP)  # opening raises these if unsupported
+READ_BYTES: Final = 1 << 20  # per read call; the buffer needs this much in addition to the result
+# Errors that mean O_DIRECT is unsupported
+NO_DIRECT_WRITES: Final = (errno.EINVAL, errno.EOPNOTSUPP)
 
 
 class DirectFile:
-    """Batches follow each other: each begins in the last block of the one before.
+    """A segment opened with O_DIRECT; each batch starts in the last block of the previous one.
 
-    While another process writes what `staged` returned, nothing else may be written.
+    While another process writes the blocks that `staged` returned, nothing else may be written.
     """
 
     def __init__(self, path: str, cached: File) -> None:
-        """Open an existing file of full size; `cached` is the same file through the page cache.
+        """Open an existing, full-size file; `cached` is the same file opened for buffered I/O.
 
         Raises:
             OSError: direct writes are not supported (`NO_DIRECT_WRITES`), or opening fails.
         """
         self._cached = cached
-        self.read_at = cached.read_at  # without what is staged
+        self.read_at = cached.read_at  # does not see staged data
         self.size = cached.size
         self.allocate = cached.allocate
         self._memory = mmap.mmap(-1, STAGED_BYTES_MAX + 2 * BLOCK)
@@ -44,10 +45,10 @@ class DirectFile:
         except OSError:
             os.close(self.fd)
             raise
-        self._base = 0  # where in the file the staged blocks begin
+        self._base = 0  # file offset of the first staged block
         self._end = -1  # where the next batch is expected; -1: anywhere
-        self._handed = -1  # where the staged blocks ended when `staged` returned them
-        self._written = -1  # everything before this has been handed to the system
+        self._returned_end = -1  # end of the staged data when `staged` last returned it
+        self._written = -1  # everything before this offset has been passed to the kernel
 
     def write_at(self, offset: int, data: bytes) -> None:
         """Write all of `data` to the page cache, or raise OSError."""
@@ -56,7 +57,7 @@ class DirectFile:
         self._written = self._end = -1
 
     def stage_at(self, offset: int, data: bytes) -> None:
-        """Keep `data` until the next sync."""
+        """Buffer `data` until the next sync."""
         size = len(data)
         if size > STAGED_BYTES_MAX:
             self.write_at(offset, data)
@@ -64,26 +65,26 @@ class DirectFile:
         if offset != self._end:
             self._begin_at(offset)
         elif self._written == offset:
-            self._keep_last_block()
+            self._discard_written_blocks()
         elif offset - self._base + size > len(self._memory) - BLOCK:
             self.write_staged()
-            self._keep_last_block()
+            self._discard_written_blocks()
         at = offset - self._base
         self._memory[at : at + size] = data
         self._end = offset + size
 
     def staged(self) -> tuple[int, memoryview]:
-        """Return the staged data as whole blocks, and where to write it; empty if there is none."""
-        self._handed = self._end
+        """Return the file offset and the staged data as whole blocks, which may be empty."""
+        self._returned_end = self._end
         size = 0 if self._written == self._end else self._end - self._base
         return self._base, self._view[: -(-size // BLOCK) * BLOCK]
 
     def staged_written(self) -> None:
-        """Note that the blocks `staged` returned last have been written."""
-        self._written = self._handed
+        """Record that the blocks last returned by `staged` have been written."""
+        self._written = self._returned_end
 
     def write_staged(self) -> None:
-        """Hand the staged data to the system; it is not durable yet."""
+        """Write the staged data; it is not durable until the next sync."""
         offset, blocks = self.staged()
         if blocks:
             write_blocks(self.fd, offset, blocks)
@@ -96,7 +97,7 @@ class DirectFile:
 
     def close(self) -> None:
         """Close the file without a sync."""
-        fd, self.fd = self.fd, -1  # another file may get the same number
+        fd, self.fd = self.fd, -1  # the descriptor number may be reused for another file
         os.close(fd)
         self._cached.close()
 
@@ -108,8 +109,8 @@ class DirectFile:
         self._memory[:before] = self._cached.read_at(self._base, before)
         self._written = self._end = offset
 
-    def _keep_last_block(self) -> None:
-        """Keep only the block in which the next batch begins: all others are written."""
+    def _discard_written_blocks(self) -> None:
+        """Discard the written blocks, except the one in which the next batch starts."""
         last = self._end // BLOCK * BLOCK
         used = last - self._base
         if used:
@@ -120,7 +121,7 @@ class DirectFile:
 
 
 def read_past_cache(path: str, size: int) -> bytes:
-    """Return the first `size` bytes of a file as the disk has them.
+    """Return the first `size` bytes of a file, bypassing the page cache.
 
     Raises:
         OSError: direct reads are not supported (`NO_DIRECT_WRITES`), or reading fails.
@@ -143,7 +144,7 @@ def read_past_cache(path: str, size: int) -> bytes:
 def write_blocks(fd: int, offset: int, blocks: memoryview) -> None:
     """Write whole blocks to a descriptor that is open for direct writes."""
     written = 0
-    while written < len(blocks):  # a disk that fills up writes only part of them
+    while written < len(blocks):  # a disk that fills up may accept only part of a write
         count = os.pwrite(fd, blocks[written:], offset + written)
         if not count:
             raise OSError(errno.EIO, os.strerror(errno.EIO))

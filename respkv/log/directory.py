@@ -1,4 +1,4 @@
-"""What a data directory holds besides segments: its identity, and leftovers of unfinished files."""
+"""The data directory's identity file, and cleanup of unfinished files."""
 
 from typing import Final
 from zlib import crc32
@@ -16,10 +16,10 @@ _BYTES_MAX: Final = 256
 
 
 def has_identity(fs: FileSystem, directory: str) -> bool:
-    """Return whether a log was created here: a file says so once the first segment is durable.
+    """Return whether the identity file exists; it is written once the first segment is durable.
 
     Raises:
-        LogDamaged: no version writes a file like this one.
+        LogDamaged: the identity file is corrupt.
         UnknownFormat: a newer version wrote it.
     """
     if _IDENTITY not in fs.names(directory):
@@ -30,20 +30,20 @@ def has_identity(fs: FileSystem, directory: str) -> bool:
     file.close()
     version, _, _ = found.removeprefix(_FORMAT).partition(b" ")
     if found != _identity(version):
-        raise LogDamaged(path, 0, f"it says {found[:64]!r}")
+        raise LogDamaged(path, 0, f"invalid contents {found[:64]!r}")
     if version != _VERSION:
         raise UnknownFormat(path, found.decode(errors="replace").strip())
     return True
 
 
 def _identity(version: bytes) -> bytes:
-    """Return the file's only line; its checksum tells a newer version from damage."""
-    said = _FORMAT + version
-    return b"%b %08x\n" % (said, crc32(said))
+    """Return the identity file's line; its checksum distinguishes a new format from damage."""
+    line = _FORMAT + version
+    return b"%b %08x\n" % (line, crc32(line))
 
 
 def write_identity(fs: FileSystem, directory: str) -> None:
-    """Note that a log was created here; from now on an empty directory means that it is lost."""
+    """Write the identity file; from now on, missing segments mean that the log was lost."""
     path = join(directory, _IDENTITY)
     file = fs.open(path + _UNFINISHED_SUFFIX, create=True)
     file.write_at(0, _identity(_VERSION))
@@ -54,10 +54,10 @@ def write_identity(fs: FileSystem, directory: str) -> None:
 
 
 def refuse_missing_log(fs: FileSystem, directory: str, identity: bool) -> None:
-    """Refuse a directory whose log is gone (rule 5).
+    """Refuse a directory whose log has been lost (rule 5 in DESIGN.md).
 
     Raises:
-        LogDamaged: a log was created here, or there are snapshots, which need one.
+        LogDamaged: the directory has an identity file or snapshots, which imply a log.
     """
     names = fs.names(directory)
     if identity or any(
@@ -65,12 +65,12 @@ def refuse_missing_log(fs: FileSystem, directory: str, identity: bool) -> None:
         for name in names
     ):
         names = segment_names(fs, directory)
-        what = f"nothing in {', '.join(names)} can be read" if names else "its segments are gone"
-        raise LogDamaged(directory, 0, f"a log was made here, but {what}")
+        problem = f"{', '.join(names)} cannot be read" if names else "its segments are gone"
+        raise LogDamaged(directory, 0, f"this directory had a log, but {problem}")
 
 
 def remove_unfinished(fs: FileSystem, directory: str) -> None:
-    """Remove files that never got their names; the caller syncs the directory."""
+    """Remove temporary files that were never renamed; the caller syncs the directory."""
     for name in fs.names(directory):
         if name.endswith(_UNFINISHED_SUFFIX):
             fs.remove(join(directory, name))

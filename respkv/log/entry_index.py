@@ -1,4 +1,4 @@
-"""Where a partition's entries are in the segments, so that they need not stay in memory."""
+"""Index of a partition's entries in the WAL segments, so that they need not stay in memory."""
 
 from array import array
 from bisect import bisect_right
@@ -16,7 +16,7 @@ READ_BYTES_MAX: Final = 1 << 20
 
 
 class EntryIndex:
-    """Maps each index in (`base_index`, `last_index`] to its batch, at 4 bytes an entry."""
+    """Maps each index in (`base_index`, `last_index`] to its batch, using 4 bytes per entry."""
 
     def __init__(self, partition: int, base_index: int = 0) -> None:
         self.partition = partition
@@ -24,7 +24,7 @@ class EntryIndex:
         self.last_index = base_index
         self._offsets = array("I")  # of each entry's batch in its segment
         self._segments: list[SegmentFile] = []
-        self._first_indexes: list[int] = []  # of the entries in each of these segments
+        self._first_indexes: list[int] = []  # the first entry index in each of `_segments`
 
     def copy(self) -> "EntryIndex":
         """Return an index that later changes to this one do not affect."""
@@ -36,16 +36,16 @@ class EntryIndex:
         return other
 
     def add(self, index: int, segment: SegmentFile, offset: int) -> None:
-        """Record an entry's batch. The entry replaces all from its index on.
+        """Record an entry's batch; the entry replaces all entries from its index on.
 
-        If it does not connect to the entries here, the index begins anew with it.
+        If the entry is not contiguous with the indexed ones, the index restarts with it.
         """
         if index != self.last_index + 1:
             if self.base_index < index <= self.last_index:
                 del self._offsets[index - self.base_index - 1 :]
-                kept = bisect_right(self._first_indexes, index - 1)
-                del self._segments[kept:]
-                del self._first_indexes[kept:]
+                segments_left = bisect_right(self._first_indexes, index - 1)
+                del self._segments[segments_left:]
+                del self._first_indexes[segments_left:]
             else:
                 self.restart(index - 1)
         if not self._segments or self._segments[-1] is not segment:
@@ -55,14 +55,14 @@ class EntryIndex:
         self.last_index = index
 
     def restart(self, base_index: int) -> None:
-        """Forget all entries, and continue after `base_index`."""
+        """Discard all entries, and continue after `base_index`."""
         self.base_index = self.last_index = base_index
         self._offsets = array("I")
         self._segments = []
         self._first_indexes = []
 
     def compact(self, index: int) -> None:
-        """Forget the entries up to `index`."""
+        """Discard the entries up to `index`."""
         if index >= self.last_index:
             self.restart(index)
         elif index > self.base_index:
@@ -115,7 +115,7 @@ class EntryIndex:
         return entries
 
     def read_all(self, first: int, last: int) -> Iterator[Entry]:
-        """Yield the entries first..last, with one `read` of them in memory at a time."""
+        """Yield the entries first..last, holding only one `read` of them in memory at a time."""
         while first <= last:
             entries = self.read(first, last)
             first += len(entries)

@@ -1,4 +1,4 @@
-"""The disk as the log sees it; tests lose power at will."""
+"""The file system interface of the WAL; tests implement it to simulate power loss."""
 
 from typing import Final, Protocol
 
@@ -10,7 +10,7 @@ class DirectoryLocked(Exception):
 
 
 class File(Protocol):
-    """An open file; what is written is durable only after `datasync`."""
+    """An open file; writes are durable only after `datasync`."""
 
     fd: int
 
@@ -27,19 +27,19 @@ class File(Protocol):
         ...
 
     def allocate(self, size: int) -> None:
-        """Give an empty file `size` zero bytes and reserve room for them, or raise OSError."""
+        """Extend an empty file to `size` zero bytes and reserve disk space, or raise OSError."""
         ...
 
     def staged(self) -> tuple[int, memoryview]:
-        """Return what is staged, and where the caller has to write it before it syncs `fd`."""
+        """Return (offset, staged data), which the caller must write before syncing `fd`."""
         ...
 
     def staged_written(self) -> None:
-        """Note that what `staged` returned last has been written."""
+        """Record that the data last returned by `staged` has been written."""
         ...
 
     def write_staged(self) -> None:
-        """Write what is staged now, or raise OSError."""
+        """Write the staged data now, or raise OSError."""
         ...
 
     def size(self) -> int:
@@ -56,25 +56,25 @@ class File(Protocol):
 
 
 class FileSystem(Protocol):
-    """The files of one machine; a name is durable only after `sync_directory`."""
+    """A machine's file system; directory entries are durable only after `sync_directory`."""
 
     def make_directory(self, directory: str) -> None:
         """Create the directory and its parents where missing."""
         ...
 
     def lock(self, directory: str) -> None:
-        """Hold the directory until the process ends.
+        """Lock the directory until `unlock` or process exit.
 
         Raises:
-            DirectoryLocked: another process holds it.
+            DirectoryLocked: another process holds the lock.
         """
         ...
 
     def lock_descriptor(self, directory: str) -> int:
         """Return the descriptor that holds the lock on a directory, -1 if it is not locked.
 
-        Every process that writes to the directory is given it. If one of them outlives this
-        process, the next server still finds the directory locked.
+        Every child process that writes to the directory inherits it. If such a child outlives the
+        server, the next server still finds the directory locked.
         """
         ...
 
@@ -91,25 +91,25 @@ class FileSystem(Protocol):
         ...
 
     def open_log(self, path: str) -> File:
-        """Open an existing file to which batches are written, each followed by a sync."""
+        """Open an existing segment for batch writes, each of which is followed by a sync."""
         ...
 
     def read_disk(self, path: str) -> bytes:
-        """Return a whole file as the disk has it, after a sync of all that was written to it.
+        """Sync a file and return its entire contents as stored on disk, bypassing the page cache.
 
-        After a failed sync, other ways to read may return data that the disk never took.
+        After a failed sync, cached reads may return data that never reached the disk.
         """
         ...
 
     def share(self, path: str, size: int) -> memoryview:
-        """Create a file and return its bytes as memory: what is written there outlives the process.
+        """Create a memory-mapped file, so that writes to the returned memory survive a crash.
 
-        Meant for a little data that changes all the time and need not survive a loss of power.
+        Intended for small, frequently updated data that need not survive a power loss.
         """
         ...
 
     def machine_start(self) -> bytes:
-        """Return bytes that identify this start of the machine, empty if the system has none."""
+        """Return an identifier of the current boot, or empty bytes if the system has none."""
         ...
 
     def rename(self, source: str, destination: str) -> None:
@@ -125,7 +125,7 @@ class FileSystem(Protocol):
         ...
 
     def free_bytes(self, directory: str) -> int:
-        """Return how many more bytes the disk has room for."""
+        """Return the free disk space in bytes."""
         ...
 
     def random_salt(self) -> int:
@@ -139,7 +139,7 @@ def join(directory: str, name: str) -> str:
 
 
 def replace_file(fs: FileSystem, directory: str, name: str, data: bytes) -> None:
-    """Write a whole file durably: after a crash it is the old one or the new one."""
+    """Replace a file atomically and durably: a crash leaves either the old or the new contents."""
     path = join(directory, name)
     file = fs.open(path + ".new", create=True)
     try:

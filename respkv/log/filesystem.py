@@ -1,4 +1,4 @@
-"""The files of this machine."""
+"""The `FileSystem` and `File` implementations that use the operating system."""
 
 import contextlib
 import errno
@@ -11,14 +11,14 @@ from respkv.log.direct import NO_DIRECT_WRITES, DirectFile, read_past_cache
 from respkv.log.files import NOTHING_STAGED, DirectoryLocked, File
 from respkv.system import system
 
-# How long to wait for a locked directory: briefly if the owner is alive, since it may have been
-# killed just now; longer if it is gone, until processes that it left behind notice that and end.
+# How long to wait for a locked directory. If the owner is alive, wait briefly, as it may just have
+# been killed. If it has exited, wait longer, until its orphaned child processes notice and exit.
 KILLED_SECONDS: Final = 1.0
 LEFT_BEHIND_SECONDS: Final = 10.0
 
 
 class RealFile:
-    """A file of the operating system."""
+    """A file that uses buffered I/O through the page cache."""
 
     def __init__(self, fd: int) -> None:
         self.fd = fd
@@ -48,7 +48,7 @@ class RealFile:
                 written += more
 
     def allocate(self, size: int) -> None:
-        """Give an empty file `size` zero bytes and reserve room for them."""
+        """Extend an empty file to `size` zero bytes and reserve disk space for them."""
         system.allocate(self.fd, size)
 
     def stage_at(self, offset: int, data: bytes) -> None:
@@ -75,12 +75,12 @@ class RealFile:
 
     def close(self) -> None:
         """Close the file without a sync."""
-        fd, self.fd = self.fd, -1  # another file may get the same number
+        fd, self.fd = self.fd, -1  # the descriptor number may be reused for another file
         os.close(fd)
 
 
 class RealFileSystem:
-    """The operating system's files."""
+    """The operating system's file system."""
 
     def __init__(self) -> None:
         self._locks: dict[str, int] = {}
@@ -90,19 +90,18 @@ class RealFileSystem:
         os.makedirs(directory, mode=0o700, exist_ok=True)
 
     def lock(self, directory: str) -> None:
-        """Hold the directory until the process ends."""
+        """Lock the directory until `unlock` or process exit."""
         fd = system.open(os.path.join(directory, "lock"), os.O_RDWR | os.O_CREAT)
         began = time.monotonic()
         while not system.try_lock(fd):
             owner = system.read_at(fd, 32, 0).decode(errors="replace").strip()
-            is_gone = owner.isdigit() and not system.is_alive(int(owner))
-            patience = LEFT_BEHIND_SECONDS if is_gone else KILLED_SECONDS
-            if time.monotonic() - began > patience:
+            has_exited = owner.isdigit() and not system.is_alive(int(owner))
+            timeout_seconds = LEFT_BEHIND_SECONDS if has_exited else KILLED_SECONDS
+            if time.monotonic() - began > timeout_seconds:
                 os.close(fd)
                 raise DirectoryLocked(
-                    f"{directory} is in use by another server (process {owner or 'unknown'}, or one "
-                    f"that it has left behind): stop that one, or give this one a directory of its "
-                    f"own with --dir"
+                    f"{directory} is in use by another server (process {owner or 'unknown'} or one "
+                    "of its children): stop that server, or choose another directory with --dir"
                 )
             time.sleep(0.01)
         os.ftruncate(fd, 0)
@@ -131,7 +130,7 @@ class RealFileSystem:
         return RealFile(system.open(path, flags))
 
     def open_log(self, path: str) -> File:
-        """Open an existing file for batches, past the page cache if the file system allows it."""
+        """Open an existing segment for batch writes, with direct I/O where it is supported."""
         cached = self.open(path)
         if not system.direct_flag:
             return cached
@@ -144,7 +143,7 @@ class RealFileSystem:
             return cached
 
     def read_disk(self, path: str) -> bytes:
-        """Return a whole file as the disk has it, after a sync of all that was written to it."""
+        """Sync a file and return its contents as stored on disk, bypassing the page cache."""
         file = RealFileSystem.open(self, path)
         try:
             file.datasync()
@@ -162,10 +161,11 @@ class RealFileSystem:
             file.close()
 
     def share(self, path: str, size: int) -> memoryview:
-        """Create a file and return its bytes, as memory shared with the page cache.
+        """Create a file and return a shared memory mapping of it.
 
-        If the disk has no room for a changed page, the process is killed. File systems that copy on
-        write may need new room at any write, so there the memory belongs to this process only.
+        The kernel kills the process if a modified page cannot be given disk space. Copy-on-write
+        file systems may need new space for any write, so on those the result is private memory
+        instead.
         """
         file = RealFileSystem.open(self, path, create=True)
         try:
@@ -177,11 +177,11 @@ class RealFileSystem:
             file.close()
 
     def machine_start(self) -> bytes:
-        """Return bytes that identify this start of the machine, empty if the system has none."""
+        """Return an identifier of the current boot, or empty bytes if the system has none."""
         return system.machine_start()
 
     def rename(self, source: str, destination: str) -> None:
-        """Rename, replacing what is there."""
+        """Rename a file, replacing any file at the destination."""
         os.replace(source, destination)
 
     def remove(self, path: str) -> None:
@@ -194,7 +194,7 @@ class RealFileSystem:
         system.sync_directory(directory)
 
     def free_bytes(self, directory: str) -> int:
-        """Return how many more bytes the disk has room for."""
+        """Return the free disk space in bytes."""
         return system.free_bytes(directory)
 
     def random_salt(self) -> int:

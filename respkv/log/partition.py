@@ -1,4 +1,4 @@
-"""What the log says about one partition: when it is read back, and while it is written."""
+"""Per-partition state of the WAL, as rebuilt by recovery and as tracked while writing."""
 
 from bisect import bisect_left
 
@@ -21,19 +21,19 @@ from respkv.log.records import (
 )
 
 Configurations = list[tuple[int, bytes]]
-"""(index, payload), rising: as of the snapshot, and all behind it; empty: never changed."""
+"""(index, payload), ascending: as of the snapshot, then all later ones. Empty: never changed."""
 
 
 def _put(known: Configurations, index: int, payload: bytes) -> None:
     known[:] = sorted([other for other in known if other[0] != index] + [(index, payload)])
 
 
-def _take_back(known: Configurations, index: int) -> None:
+def _truncate_configurations(known: Configurations, index: int) -> None:
     while known and known[-1][0] >= index:
         known.pop()
 
 
-def _forget_before(known: Configurations, snapshot_index: int) -> None:
+def _compact_configurations(known: Configurations, snapshot_index: int) -> None:
     while len(known) > 1 and known[1][0] <= snapshot_index:
         del known[0]
 
@@ -43,7 +43,7 @@ def _index_of(entry: Entry) -> int:
 
 
 class RecoveredPartition:
-    """One partition's durable state. Its entries follow the snapshot without a gap, on disk."""
+    """A partition's durable state after recovery; its entries stay on disk, after the snapshot."""
 
     def __init__(self, partition: int) -> None:
         self.term = 0
@@ -51,8 +51,8 @@ class RecoveredPartition:
         self.snapshot_index = 0
         self.snapshot_term = 0
         self.entry_index = EntryIndex(partition)
-        # What Raft must know of the entries: those of the kinds CONFIGURATION and VOID, and the
-        # last one of each term, without its payload.
+        # The entries that Raft needs in memory: all CONFIGURATION and VOID entries, and the last
+        # entry of each term without its payload.
         self.outline: list[Entry] = []
         self.configurations: Configurations = []
 
@@ -68,22 +68,22 @@ class RecoveredPartition:
 
     @property
     def entries(self) -> list[Entry]:
-        """All entries, read from disk at once: for tools, not for a server."""
+        """All entries, read from disk at once; for tools and tests, not for a running server."""
         return list(self.entry_index.read_all(self.base_index + 1, self.last_index))
 
     def term_at(self, index: int) -> int:
-        """Return the term of the entry at `index`, 0 if the log does not hold it."""
+        """Return the term of the entry at `index`, or 0 if the log does not contain it."""
         if not self.base_index < index <= self.last_index:
             return 0
         return self.outline[bisect_left(self.outline, index, key=_index_of)].term
 
     @property
     def lacks_entries(self) -> bool:
-        """Whether entries after the snapshot were in segments that are gone."""
+        """Whether entries after the snapshot were in segments that no longer exist."""
         return self.base_index > self.snapshot_index
 
     def apply(self, record: Record, segment: SegmentFile, offset: int) -> None:
-        """Take one record of the batch at `offset`, in LSN order.
+        """Replay one record of the batch at `offset`; records must arrive in LSN order.
 
         Raises:
             ValueError: the record contradicts an earlier one.
@@ -98,15 +98,15 @@ class RecoveredPartition:
             self._check(record)
         elif isinstance(record, ConfigurationMark):
             _put(self.configurations, record.index, record.payload)
-            _forget_before(self.configurations, self.snapshot_index)
+            _compact_configurations(self.configurations, self.snapshot_index)
 
     def _append(self, entry: Entry, segment: SegmentFile, offset: int) -> None:
         index, outline = entry.index, self.outline
         if index > self.last_index + 1 or index <= self.snapshot_index:
             raise ValueError(f"entry {index} does not follow {self.last_index}")
         if index <= self.last_index:
-            # Also before the base: the entry replaces others whose segment was recycled, or was
-            # copied forward out of it.
+            # The index may even precede the base: the entry then replaces entries of a recycled
+            # segment, or was copied forward out of one.
             term = self.term_at(index - 1)
             del outline[bisect_left(outline, index, key=_index_of) :]
             if term and not (outline and outline[-1].index == index - 1):
@@ -115,7 +115,7 @@ class RecoveredPartition:
             outline.pop()
         outline.append(entry if entry.kind in (CONFIGURATION, VOID) else entry.without_payload())
         self.entry_index.add(index, segment, offset)
-        _take_back(self.configurations, index)
+        _truncate_configurations(self.configurations, index)
         if entry.kind == CONFIGURATION:
             self.configurations.append((index, entry.payload))
 
@@ -126,22 +126,22 @@ class RecoveredPartition:
             self.entry_index.restart(mark.index)
         elif mark.index > self.base_index:
             if mark.index > self.last_index or self.term_at(mark.index) != mark.term:
-                raise ValueError(f"a snapshot of {mark.term}.{mark.index}, which is not an entry")
+                raise ValueError(f"snapshot {mark.term}.{mark.index} matches no log entry")
             del self.outline[: bisect_left(self.outline, mark.index + 1, key=_index_of)]
             self.entry_index.compact(mark.index)
         if mark.index > self.snapshot_index:
             self.snapshot_index, self.snapshot_term = mark.index, mark.term
-            _forget_before(self.configurations, mark.index)
+            _compact_configurations(self.configurations, mark.index)
 
     def _check(self, checkpoint: Checkpoint) -> None:
-        """Start from a checkpoint, or compare it with the state replayed up to here."""
+        """Initialize from a checkpoint, or verify it against the state replayed so far."""
         if not (self.last_index or self.term or self.snapshot_index):
             self.term, self.vote = checkpoint.term, checkpoint.vote
             self.snapshot_index = checkpoint.snapshot_index
             self.snapshot_term = checkpoint.snapshot_term
             self.entry_index.restart(checkpoint.last_index)
             return
-        said = (
+        expected = (
             checkpoint.term,
             checkpoint.vote,
             checkpoint.snapshot_index,
@@ -149,8 +149,8 @@ class RecoveredPartition:
             checkpoint.last_index,
         )
         found = (self.term, self.vote, self.snapshot_index, self.snapshot_term, self.last_index)
-        if said != found:
-            raise ValueError(f"a checkpoint says {said}, the log before it {found}")
+        if expected != found:
+            raise ValueError(f"checkpoint {expected} does not match the replayed state {found}")
 
 
 def replay(
@@ -163,7 +163,7 @@ def replay(
     """
     records = unpack_records(batch.records)
     if len(records) != batch.count:
-        raise ValueError(f"it has {len(records)} records, not {batch.count}")
+        raise ValueError(f"found {len(records)} records, expected {batch.count}")
     for record in records:
         number = record.partition
         if isinstance(record, Dropped):
@@ -177,7 +177,7 @@ def replay(
 
 
 class LoggedPartition:
-    """What the next checkpoint says of a partition; of its entries only terms and places."""
+    """A partition's state in the open WAL: checkpoint data, and its entries' terms and offsets."""
 
     def __init__(self, partition: int, recovered: RecoveredPartition) -> None:
         self.partition = partition
@@ -216,9 +216,9 @@ class LoggedPartition:
         ]
 
     def take_configuration(self, index: int, payload: bytes) -> None:
-        """Keep the configuration that came with a leader's snapshot."""
+        """Record the configuration of a snapshot received from the leader."""
         _put(self._configurations, index, payload)
-        _forget_before(self._configurations, self.snapshot_index)
+        _compact_configurations(self._configurations, self.snapshot_index)
 
     def check_entries(self, entries: list[Entry]) -> None:
         """Refuse entries that would make the log unreadable.
@@ -236,27 +236,27 @@ class LoggedPartition:
         self.added_index = entries[-1].index
 
     def take_entries(self, entries: list[Entry], segment: SegmentFile, offset: int) -> None:
-        """Add entries of the batch at `offset`; they replace all from the first one's index on."""
+        """Record the entries of the batch at `offset`; they overwrite the log's tail."""
         first = entries[0].index
         runs = self._runs
         if first <= self._base_index:
             self._base_index = first - 1
         while runs and runs[-1][0] >= first:
             runs.pop()
-        # Terms never fall along a log, so entries between two of one term have that term as well.
+        # Terms never decrease along a log, so an unchanged last term means there is no new run.
         if not runs or runs[-1][1] != entries[-1].term:
             for entry in entries:
                 if not runs or runs[-1][1] != entry.term:
                     runs.append((entry.index, entry.term))
         self.last_index = entries[-1].index
-        _take_back(self._configurations, first)
+        _truncate_configurations(self._configurations, first)
         for entry in entries:
             self.entry_index.add(entry.index, segment, offset)
             if entry.kind == CONFIGURATION:
                 self._configurations.append((entry.index, entry.payload))
 
     def cover(self, index: int, term: int) -> bool:
-        """Note a snapshot up to (index, term); return whether the log restarts after it."""
+        """Record a snapshot up to (index, term); return whether the log restarts after it."""
         restarts = index > self._base_index and self._term_at(index) != term
         if restarts:
             self.last_index = index
@@ -267,13 +267,13 @@ class LoggedPartition:
         self._base_index = max(self._base_index, index)
         if index > self.snapshot_index:
             self.snapshot_index, self.snapshot_term = index, term
-            _forget_before(self._configurations, index)
+            _compact_configurations(self._configurations, index)
         while len(self._runs) > 1 and self._runs[1][0] <= index + 1:
             del self._runs[0]
         return restarts
 
     def _term_at(self, index: int) -> int:
-        """Return the term of an entry after the base, 0 if the log does not hold it."""
+        """Return the term of an entry after the base, or 0 if the log does not contain it."""
         if index <= self.last_index:
             for first, term in reversed(self._runs):
                 if first <= index:

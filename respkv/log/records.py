@@ -1,4 +1,4 @@
-"""Byte layouts of the log, little-endian; `DESIGN.md` beside this file draws them."""
+"""The WAL's on-disk format: segment headers, batches and records, little-endian (see DESIGN.md)."""
 
 import struct
 from typing import Final
@@ -10,14 +10,14 @@ SEGMENT_MAGIC: Final = b"RESPKVW1"
 SEGMENT_HEADER: Final = struct.Struct("<8sQQQQI")  # magic number salt, size, first LSN, crc32
 FIRST_BATCH_AT: Final = 512  # the header has a sector of its own: a torn batch cannot damage it
 
-BATCH_HEADER: Final = struct.Struct(
-    "<IIQQQII"
-)  # magic, crc, salt, LSN, durable LSN, bytes, records
+# magic, crc, salt, LSN, durable LSN, bytes, records
+BATCH_HEADER: Final = struct.Struct("<IIQQQII")
 BATCH_MAGIC: Final = 0x48435442  # "BTCH"
 BATCH_ALIGNMENT: Final = 8
 _PADDINGS: Final = [bytes(size) for size in range(BATCH_ALIGNMENT)]
-_JOINED_BYTES_MAX: Final = 32 << 10  # up to here a copy costs less than a checksum of each buffer
-SALT_AT: Final = 8  # where the salt lies in a batch header
+# Up to this size, joining is cheaper than one crc32 call per buffer
+_JOINED_BYTES_MAX: Final = 32 << 10
+SALT_AT: Final = 8  # offset of the salt in a batch header
 _BATCH_CHECKED: Final = struct.Struct("<QQQQII")  # offset, salt, LSN, durable LSN, bytes, records
 
 ENTRY: Final = 1
@@ -47,9 +47,9 @@ class HardState:
 
 
 class SnapshotMark:
-    """A durable snapshot covers the partition's log up to (index, term).
+    """A record that a durable snapshot covers the partition's log up to (index, term).
 
-    `restarts`: the snapshot came from a leader and does not continue the log before it.
+    `restarts`: the snapshot came from a leader and does not continue the preceding log.
     """
 
     def __init__(self, partition: int, index: int, term: int, restarts: bool) -> None:
@@ -60,7 +60,7 @@ class SnapshotMark:
 
 
 class Checkpoint:
-    """All that earlier segments say about a partition, except its entries."""
+    """A record that summarizes a partition's state in earlier segments, without its entries."""
 
     def __init__(
         self,
@@ -80,16 +80,16 @@ class Checkpoint:
 
 
 class Dropped:
-    """The partition has left this node: no earlier record of it counts any more."""
+    """A record that the partition has left this node, which voids all its earlier records."""
 
     def __init__(self, partition: int) -> None:
         self.partition = partition
 
 
 class ConfigurationMark:
-    """The partition's configuration from `index` on, whose own entry is no longer in the log.
+    """A record of the configuration in effect from `index`, whose entry may no longer be logged.
 
-    Such records follow a checkpoint, or a snapshot that came from a leader.
+    These records follow a checkpoint, or a snapshot received from a leader.
     """
 
     def __init__(self, partition: int, index: int, payload: bytes) -> None:
@@ -110,7 +110,7 @@ Record = LoggedEntry | HardState | SnapshotMark | Checkpoint | Dropped | Configu
 
 
 def pack_entry_head(partition: int, entry: Entry) -> bytes:
-    """Return the start of an entry's record; the payload follows it."""
+    """Return the header of an entry record; the payload follows it."""
     head: bytes = _pack_entry_head(
         ENTRY,
         partition,
@@ -143,12 +143,12 @@ def pack_configuration(partition: int, index: int, payload: bytes) -> bytes:
 
 
 class SegmentHeader:
-    """The start of a segment file, written anew each time the file is used."""
+    """The header of a segment file, rewritten each time the file is reused."""
 
     def __init__(self, number: int, salt: int, size: int, first_lsn: int) -> None:
         self.number = number
         self.salt = salt
-        self.size = size  # of the whole file, to notice one that was cut short
+        self.size = size  # of the entire file, to detect truncation
         self.first_lsn = first_lsn  # every earlier batch was durable when this header was written
 
 
@@ -173,9 +173,9 @@ def unpack_segment_header(data: bytes) -> SegmentHeader | None:
 def pack_batch(
     offset: int, salt: int, lsn: int, durable_lsn: int, records: list[bytes], count: int
 ) -> bytes:
-    """Return a batch for this offset of a segment, padded to the alignment.
+    """Encode a batch for this offset of a segment, padded to the alignment.
 
-    `records` are the buffers of `count` records. Large ones are copied only once.
+    `records` are the buffers of `count` records. Large buffers are copied only once.
     """
     size = 0
     for part in records:
@@ -190,7 +190,7 @@ def pack_batch(
 
 
 class Batch:
-    """A batch that was read back intact from its place."""
+    """A batch that was read from a segment and passed its checksum."""
 
     def __init__(
         self, offset: int, end: int, lsn: int, durable_lsn: int, records: bytes, count: int
@@ -225,10 +225,10 @@ def unpack_batch(data: bytes, offset: int, salt: int, data_at: int = 0) -> Batch
 
 
 def unpack_records(data: bytes) -> list[Record]:
-    """Return the records of a batch whose checksum is right.
+    """Decode the records of a batch whose checksum has been verified.
 
     Raises:
-        ValueError: this version does not know a record's type, or a record is malformed.
+        ValueError: a record is malformed, or its type is unknown to this version.
     """
     try:
         return _unpack_records(data, -1)
@@ -237,7 +237,7 @@ def unpack_records(data: bytes) -> list[Record]:
 
 
 def entries_of(data: bytes, partition: int) -> list[Entry]:
-    """Return a partition's entries in a batch's records, without those that the batch replaces."""
+    """Return a partition's entries in a batch, omitting any that the same batch replaces."""
     entries: list[Entry] = []
     for record in _unpack_records(data, partition):
         if isinstance(record, LoggedEntry):
@@ -248,7 +248,7 @@ def entries_of(data: bytes, partition: int) -> list[Entry]:
 
 
 def _unpack_records(data: bytes, entries_only_of: int) -> list[Record]:
-    """Skip the entries of other partitions, unless `entries_only_of` is -1."""
+    """Decode records, skipping other partitions' entries unless `entries_only_of` is -1."""
     records: list[Record] = []
     at = 0
     while at < len(data):

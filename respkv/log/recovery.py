@@ -1,6 +1,6 @@
-"""Reads a node's segments after any crash: they hold a state, and perhaps a torn tail or damage.
+"""WAL crash recovery: replays the segments, and distinguishes a torn tail from damage.
 
-The rules are those of `DESIGN.md` beside this file.
+The numbered rules are those of `DESIGN.md` in this folder.
 """
 
 from respkv.log.batch_reader import SegmentFile
@@ -13,38 +13,38 @@ from respkv.steps import Steps, finish
 
 
 class Recovery:
-    """The segments in order, the partitions they describe, and where the next batch goes.
+    """The result of recovery: the segments in order, the partitions' state and the last LSN.
 
-    Complete once `steps` has run to its end; `recover` takes all steps at once.
+    The fields are complete once `steps` is exhausted; `recover` runs all steps without yielding.
     """
 
     def __init__(self, fs: FileSystem, directory: str) -> None:
         self.partitions: dict[int, RecoveredPartition] = {}
         self.last_lsn = 0
-        self.durable_lsn = 0  # the highest LSN that any valid header or batch calls durable
+        self.durable_lsn = 0  # the highest LSN that any valid header or batch declares durable
         self.segments: list[Segment] = []  # without their batches, which may be large
         self.unused: list[str] = []  # recycled, or created and never used
-        self.torn: Segment | None = None  # the segment that may hold remains of torn batches
+        self.torn: Segment | None = None  # the segment that may contain remnants of torn batches
         self._fs = fs
         self._directory = directory
-        self._cut: tuple[str, int] | None = None  # file and offset where the batches break off
+        self._cut: tuple[str, int] | None = None  # file and offset where the valid batches end
 
     def steps(self) -> Steps[None]:
-        """Read and replay the segments, one in each step.
+        """Read and replay the segments, one per step.
 
         Raises:
-            LogDamaged: something that was durable is missing or altered (rule 4).
+            LogDamaged: durable data is missing or corrupt (rule 4).
         """
         for name in self._newest_run(segment_names(self._fs, self._directory)):
-            yield self._take(name)
-        self._judge()
+            yield self._replay_segment(name)
+        self._verify()
 
     def _newest_run(self, names: list[str]) -> list[str]:
-        """Leave out the segments before a gap in the numbers.
+        """Return the newest run of consecutively numbered segments; older ones are unused.
 
-        Several segments are recycled before one sync of the directory, and a power loss may undo
-        some of their renames but not others. If a segment before the gap was still needed, the
-        first checkpoint after the gap shows it (rule 7).
+        Several segments are recycled with one directory sync, and a power loss may undo only some
+        of their renames. If a segment before the gap was still needed, the first checkpoint after
+        the gap reveals it (rule 7).
         """
         first = len(names) - 1
         while first > 0 and segment_number(names[first - 1]) == segment_number(names[first]) - 1:
@@ -53,12 +53,12 @@ class Recovery:
         self.unused = names[:first]
         return names[first:]
 
-    def _take(self, name: str) -> int:
+    def _replay_segment(self, name: str) -> int:
         """Read the next segment, replay its batches, and return its size."""
         segment, batches = scan_segment(self._fs, self._directory, name)
         path = join(self._directory, name)
         if segment.stray_lsn > self.last_lsn:
-            raise LogDamaged(path, 0, f"its header is gone, its batch {segment.stray_lsn} is not")
+            raise LogDamaged(path, 0, f"batch {segment.stray_lsn} has no segment header")
         if segment.salt:
             self.durable_lsn = max(self.durable_lsn, segment.first_lsn - 1)
         file = SegmentFile(self._fs, path, segment.salt)
@@ -85,7 +85,7 @@ class Recovery:
     def _continues(self, segment: Segment) -> bool:
         if not self.segments or segment.first_lsn == self.last_lsn + 1:
             return True
-        # The previous segment lost its end: all of its batches were durable when this one began.
+        # The previous segment has lost its tail: all its batches were durable when this one began.
         last = self.segments[-1]
         self._cut = (join(self._directory, last.name), last.end)
         return False
@@ -98,7 +98,8 @@ class Recovery:
                     entry = record.entry
                     partition = self.partitions.get(number)
                     if partition is not None and entry.index == partition.snapshot_index + 1:
-                        self._forget(segment, number)  # all that is needed follows in this segment
+                        # Every entry still needed is in this segment or later
+                        self._forget(segment, number)
                     segment.note_entries(number, entry.index, len(entry.payload))
                 elif isinstance(record, Dropped) or (
                     isinstance(record, SnapshotMark) and record.restarts
@@ -112,14 +113,14 @@ class Recovery:
         for earlier in (*self.segments, segment):
             earlier.forget(partition)
 
-    def _judge(self) -> None:
+    def _verify(self) -> None:
         if self.durable_lsn > self.last_lsn:
             path, offset = self._cut or (self._directory, 0)
             raise LogDamaged(
                 path,
                 offset,
-                f"batch {self.last_lsn + 1} does not fit, but what follows says that it was "
-                f"durable (up to {self.durable_lsn})",
+                f"batch {self.last_lsn + 1} is missing or corrupt, but later records show that "
+                f"batches up to {self.durable_lsn} were durable",
             )
         for number, partition in self.partitions.items():
             if partition.lacks_entries:
@@ -131,10 +132,10 @@ class Recovery:
 
 
 def recover(fs: FileSystem, directory: str) -> Recovery:
-    """Return what a directory's log holds.
+    """Recover the log in a directory without yielding.
 
     Raises:
-        LogDamaged: something that was durable is missing or altered.
+        LogDamaged: durable data is missing or corrupt.
     """
     recovery = Recovery(fs, directory)
     finish(recovery.steps())

@@ -1,4 +1,4 @@
-"""Shows a log as text, and saves what is left of a damaged one if its owner accepts the loss."""
+"""`respkv wal dump` and `salvage`: prints a WAL, and truncates a damaged one to a valid prefix."""
 
 from collections.abc import Iterator
 
@@ -43,31 +43,31 @@ def describe_segment(fs: FileSystem, directory: str, name: str) -> Iterator[str]
     for batch in segment.batches:
         yield (
             f"  batch {batch.lsn} at byte {batch.offset}: {batch.count} records, "
-            f"durable before it: up to {batch.durable_lsn}"
+            f"durable LSN {batch.durable_lsn}"
         )
         for record in unpack_records(batch.records):
             yield f"    {describe_record(record)}"
     for batch in segment.later:
-        yield f"  behind bytes that do not fit: batch {batch.lsn} at byte {batch.offset}"
+        yield f"  after invalid data: batch {batch.lsn} at byte {batch.offset}"
 
 
 def describe_record(record: Record) -> str:
     """Return a record as text."""
     if isinstance(record, LoggedEntry):
         entry = record.entry
-        what = "no-op" if entry.kind == NOOP else repr(entry.payload[:200])[2:-1]
+        description = "no-op" if entry.kind == NOOP else repr(entry.payload[:200])[2:-1]
         return (
             f"partition {record.partition} entry {entry.term}.{entry.index} "
-            f"time {entry.time_ms} ms: {what}"
+            f"time {entry.time_ms} ms: {description}"
         )
     if isinstance(record, HardState):
         return f"partition {record.partition} term {record.term} vote {record.vote}"
     if isinstance(record, SnapshotMark):
-        what = "restarts behind snapshot" if record.restarts else "snapshot covers"
-        return f"partition {record.partition} {what} {record.term}.{record.index}"
+        description = "restarts after snapshot" if record.restarts else "snapshot covers"
+        return f"partition {record.partition} {description} {record.term}.{record.index}"
     if isinstance(record, ConfigurationMark):
-        said = record.payload.decode(errors="replace")
-        return f"partition {record.partition} configuration from {record.index} on: {said}"
+        configuration = record.payload.decode(errors="replace")
+        return f"partition {record.partition} configuration from {record.index} on: {configuration}"
     if isinstance(record, Dropped):
         return f"partition {record.partition} dropped"
     return (
@@ -77,7 +77,7 @@ def describe_record(record: Record) -> str:
 
 
 class SalvagePlan:
-    """What a repair keeps and drops."""
+    """The segments and batches that a salvage would retain or drop, with a report in `lines`."""
 
     def __init__(self) -> None:
         self.lines: list[str] = []
@@ -85,18 +85,19 @@ class SalvagePlan:
         self.kept: list[Segment] = []
         self.removed: list[str] = []
         self.dropped: list[Batch] = []
-        self.partitions: dict[int, RecoveredPartition] = {}  # as the kept segments describe them
+        # The state after replaying the retained segments
+        self.partitions: dict[int, RecoveredPartition] = {}
         self.marks: list[SnapshotMark] = []  # snapshots that replace a lost beginning of the log
         self.next_lsn = 0
-        self.whole: Recovery | None = None  # what the log holds, if it is undamaged
+        self.whole: Recovery | None = None  # the recovered state, if the log is intact
 
 
 def plan_salvage(fs: FileSystem, directory: str) -> SalvagePlan:
-    """Find the longest undamaged part at the beginning of the log.
+    """Plan a salvage: find the longest undamaged prefix of the log.
 
     Raises:
-        LogDamaged: there is none, since the beginning itself is gone.
-        UnknownFormat: a newer version wrote it.
+        LogDamaged: there is no such prefix, because the start of the log is lost.
+        UnknownFormat: a newer version wrote the log.
     """
     plan = SalvagePlan()
     try:
@@ -106,13 +107,13 @@ def plan_salvage(fs: FileSystem, directory: str) -> SalvagePlan:
         plan.needed = True
         plan.lines.append(str(damage))
     else:
-        plan.lines.append("the log is whole: nothing to repair")
+        plan.lines.append("the log is intact: nothing to repair")
         return plan
     runs = _runs(segment_names(fs, directory))
-    # Recovery would take the newest run of segments. If that has lost its beginning, an older run
-    # may still have one.
-    if not any(_keep(fs, directory, run, plan) for run in reversed(runs)):
-        raise LogDamaged(directory, 0, "no beginning of the log is left to keep")
+    # Recovery would use the newest run of segments. If that run lacks the start of the log, an
+    # older run may still have it.
+    if not any(_plan_prefix(fs, directory, run, plan) for run in reversed(runs)):
+        raise LogDamaged(directory, 0, "the start of the log is lost, so nothing can be salvaged")
     names = {segment.name for segment in plan.kept}
     plan.removed = [name for run in runs for name in run if name not in names]
     for name in plan.removed:
@@ -133,7 +134,7 @@ def plan_salvage(fs: FileSystem, directory: str) -> SalvagePlan:
 
 
 def _runs(names: list[str]) -> list[list[str]]:
-    """Split the names into runs without a missing number."""
+    """Split segment names into runs of consecutive numbers."""
     runs: list[list[str]] = []
     for name in names:
         if runs and segment_number(runs[-1][-1]) == segment_number(name) - 1:
@@ -143,13 +144,13 @@ def _runs(names: list[str]) -> list[list[str]]:
     return runs
 
 
-def _keep(fs: FileSystem, directory: str, names: list[str], plan: SalvagePlan) -> bool:
-    """Plan to keep the segments that can be replayed, the last one up to its `end`.
+def _plan_prefix(fs: FileSystem, directory: str, names: list[str], plan: SalvagePlan) -> bool:
+    """Plan to retain the segments that can be replayed, the last one up to its `end`.
 
-    Returns False if there are none, or if they need earlier entries that are nowhere.
+    Return False if there are none, or if they depend on earlier entries that are lost.
     """
     partitions: dict[int, RecoveredPartition] = {}
-    kept: list[Segment] = []
+    retained: list[Segment] = []
     dropped: list[Batch] = []
     next_lsn = 0
     for name in names:
@@ -168,15 +169,20 @@ def _keep(fs: FileSystem, directory: str, names: list[str], plan: SalvagePlan) -
         if not segment.batches:
             break
         next_lsn = segment.batches[-1].lsn + 1
-        kept.append(segment)
+        retained.append(segment)
         dropped = segment.later
         segment.batches = []
         if segment.later:
             break
     marks = [_mark(fs, directory, number, found) for number, found in partitions.items()]
-    if not kept or None in marks:
+    if not retained or None in marks:
         return False
-    plan.kept, plan.dropped, plan.partitions, plan.next_lsn = kept, dropped, partitions, next_lsn
+    plan.kept, plan.dropped, plan.partitions, plan.next_lsn = (
+        retained,
+        dropped,
+        partitions,
+        next_lsn,
+    )
     plan.marks = [mark for mark in marks if mark is not None and mark.index]
     return True
 
@@ -184,7 +190,7 @@ def _keep(fs: FileSystem, directory: str, names: list[str], plan: SalvagePlan) -
 def _mark(
     fs: FileSystem, directory: str, number: int, found: RecoveredPartition
 ) -> SnapshotMark | None:
-    """Return the record that ties a partition to its newest snapshot; index 0: none is needed.
+    """Return the record that links a partition to its newest snapshot; index 0: none is needed.
 
     None means that the log needs a snapshot that does not exist.
     """

@@ -1,7 +1,7 @@
-"""A file that names the logged script now running: if it crashes the process, the next one knows.
+"""A marker file that names the logged script being replayed, so a crash can be attributed to it.
 
-The file need not survive a loss of power, so nothing is synced. It is written as memory: with two
-system calls for each script, a server with very many of them would take a fifth longer to start.
+The file need not survive a power loss, so it is never synced. It is memory-mapped: with two system
+calls per script, a server with very many scripts would take 20% longer to start.
 """
 
 import re
@@ -14,7 +14,7 @@ IN_SNAPSHOT: Final = "running-script-in-snapshot"  # for the process that builds
 
 TEXT_BYTES: Final = 160
 _FILE_BYTES: Final = 4096
-_ROOM_BYTES: Final = 1 << 20
+_FREE_BYTES_MIN: Final = 1 << 20
 _RUNNING: Final = b"running: partition %d entry %d.%d command %d: %b\0"
 _FORMAT: Final = re.compile(
     rb"running: partition (\d+) entry (\d+)\.(\d+) command (\d+): (.*?)\0", re.DOTALL
@@ -22,50 +22,50 @@ _FORMAT: Final = re.compile(
 
 
 class RunningScript:
-    """Names a script by its entry and its command there; `number` counts from 0."""
+    """Identifies a script by its entry and its zero-based command `number` within the entry."""
 
-    def __init__(self, partition: int, term: int, index: int, number: int, text: bytes) -> None:
+    def __init__(self, partition: int, term: int, index: int, number: int, source: bytes) -> None:
         self.partition = partition
         self.term = term
         self.index = index
         self.number = number
-        self.text = text  # the beginning of the script
+        self.text = source  # the first bytes of the script
 
 
 class ScriptMark:
-    """Writes the file. If the disk has no room for it, scripts run all the same."""
+    """Writes the marker file; if the disk is full, scripts run without it."""
 
     def __init__(self, fs: FileSystem, directory: str, name: str) -> None:
         self._fs = fs
         self._directory = directory
         self._path = join(directory, name)
-        self._memory: memoryview | None = None  # the file's bytes
-        self._may_be_there = True  # an earlier process may have left one
+        self._memory: memoryview | None = None  # the mapped file
+        self._may_exist = True  # an earlier process may have left one
 
-    def begin(self, partition: int, term: int, index: int, number: int, text: bytes) -> None:
-        """Note that a script is about to run."""
+    def begin(self, partition: int, term: int, index: int, number: int, source: bytes) -> None:
+        """Record that a script is about to run."""
         memory = self._memory
         if memory is None:
-            memory = self._memory = self._make()
-        said = _RUNNING % (partition, term, index, number, text[:TEXT_BYTES])
-        memory[: len(said)] = said
+            memory = self._memory = self._create()
+        line = _RUNNING % (partition, term, index, number, source[:TEXT_BYTES])
+        memory[: len(line)] = line
 
     def end(self) -> None:
-        """Note that the script has ended without ending the process."""
+        """Record that the script has finished without crashing the process."""
         if self._memory is not None:
             self._memory[0] = 0
 
     def remove(self) -> None:
-        """Remove the file if there may be one: no script of the log still has to run."""
+        """Remove the marker file, once no logged script remains to be replayed."""
         self._memory = None
-        if self._may_be_there:
+        if self._may_exist:
             self._fs.remove(self._path)
-            self._may_be_there = False
+            self._may_exist = False
 
-    def _make(self) -> memoryview:
-        self._may_be_there = True
+    def _create(self) -> memoryview:
+        self._may_exist = True
         try:
-            if self._fs.free_bytes(self._directory) >= _ROOM_BYTES:
+            if self._fs.free_bytes(self._directory) >= _FREE_BYTES_MIN:
                 return self._fs.share(self._path, _FILE_BYTES)
         except OSError:
             pass
@@ -73,7 +73,7 @@ class ScriptMark:
 
 
 def read_mark(fs: FileSystem, directory: str, name: str) -> RunningScript | None:
-    """Return the script that was running when the last process ended, None if there was none."""
+    """Return the script that was running when the last process exited, or None."""
     if name not in fs.names(directory):
         return None
     file = fs.open(join(directory, name))
@@ -83,5 +83,5 @@ def read_mark(fs: FileSystem, directory: str, name: str) -> RunningScript | None
         file.close()
     if found is None:
         return None
-    partition, term, index, number, text = found.groups()
-    return RunningScript(int(partition), int(term), int(index), int(number), text)
+    partition, term, index, number, source = found.groups()
+    return RunningScript(int(partition), int(term), int(index), int(number), source)

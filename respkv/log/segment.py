@@ -1,4 +1,4 @@
-"""One segment file as read from disk, and the entries that a snapshot builder reads."""
+"""Reads WAL segment files: for recovery, for salvage, and for the snapshot builder."""
 
 import struct
 from collections.abc import Iterator
@@ -51,7 +51,7 @@ def segment_names(fs: FileSystem, directory: str) -> list[str]:
 
 
 class Segment:
-    """One segment file; `salt` is 0 if its current use has not begun."""
+    """One segment file; `salt` is 0 if it has no header for its current number yet."""
 
     def __init__(self, name: str, size: int) -> None:
         self.name = name
@@ -67,13 +67,13 @@ class Segment:
         self.entry_bytes: dict[int, int] = {}  # partition → payload bytes of its entries here
 
     def note_entries(self, partition: int, last_index: int, size: int) -> None:
-        """Note that entries of the partition are here; the segment stays until they are covered."""
+        """Record entries of a partition; they pin the segment until a snapshot covers them."""
         if last_index > self.last_indexes.get(partition, 0):
             self.last_indexes[partition] = last_index
         self.entry_bytes[partition] = self.entry_bytes.get(partition, 0) + size
 
     def forget(self, partition: int) -> None:
-        """Note that the partition needs nothing in this segment any more."""
+        """Record that the partition no longer needs any entry in this segment."""
         self.last_indexes.pop(partition, None)
         self.entry_bytes.pop(partition, None)
 
@@ -82,7 +82,7 @@ def read_segment(fs: FileSystem, directory: str, name: str) -> Segment:
     """Read a segment's batches up to the first invalid one, and any valid ones after that.
 
     Raises:
-        LogDamaged: a crash cannot leave a file like this.
+        LogDamaged: the file is in a state that no crash can produce.
     """
     segment, batches = scan_segment(fs, directory, name)
     segment.batches = list(batches)
@@ -90,7 +90,7 @@ def read_segment(fs: FileSystem, directory: str, name: str) -> Segment:
 
 
 def scan_segment(fs: FileSystem, directory: str, name: str) -> tuple[Segment, Iterator[Batch]]:
-    """Do what `read_segment` does, but unpack one batch at a time: small ones take much memory.
+    """Like `read_segment`, but decode batches lazily: many small batches use much memory.
 
     The segment's `end` and `later` are complete once the iterator is exhausted.
     """
@@ -98,27 +98,29 @@ def scan_segment(fs: FileSystem, directory: str, name: str) -> tuple[Segment, It
     data = fs.read_disk(path)
     segment = Segment(name, len(data))
     if len(data) <= FIRST_BATCH_AT + BATCH_HEADER.size:
-        raise LogDamaged(path, len(data), "it is cut short")  # a file gets its name at full size
+        # Segments are renamed into place at full size
+        raise LogDamaged(path, len(data), "the file is truncated")
     header = unpack_segment_header(data)
     if header is None and any(data[: SEGMENT_HEADER.size]):
-        raise LogDamaged(path, 0, "its header is not readable")
+        raise LogDamaged(path, 0, "the segment header is corrupt")
     if header is None or header.number != segment.number:
-        # This was a spare that got a segment's name. Its header is missing, though it is synced
-        # before the first batch. Batches of the file's earlier use have lower LSNs.
+        # A spare that was renamed to a segment but has no new header. The header is synced before
+        # the first batch, so any batch here should be from the file's previous use, with a lower
+        # LSN.
         salt = _SALT.unpack_from(data, FIRST_BATCH_AT + SALT_AT)[0]
         stray = unpack_batch(data, FIRST_BATCH_AT, salt)
         segment.stray_lsn = stray.lsn if stray is not None else 0
         return segment, iter([])
     if header.size != len(data):
-        raise LogDamaged(path, len(data), f"it should have {header.size} bytes")
+        raise LogDamaged(path, len(data), f"expected a file size of {header.size} bytes")
     return segment, _find_batches(segment, data, header)
 
 
 def mend_segment(fs: FileSystem, directory: str, name: str) -> Segment:
-    """Read what is left of a segment, even with a broken header or the wrong length.
+    """Read as much of a segment as possible, even with a corrupt header or the wrong length.
 
-    `salt` is 0 if nothing can be read. A lost header can be rebuilt from the first batch: that
-    carries the salt, and its checksum covers it.
+    `salt` is 0 if nothing is readable. A lost header is rebuilt from the first batch, which carries
+    the salt under its checksum.
     """
     data = fs.read_disk(join(directory, name))
     segment = Segment(name, len(data))
@@ -154,7 +156,7 @@ def _batches_in_order(segment: Segment, data: bytes) -> Iterator[Batch]:
 
 
 def _later_batches(data: bytes, after: int, salt: int) -> Iterator[Batch]:
-    """Find batches of this use of the segment anywhere after `after`, by their salt."""
+    """Search for valid batches anywhere after offset `after`, by the segment's current salt."""
     needle = _SALT.pack(salt)
     at = data.find(needle, after)
     while at >= 0:
@@ -169,10 +171,10 @@ def _later_batches(data: bytes, after: int, salt: int) -> Iterator[Batch]:
 def _closed_batches(
     fs: FileSystem, directory: str, names: list[str]
 ) -> Iterator[tuple[SegmentFile, Batch]]:
-    """Yield the batches of closed segments, all of which were synced, one in memory at a time.
+    """Yield the batches of closed, fully synced segments, holding one in memory at a time.
 
     Raises:
-        LogDamaged: a batch before the last segment's is missing.
+        LogDamaged: a batch is missing from a segment other than the last.
     """
     expected_lsn = 0
     end = (directory, 0)  # of the batches so far
@@ -182,9 +184,11 @@ def _closed_batches(
         header = unpack_segment_header(file.read_at(0, SEGMENT_HEADER.size))
         file.close()
         if header is None or header.number != segment_number(name):
-            raise LogDamaged(path, 0, "its header is not readable")
+            raise LogDamaged(path, 0, "the segment header is corrupt")
         if expected_lsn and header.first_lsn != expected_lsn:
-            raise LogDamaged(*end, f"batch {expected_lsn} of a closed segment does not fit")
+            raise LogDamaged(
+                *end, f"batch {expected_lsn} of a closed segment is missing or corrupt"
+            )
         expected_lsn, offset = header.first_lsn, FIRST_BATCH_AT
         segment = SegmentFile(fs, path, header.salt)
         with closing(BatchReader(segment)) as reader:
@@ -204,8 +208,8 @@ def read_entries(
 ) -> Iterator[Entry]:
     """Yield a partition's entries (after_index, up_to_index] from closed segments.
 
-    This reads the segments twice. Only at the end is it known which entries were replaced later,
-    and holding all of them until then would double the memory that a snapshot takes.
+    The segments are read twice. Which entries were overwritten is known only at the end, and
+    holding all entries until then would double the memory that building a snapshot takes.
 
     Raises:
         LogDamaged: the segments lack some of these entries.
@@ -227,6 +231,6 @@ def read_entries(
         raise LogDamaged(directory, 0, f"the closed segments begin after entry {index.base_index}")
     if index.last_index < up_to_index:
         raise LogDamaged(*end, f"the closed segments end at entry {index.last_index}")
-    left_out = {int(void.payload) for void in voids if void.index > index.base_index}
+    skipped = {int(void.payload) for void in voids if void.index > index.base_index}
     for entry in index.read_all(after_index + 1, up_to_index):
-        yield entry.without_payload() if entry.index in left_out else entry
+        yield entry.without_payload() if entry.index in skipped else entry

@@ -1,8 +1,8 @@
-"""Snapshot files: a partition's whole state at one log position, in checksummed chunks.
+"""Snapshot files: a partition's entire state at one log position, in checksummed chunks.
 
-Head: magic, partition u32, index u64, term u64, crc32. Then chunks: size u32, crc32 (over the
-file offset and the bytes), bytes. A chunk of size 0 ends the file. A file gets its name only when
-it is whole and synced, so a named snapshot that does not check out is damage, never a torn write.
+Header: magic, partition u32, index u64, term u64, crc32. Then chunks: size u32, crc32 (over the
+file offset and the bytes), bytes. A chunk of size 0 ends the file. A file is renamed into place
+only when complete and synced, so a snapshot that fails its checks is damaged, never torn.
 """
 
 import struct
@@ -17,7 +17,7 @@ _MAGIC: Final = b"RESPKVS1"
 _HEAD: Final = struct.Struct("<8sIQQI")
 _CHUNK: Final = struct.Struct("<II")
 SNAPSHOT_PREFIX: Final = "snapshot-"
-_SYNC_EVERY_BYTES: Final = 4 << 20  # syncs stay small, so that those of the log never wait long
+_SYNC_EVERY_BYTES: Final = 4 << 20  # small syncs never delay the WAL's syncs for long
 
 
 def snapshot_name(partition: int, index: int, term: int) -> str:
@@ -47,14 +47,14 @@ def snapshots(fs: FileSystem, directory: str, partition: int) -> list[SnapshotNa
 
 
 def remove_older(fs: FileSystem, directory: str, partition: int, index: int) -> None:
-    """Remove the snapshots before `index`; the log must already say that a newer one is durable."""
+    """Remove the snapshots before `index`; the WAL must already durably record a newer one."""
     for snapshot in snapshots(fs, directory, partition):
         if snapshot.index < index:
             fs.remove(join(directory, snapshot.name))
 
 
 def remove_all(fs: FileSystem, directory: str, partition: int) -> None:
-    """Remove every snapshot of a partition, also unfinished ones."""
+    """Remove every snapshot of a partition, including unfinished ones."""
     for name in fs.names(directory):
         if name.startswith(f"{SNAPSHOT_PREFIX}{partition}-"):
             fs.remove(join(directory, name))
@@ -63,14 +63,14 @@ def remove_all(fs: FileSystem, directory: str, partition: int) -> None:
 def remove_unfinished(
     fs: FileSystem, directory: str, partition: int, index: int, term: int
 ) -> None:
-    """Remove what is left of a snapshot that could not be written: the disk may be full."""
+    """Remove the temporary file of a failed snapshot, to free its disk space."""
     name = snapshot_name(partition, index, term) + ".new"
     if name in fs.names(directory):
         fs.remove(join(directory, name))
 
 
 def remove_strays(fs: FileSystem, directory: str, partitions: Collection[int]) -> None:
-    """Remove the snapshots of partitions that the log does not have any more."""
+    """Remove the snapshots of partitions that are no longer in the WAL."""
     for name in fs.names(directory):
         if name.startswith(SNAPSHOT_PREFIX) and SnapshotName(name).partition not in partitions:
             fs.remove(join(directory, name))
@@ -102,7 +102,7 @@ class SnapshotWriter:
         self._put(_CHUNK.pack(len(chunk), checksum) + chunk)
 
     def finish(self) -> None:
-        """Sync the file, give it its name, and sync the directory."""
+        """Sync the file, rename it into place, and sync the directory."""
         self._put(_CHUNK.pack(0, crc32(struct.pack("<Q", self._offset))))
         self._file.datasync()
         self.close()
@@ -126,10 +126,10 @@ class SnapshotWriter:
 
 
 def read_snapshot(fs: FileSystem, directory: str, name: str) -> Iterator[bytes]:
-    """Yield a snapshot's chunks, each checked.
+    """Yield a snapshot's chunks, verifying each checksum.
 
-    LogDamaged: the file has changed since it was written.
-        LogDamaged: the file is not what was written.
+    Raises:
+        LogDamaged: the file has changed since it was written.
     """
     path = join(directory, name)
     expected = SnapshotName(name)
@@ -137,23 +137,23 @@ def read_snapshot(fs: FileSystem, directory: str, name: str) -> Iterator[bytes]:
     try:
         head = file.read_at(0, _HEAD.size)
         if len(head) < _HEAD.size or _HEAD.unpack(head)[4] != crc32(head[:-4]):
-            raise LogDamaged(path, 0, "its head is not readable")
+            raise LogDamaged(path, 0, "the snapshot header is corrupt")
         magic, partition, index, term, _ = _HEAD.unpack(head)
         if magic != _MAGIC or (partition, index, term) != (
             expected.partition,
             expected.index,
             expected.term,
         ):
-            raise LogDamaged(path, 0, "it is not the snapshot its name says")
+            raise LogDamaged(path, 0, "the snapshot header does not match the file name")
         offset = _HEAD.size
         while True:
             chunk_head = file.read_at(offset, _CHUNK.size)
             if len(chunk_head) < _CHUNK.size:
-                raise LogDamaged(path, offset, "it ends early")
+                raise LogDamaged(path, offset, "the file is truncated")
             size, checksum = _CHUNK.unpack(chunk_head)
             chunk = file.read_at(offset + _CHUNK.size, size)
             if len(chunk) != size or checksum != crc32(chunk, crc32(struct.pack("<Q", offset))):
-                raise LogDamaged(path, offset, "a chunk's checksum is wrong")
+                raise LogDamaged(path, offset, "chunk checksum mismatch")
             if size == 0:
                 return
             yield chunk
@@ -181,7 +181,7 @@ class SnapshotFile:
 
 
 class SnapshotReceiver:
-    """Takes a snapshot's raw bytes in order; the file gets its name once it is complete."""
+    """Writes a snapshot received from the leader; the file is renamed into place when complete."""
 
     def __init__(
         self, fs: FileSystem, directory: str, partition: int, index: int, term: int
@@ -200,7 +200,7 @@ class SnapshotReceiver:
         self.offset += len(data)
 
     def finish(self) -> None:
-        """Sync the file, give it its name, sync the directory; the reader checks every chunk."""
+        """Sync the file, rename it and sync the directory; `read_snapshot` verifies the chunks."""
         self._file.datasync()
         self._file.close()
         path = join(self._directory, self.name)

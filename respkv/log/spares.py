@@ -1,7 +1,7 @@
-"""Spare segments: zeroed and synced before they are needed, so that a sync later only moves data.
+"""Preallocated WAL segments, zeroed and synced in advance so that later syncs write no metadata.
 
-A sync of a zeroed or recycled file takes about half as long as one that also makes the file longer.
-And the disk is asked for room here, long before a client waits for it (rule 9).
+Syncing a zeroed or recycled file takes about half as long as a sync that also extends the file.
+Preallocation also detects a full disk long before a client write needs the space (rule 9).
 """
 
 import errno
@@ -17,16 +17,16 @@ NO_ROOM: Final = (errno.ENOSPC, errno.EDQUOT)
 
 
 class NoRoom(OSError):
-    """The disk has no room for another segment. Nothing was written; try again later."""
+    """The disk is too full for a WAL write or a new segment. Nothing is lost; retry later."""
 
 
 def is_no_room(error: OSError) -> bool:
-    """Return whether the disk, or the user's share of it, is full."""
+    """Return whether the error means a full disk or an exceeded quota."""
     return error.errno in NO_ROOM
 
 
 def fill_with_zeros(file: File, size: int) -> None:
-    """Write `size` zero bytes, so that later writes need neither room nor metadata."""
+    """Write `size` zero bytes, so that later writes need no allocation or metadata update."""
     for offset in range(0, size, ZERO_BYTES_PER_STEP):
         file.write_at(offset, bytes(min(ZERO_BYTES_PER_STEP, size - offset)))
 
@@ -36,7 +36,7 @@ class Spares:
 
     def __init__(self, fs: FileSystem, directory: str, segment_bytes: int) -> None:
         self.names: list[str] = []
-        self.full = False  # the disk has no room for the missing spares
+        self.full = False  # there is no disk space for the missing spares
         self._fs = fs
         self._directory = directory
         self._segment_bytes = segment_bytes
@@ -60,7 +60,7 @@ class Spares:
 
     @property
     def wanted(self) -> bool:
-        """Whether spares are missing."""
+        """Whether there are fewer spares than the target."""
         return len(self.names) < SPARES_KEPT
 
     @property
@@ -86,7 +86,7 @@ class Spares:
         return True
 
     def give_up_one(self) -> None:
-        """Delete a spare, to give its room back to the disk."""
+        """Delete one spare to free disk space."""
         if self.names:
             self._fs.remove(join(self._directory, self.names.pop()))
             self._fs.sync_directory(self._directory)
@@ -96,7 +96,7 @@ class Spares:
         return join(self._directory, _UNFINISHED) if self.wanted else None
 
     def fill(self, path: str) -> None:
-        """Fill a file with zeros and sync it; safe in a thread, as it touches nothing else."""
+        """Fill a file with zeros and sync it; thread-safe, as it touches no shared state."""
         file = self._fs.open(path, create=True)
         try:
             fill_with_zeros(file, self._segment_bytes)
@@ -105,10 +105,10 @@ class Spares:
             file.close()
 
     def end(self, path: str, failure: OSError | None) -> None:
-        """Add the filled file to the spares, or note that the disk has no room for it.
+        """Add the filled file to the spares, or record that the disk is full.
 
         Raises:
-            OSError: the disk fails for another reason than being full.
+            OSError: filling failed for a reason other than a full disk.
         """
         if failure is None:
             self.add(path)
@@ -117,9 +117,9 @@ class Spares:
         self._fs.remove(path)
         if not is_no_room(failure):
             raise failure
-        self.full = True  # a remaining spare is kept for writes already under way
+        self.full = True  # any remaining spare is reserved for writes already in flight
 
     def look_for_room(self) -> None:
-        """Find out, after a segment was taken, whether the missing spares will find room."""
+        """Set `full` if there is no disk space to replace the spares that have been used."""
         missing = SPARES_KEPT - len(self.names)
         self.full = self._fs.free_bytes(self._directory) < missing * self._segment_bytes

@@ -1,7 +1,7 @@
-"""The write-ahead log: one for each node, with one batch a turn for all its partitions.
+"""The write-ahead log (WAL): one per node, with one batch per turn for all its partitions.
 
-The caller adds records, `write`s them as one batch, syncs `sync_file` in any way it likes, and
-reports `synced`. Rules and layouts: `DESIGN.md` beside this file.
+The caller adds records, calls `write` to write them as one batch, syncs `sync_file` by any means,
+and calls `synced`. The durability rules and the layout are in `DESIGN.md` in this folder.
 """
 
 import contextlib
@@ -45,28 +45,29 @@ from respkv.log.spares import NoRoom, Spares, fill_with_zeros, is_no_room
 from respkv.steps import Steps, finish
 
 SEGMENT_BYTES: Final = 16 << 20
-FIRST_SEGMENT_BYTES: Final = 1 << 20  # of a new log, which nobody has prepared: it is soon there
+FIRST_SEGMENT_BYTES: Final = 1 << 20  # small, as a new log has no spare and must start quickly
 CACHE_BYTES: Final = 4 << 20  # of committed entries that a node's replicas keep in memory
 _SEGMENT_BYTES_MIN: Final = 2 * FIRST_BATCH_AT
 _UNFINISHED: Final = "segment.new"
 _NONE: Final[list[Entry]] = []
 
-# A record's kind, its partition, two numbers that it carries, its entries, its place in the batch.
+# A pending record: kind, partition, two kind-specific numbers, entries, position in the batch.
 _Added = tuple[int, LoggedPartition, int, int, list[Entry], int]
 
 
 class Wal:
-    """Open it with `Wal.open`. There is one writer at a time: the directory's lock ensures that."""
+    """The write-ahead log, created by `Wal.open`; a directory lock ensures a single writer."""
 
     def __init__(self, fs: FileSystem, directory: str, segment_bytes: int) -> None:
         if segment_bytes < _SEGMENT_BYTES_MIN:
             raise ValueError(
-                f"segments of {segment_bytes} bytes: {_SEGMENT_BYTES_MIN} is the least"
+                f"segment size {segment_bytes} is below the minimum of {_SEGMENT_BYTES_MIN} bytes"
             )
         self.recovered: dict[int, RecoveredPartition] = {}
         self.next_lsn = 1
         self.durable_lsn = 0
-        self.when_full: Callable[[], None] = lambda: None  # called when the disk turns out full
+        # Called when the disk is found to be full
+        self.when_full: Callable[[], None] = lambda: None
         self.sync_file: File
         self.cache_bytes = CACHE_BYTES
         self._fs = fs
@@ -83,7 +84,8 @@ class Wal:
         self._current = SegmentFile(fs, directory, 0)  # the last segment, once there is one
         self._offset = 0
         self._file_bytes = 0
-        self._unwritten = b""  # a packed batch that found no room where the disk had promised some
+        # An encoded batch whose write to preallocated space failed with ENOSPC
+        self._unwritten = b""
         self._release_lsn = 0  # the batch that made earlier segments unnecessary
         self._sealed = False
         self._failed = False
@@ -93,18 +95,18 @@ class Wal:
 
     @staticmethod
     def open(fs: FileSystem, directory: str, segment_bytes: int = SEGMENT_BYTES) -> "Wal":
-        """Lock the directory, recover the log in it, and continue after its end.
+        """Lock the directory, recover its log, and open the log for appending.
 
         Raises:
-            DirectoryLocked: another server uses it.
-            LogDamaged: something durable is missing or altered.
-            UnknownFormat: a newer version wrote it.
+            DirectoryLocked: another server uses the directory.
+            LogDamaged: durable data is missing or corrupt.
+            UnknownFormat: a newer version wrote the log.
         """
         return finish(Wal.opening(fs, directory, segment_bytes))
 
     @staticmethod
     def opening(fs: FileSystem, directory: str, segment_bytes: int = SEGMENT_BYTES) -> "Steps[Wal]":
-        """Do what `open` does, in steps; the directory is locked after the first."""
+        """Like `open`, but incremental; the directory is locked after the first step."""
         fs.make_directory(directory)
         fs.lock(directory)
         yield 0
@@ -126,7 +128,7 @@ class Wal:
         self.recovered = recovery.partitions
         torn = recovery.torn
         if torn is not None:
-            # Otherwise a batch that is cut off now could seem to follow one written later (rule 4).
+            # Zero the tail, or a discarded batch could appear to follow a later one (rule 4).
             file = fs.open(join(directory, torn.name))
             file.write_at(torn.end, bytes(torn.size - torn.end))
             file.datasync()
@@ -204,9 +206,9 @@ class Wal:
         self._configurations.append((state, index, payload))
 
     def drop_partition(self, partition: int) -> None:
-        """Add a record that the partition has left this node for good, with its vote.
+        """Add a record that removes the partition from this node, including its term and vote.
 
-        The partition may come back in the next batch.
+        The partition may be added again in a later batch.
         """
         state = self._partition(partition)
         state.dropped = True
@@ -214,25 +216,27 @@ class Wal:
         self._added.append((DROPPED, state, 0, 0, _NONE, 0))
 
     def copy_forward(self, partition: int, entries: list[Entry]) -> None:
-        """Write all entries after the snapshot again, so that a quiet partition pins no segment.
+        """Rewrite all entries after the snapshot, so that an idle partition pins no old segment.
 
         Raises:
-            InvariantViolation: some of them are missing.
+            InvariantViolation: `entries` is incomplete.
         """
         state = self._partition(partition)
         expected = range(state.snapshot_index + 1, state.last_index + 1)
         if not entries or [entry.index for entry in entries] != list(expected):
-            raise InvariantViolation(f"partition {partition}: {expected} is to be copied forward")
+            raise InvariantViolation(
+                f"partition {partition}: copy_forward needs entries {expected}"
+            )
         self.add_entries(partition, entries)
 
     def write(self, stage: bool = False) -> int:
-        """Write everything added so far as one batch, and return its LSN; it is not durable yet.
+        """Write all added records as one batch and return its LSN; the batch is not durable yet.
 
-        With `stage` the write may be left to the sync that must follow.
+        With `stage`, the write may be deferred to the sync that must follow.
 
         Raises:
-            NoRoom: the records are kept, and the next call writes them.
-            OSError: the log can no longer be trusted; the node stops.
+            DiskFull: the records remain pending, and the next call writes them.
+            OSError: the log can no longer be trusted; the node must stop.
         """
         if self._failed:
             raise OSError(errno.EIO, "an earlier write or sync of the log failed")
@@ -243,7 +247,7 @@ class Wal:
             self._roll(size)
         lsn = self.next_lsn
         for added in self._added:
-            self._take(added, lsn)
+            self._track_record(added, lsn)
         records, count = self._records, self._records_count
         self.written_bytes = self._records_bytes
         self._records = []
@@ -262,22 +266,22 @@ class Wal:
         return self._sealed
 
     def seal(self) -> None:
-        """Write an empty batch after the last real one: only the empty one can then be torn."""
+        """Append an empty batch that declares the last one durable, so damage to it is detected."""
         if not self._sealed and not self._records and self.durable_lsn == self.next_lsn - 1:
             with contextlib.suppress(NoRoom):  # a missing seal does no harm
                 self.write()
                 self._sealed = True
 
     def synced(self, lsn: int) -> None:
-        """Note that everything up to `lsn` is durable; later batches will say so."""
+        """Record that everything up to `lsn` is durable; later batch headers carry this LSN."""
         self.durable_lsn = max(self.durable_lsn, lsn)
 
     def sync(self) -> None:
         """Make everything written so far durable before returning.
 
         Raises:
-            NoRoom: some of it is not written yet; try again later.
-            OSError: data may be lost: a failed sync is never tried again (rule 6).
+            DiskFull: some staged data could not be written; retry later.
+            OSError: data may be lost. A failed sync is never retried (rule 6).
         """
         if self._failed:
             raise OSError(errno.EIO, "an earlier write or sync of the log failed")
@@ -313,7 +317,7 @@ class Wal:
         self._put_batch(stage)
 
     def _put_batch(self, stage: bool) -> None:
-        """Write the packed batch, or keep it for the next call (`NoRoom`)."""
+        """Write the encoded batch; on `DiskFull` it remains pending for the next call."""
         try:
             if stage:
                 self.sync_file.stage_at(self._offset, self._unwritten)
@@ -330,24 +334,25 @@ class Wal:
             self._failed = True
             raise error
         self.promise_broken()
-        raise NoRoom(error.errno, "no room for the log where the disk had promised some") from None
+        raise NoRoom(error.errno, "no disk space to write a preallocated log segment") from None
 
     def promise_broken(self) -> None:
-        """Learn that a write over zeros found no room: some file systems put the data elsewhere.
+        """Handle ENOSPC on a write to preallocated space, as copy-on-write file systems may return.
 
-        One spare is deleted to make room.
+        One spare is deleted to free disk space.
         """
         self._spares.give_up_one()
         self._found_full()
 
-    def _take(self, added: _Added, lsn: int) -> None:
-        """Update what the next checkpoint says, and which segments are still needed."""
+    def _track_record(self, added: _Added, lsn: int) -> None:
+        """Apply a record to the checkpoint state, and update which segments are still needed."""
         kind, state, first, second, entries, position = added
         state.added_index = 0
         if kind == ENTRY:
             state.take_entries(entries, self._current, self._offset)
             if entries[0].index == state.snapshot_index + 1:
-                self._release(state.partition, lsn)  # everything needed follows from here on
+                # Every entry still needed is in this batch or later
+                self._release(state.partition, lsn)
             self._segments[-1].note_entries(state.partition, state.last_index, first)
         elif kind == HARD_STATE:
             state.term, state.vote = first, second
@@ -388,9 +393,9 @@ class Wal:
     # --- segments ----------------------------------------------------------------------------
 
     def roll(self) -> bool:
-        """Close the current segment, so that a snapshot can be built from closed ones.
+        """Close the current segment, so that a snapshot can be built from closed segments.
 
-        Call it between two batches. Returns False if the disk has no room for another segment.
+        Call this between batches. Return False if there is no disk space for another segment.
         """
         if self._segments[-1].entry_bytes:
             try:
@@ -438,8 +443,8 @@ class Wal:
             if not is_no_room(error):
                 raise
             file.close()
-            fs.remove(path)  # the room it takes is worth more than its zeros
-            raise NoRoom(error.errno, "no room for another segment of the log", path) from None
+            fs.remove(path)  # freeing its space is worth more than its preallocation
+            raise NoRoom(error.errno, "no disk space for a new log segment", path) from None
         file.datasync()
         fs.sync_directory(directory)
         if self._segments:
@@ -452,11 +457,12 @@ class Wal:
         self._write_batch(records, len(records), False)
 
     def _make_segment(self, path: str, size: int) -> None:
-        """Create a segment's file now; it gets its name at full size, so a short one is damage."""
+        """Create a segment synchronously; it is renamed at full size, so a short one is damage."""
         unfinished = join(self._directory, _UNFINISHED)
         file = self._fs.open(unfinished, create=True)
         try:
-            if size > self._segment_bytes:  # a large batch fills it at once: no need for zeros
+            # A large batch is about to fill it, so zeroing is unnecessary
+            if size > self._segment_bytes:
                 file.allocate(size)
             else:
                 fill_with_zeros(file, size)
@@ -466,7 +472,7 @@ class Wal:
             with contextlib.suppress(OSError):
                 self._fs.remove(unfinished)
             if is_no_room(error):
-                raise NoRoom(error.errno, "no room for another segment of the log", path) from None
+                raise NoRoom(error.errno, "no disk space for a new log segment", path) from None
             raise
         finally:
             file.close()
@@ -476,10 +482,10 @@ class Wal:
         return [segment.name for segment in self._segments[:-1]]
 
     def recycle(self) -> None:
-        """Free the oldest segments whose entries durable snapshots cover.
+        """Recycle or delete the oldest segments whose entries are covered by durable snapshots.
 
-        After this call the log durably says what the added snapshots cover, so older snapshots may
-        be removed as well.
+        On return, the snapshot records written so far are durable, so the caller may also remove
+        older snapshot files.
         """
         free = 0
         while free < len(self._segments) - 1 and self._is_covered(self._segments[free]):
@@ -507,7 +513,7 @@ class Wal:
         return True
 
     def pinning(self) -> list[int]:
-        """Return the partitions that need the oldest closed segment: snapshot them, or copy."""
+        """Return the partitions that pin the oldest closed segment until their next snapshot."""
         if len(self._segments) == 1:
             return []
         return [
@@ -516,30 +522,30 @@ class Wal:
             if partition in self._partitions and index > self._partitions[partition].snapshot_index
         ]
 
-    # --- room --------------------------------------------------------------------------------
+    # --- disk space --------------------------------------------------------------------------
 
     def bytes_held(self) -> int:
-        """Return how many bytes all segments hold, without spares."""
+        """Return the size of the closed segments plus the written part of the current one."""
         return sum(segment.size for segment in self._segments[:-1]) + self._offset
 
     def bytes_used(self) -> int:
-        """Return how many of those are written: a snapshot closes a segment however empty it is."""
+        """Return the bytes written to all segments; a snapshot may close a nearly empty one."""
         return sum(segment.end for segment in self._segments[:-1]) + self._offset
 
     @property
     def full(self) -> bool:
-        """Whether there is no room for another segment; writes are refused before it is needed."""
+        """Whether the disk cannot hold new spares; writes are refused before space runs out."""
         return self._spares.full
 
     def bytes_at_hand(self) -> int:
-        """Return how many bytes can be written without asking the disk for more room."""
+        """Return how many preallocated bytes are left in the current segment and the spares."""
         return self._file_bytes - self._offset + self._spares.count * self._segment_bytes
 
     def is_cramped(self) -> bool:
-        """Return whether a snapshot should free closed segments now, however small they are.
+        """Return whether disk space is so low that a snapshot should free closed segments now.
 
-        That is when the log holds more than the disk has left for it: half of the room is kept for
-        writes until the snapshot is finished.
+        This is the case once the log is larger than the space left for it: half of the total is
+        reserved for the writes that arrive until the snapshot is finished.
         """
         if len(self._segments) == 1:
             return False
@@ -551,11 +557,11 @@ class Wal:
         return self._spares.begin()
 
     def fill_spare(self, path: str) -> None:
-        """Create a spare segment; safe in a thread, as it touches nothing else of the log."""
+        """Create a spare segment; thread-safe, as it touches no other state of the log."""
         self._spares.fill(path)
 
     def end_spare(self, path: str, failure: OSError | None) -> None:
-        """Add the spare, or note that the disk has no room for it (`full`)."""
+        """Add the filled spare, or record that the disk is `full`."""
         self._spares.end(path, failure)
         if self.full:
             self.when_full()

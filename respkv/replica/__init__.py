@@ -1,1 +1,1 @@
-"""One partition on one node: log, Raft and keyspace kept in step, driven through a Runtime."""
+"""A partition's replicated state machine: ties together Raft, the WAL and the keyspace."""

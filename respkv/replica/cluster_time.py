@@ -4,31 +4,33 @@ from typing import Final
 
 from respkv.clock import Clock
 
-SKEW_MAX_MS: Final = 1_000  # clocks that differ by no more than this agree
+SKEW_MAX_MS: Final = 1_000  # clocks within this skew are considered to agree
 
 
 class ClusterTime:
-    """One node's knowledge of cluster time; `respkv.node.cluster.clock_monitor` keeps it current.
+    """One node's view of cluster time; `respkv.node.cluster.clock_monitor` updates it.
 
-    On a standalone server it is the wall clock. In a cluster it is the wall clock while a majority
-    confirms that clock, and otherwise runs on from the last agreed time by the monotonic clock.
+    In standalone mode it is the wall clock. With several nodes it is the wall clock while a
+    majority confirms that clock; otherwise it advances from the last agreed time by the monotonic
+    clock.
     """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._is_checked = False  # other nodes have a say
+        self._is_checked = False  # the clock has been compared with those of other nodes
         self._follows_wall = True
         self._origin_ms = 0  # cluster time minus the monotonic clock
         self.is_agreed = True  # a majority has agreed on the time since this process started
-        # Until then: the other nodes' wall clocks minus the monotonic clock here, and whether these
-        # are the clocks of all nodes that are connected, and of a quorum.
+        # Used until then: each peer's wall clock minus the local monotonic clock, and whether these
+        # readings cover all connected nodes and a quorum.
         self.peer_origins_ms: list[int] = []
         self.has_all_readings = False
-        # How far cluster time has just jumped forward. A partition's log may not record that yet.
+        # The size of a recent forward jump of cluster time, which a partition may not have logged
+        # yet.
         self.recent_jump_ms = 0
 
     def await_agreement(self) -> None:
-        """Stop trusting the wall clock by itself: this node is one of several."""
+        """Require a majority to confirm the wall clock, because this node has peers."""
         self.is_agreed = False
 
     def agree(self, origin_ms: int, follows_wall: bool) -> None:
@@ -49,10 +51,10 @@ class ClusterTime:
         return agreed_ms
 
     def estimate_ms(self, known_past_ms: int) -> int:
-        """Return the Unix time from which to infer how long a partition's log has been idle.
+        """Return the Unix time to use for estimating how long a partition's log has been idle.
 
-        A time that is too late expires keys for good, so each doubt is resolved towards the past.
-        Without an agreement this is the earliest clock that is not behind `known_past_ms`.
+        An overestimate would expire keys irreversibly, so any doubt is resolved toward the past.
+        Before the nodes agree, this is the earliest clock that is not behind `known_past_ms`.
         """
         if self.is_agreed:
             return self.now_ms() - self.recent_jump_ms

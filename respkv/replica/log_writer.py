@@ -1,7 +1,7 @@
-"""One write and one sync a turn, for all partitions of the node.
+"""Group commit: one WAL write and one sync per turn, for all partitions of the node.
 
-A sync costs about the same for 1 command as for 1,000, so throughput grows with load. At most one
-batch is unsynced at a time under `appendfsync always`: what arrives meanwhile travels in the next.
+A sync costs about the same for 1 command as for 1,000, so throughput grows with load. Under
+`appendfsync always` at most one batch is unsynced; records added meanwhile go into the next batch.
 """
 
 from collections.abc import Callable
@@ -14,14 +14,14 @@ from respkv.replica.runtime import Runtime
 
 
 class Writer:
-    """A replica, as the log writer sees it."""
+    """The interface that a replica implements for `LogWriter`."""
 
     def __init__(self, partition: int) -> None:
         self.partition = partition
         self.is_touched = False  # `flush` will be called when the turn ends
 
     def flush(self) -> None:
-        """Propose what this turn collected and hand over what Raft wants written."""
+        """Propose this turn's commands, and pass Raft's output to the log writer."""
         raise NotImplementedError
 
     def send(self, message: Message) -> None:
@@ -29,12 +29,12 @@ class Writer:
         raise NotImplementedError
 
     def persisted(self, term: int, index: int) -> bool:
-        """Learn that the log is durable here up to (term, index); return whether to `flush`."""
+        """Handle the log becoming durable up to (term, index); return whether to `flush` again."""
         raise NotImplementedError
 
 
 class _Written:
-    """What waits for one sync: indexes to report as durable, and messages to send after it."""
+    """The work that waits for one sync: indexes to report as durable, messages and callbacks."""
 
     def __init__(self) -> None:
         self.lsn = 0
@@ -44,22 +44,21 @@ class _Written:
 
 
 class LogWriter:
-    """Collects the turn's records, writes them as one batch and passes on the completion."""
+    """Collects a turn's records, writes them as one batch, and reports when they are durable."""
 
     def __init__(self, wal: Wal, runtime: Runtime, wait_for_sync: bool) -> None:
         self._wal = wal
         self._runtime = runtime
-        self.wait_for_sync = (
-            wait_for_sync  # appendfsync always; otherwise a write counts as durable
-        )
-        self.syncing_lsn = 0  # what the sync in progress covers, under any policy; 0: there is none
+        # True under appendfsync always; otherwise a write counts as durable without a sync.
+        self.wait_for_sync = wait_for_sync
+        self.syncing_lsn = 0  # the LSN covered by the sync in flight, under any policy; 0: none
         self._touched: list[Writer] = []
         self._touched_when_synced: list[Writer] = []
         self._collected = _Written()
         self._has_records = False
         self._in_flight: _Written | None = None
         self._in_turn = False
-        self._completed = False  # something is durable since this turn began
+        self._completed = False  # a batch has become durable during this turn
         self._when_written: list[Callable[[], None]] = []
 
     @property
@@ -74,18 +73,18 @@ class LogWriter:
 
     @property
     def syncing(self) -> bool:
-        """Whether a batch is on its way to the disk: what is added now waits for the next one."""
+        """Whether a batch is being synced, so that records added now wait for the next batch."""
         return self._in_flight is not None
 
     def call_when_written(self, call: Callable[[], None]) -> None:
-        """Call once every record so far is in the log, durable or not."""
+        """Call `call` once all records added so far are written, though not necessarily synced."""
         if self._has_records:
             self._when_written.append(call)
         else:
             call()
 
     def touch(self, replica: Writer) -> None:
-        """Have `replica.flush()` called at the end of this turn."""
+        """Schedule `replica.flush()` for the end of this turn."""
         if not replica.is_touched:
             replica.is_touched = True
             if not self._touched and not self._in_turn:
@@ -93,12 +92,12 @@ class LogWriter:
             self._touched.append(replica)
 
     def touch_when_synced(self, replica: Writer) -> None:
-        """Have `replica.flush()` called once the sync under way has completed."""
+        """Schedule `replica.flush()` for when the sync in flight completes."""
         if replica not in self._touched_when_synced:
             self._touched_when_synced.append(replica)
 
     def add(self, replica: Writer, ready: Ready) -> None:
-        """Take what a replica's Raft wants on disk, and the messages that wait for it."""
+        """Add a replica's hard state and entries to the batch, with the messages that await it."""
         collected = self._collected
         if ready.hard_state is not None:
             term, vote = ready.hard_state
@@ -154,17 +153,17 @@ class LogWriter:
             self._runtime.request_end_of_turn()
 
     def _forget_replaced(self, written: _Written, partition: int, first_index: int) -> None:
-        """A sync under way proves nothing for entries that are replaced now."""
+        """Do not report entries as durable that were overwritten during their sync."""
         promised = written.persisted.get(partition)
         if promised is not None and promised[2] >= first_index:
             del written.persisted[partition]
 
     def end_turn(self) -> None:
-        """Flush every touched replica, then write and sync what they handed over.
+        """Flush every touched replica, then write and sync their records.
 
-        If the records are durable at once, a second pass applies what the first one wrote. There is
-        no third pass: work that applying leads to (the next sweep, more of a long recovery) waits
-        for the next turn, so that clients are served in between.
+        If the records become durable immediately, a second pass applies them. There is no third
+        pass: follow-up work (the next expiry sweep, more of a long recovery) waits for the next
+        turn, so that clients are served in between.
         """
         self._in_turn = True
         self._completed = False
@@ -191,7 +190,7 @@ class LogWriter:
             self._runtime.start_sync(self.syncing_lsn)
 
     def synced(self, lsn: int) -> None:
-        """A sync has completed: everything up to `lsn` is durable here."""
+        """Handle a completed sync: everything up to `lsn` is durable on this node."""
         self._wal.synced(lsn)
         if lsn >= self.syncing_lsn:
             self.syncing_lsn = 0

@@ -1,14 +1,14 @@
-"""maxmemory: what a node does when the data of its partitions outgrows the limit.
+"""Enforces maxmemory: evicts keys or refuses writes when a node's data exceeds the limit.
 
-After each turn the guard compares the estimated memory with the limit. The estimate is the data
-(`keyspace/types/memory_estimate.py`) and what waits to be applied. Above the limit, leaders log the eviction of
-keys, in rounds. Commands that may need memory are refused if no key may be evicted, or if the data
-grows faster than keys are evicted. So the commands of one turn may exceed the limit. Only the
-leader's own memory counts: followers apply what it has logged.
+After each turn the guard compares estimated memory use with the limit. The estimate covers the data
+(`keyspace/types/memory_estimate.py`) and the commands waiting to be applied. Above the limit,
+leaders log evictions in rounds. Commands that may need memory are refused if no key can be evicted,
+or if the data grows faster than eviction shrinks it. One turn's commands may therefore exceed the
+limit. Only the leader's memory counts: followers apply whatever it has logged.
 
-A node in a cluster also holds copies of partitions that other nodes lead. Each leader evicts its
-share of the excess and counts on the other leaders for theirs. Evictions under way count as done
-(`Owed`); otherwise each turn would evict again until they arrive.
+A cluster node also has replicas of partitions that other nodes lead. Each leader evicts its share
+of the excess and relies on the other leaders for theirs. Evictions in flight count as done
+(`ExpectedEvictions`); otherwise every turn would evict again until they are applied.
 """
 
 from collections.abc import Callable
@@ -21,24 +21,24 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.memory_estimate import KEYSPACE_BYTES, memory_of
 from respkv.replica.replica import Replica
 
-EVICTED_MAX: Final = 1_000  # keys a round: some milliseconds to choose and to apply
+EVICTED_MAX: Final = 1_000  # keys per round; choosing and applying them takes a few milliseconds
 EXCESS_MAX: Final = 8  # growth is refused above limit + limit / 8, or + EXCESS_BYTES if more
 EXCESS_BYTES: Final = 4 << 20
-OWED_MS: Final = 1_000  # a leader that has evicted nothing for so long is no longer counted on
+OWED_MS: Final = 1_000  # stop relying on a leader that has evicted nothing for this long
 
 NO_EVICTION: Final = "noeviction"
 
 
 class Owed:
-    """What another leader should evict and, by the copies here, has not evicted yet."""
+    """The bytes that another leader is expected to evict, as seen from the local replicas."""
 
     def __init__(self) -> None:
         self._bytes = 0
-        self._evicted_bytes = 0  # by its partitions, at the last look
+        self._evicted_bytes = 0  # total evicted by its partitions, as of the last `settle`
         self._progress_ms = 0
 
     def settle(self, evicted_bytes: int, now_ms: int) -> int:
-        """Subtract what has been evicted since the last call; return what is still expected."""
+        """Subtract the bytes evicted since the last call; return the bytes still expected."""
         if evicted_bytes != self._evicted_bytes:
             self._bytes = max(0, self._bytes - max(0, evicted_bytes - self._evicted_bytes))
             self._evicted_bytes = evicted_bytes
@@ -55,22 +55,22 @@ class Owed:
 
 
 class MemoryGuard:
-    """One guard for all replicas of a node; a `limit_bytes` of 0 means no limit."""
+    """Enforces maxmemory across all replicas of a node; a `limit_bytes` of 0 means no limit."""
 
-    def __init__(self, replicas: Callable[[], list[Replica]], chance: Chance, clock: Clock) -> None:
+    def __init__(self, replicas: Callable[[], list[Replica]], rng: Chance, clock: Clock) -> None:
         self.limit_bytes = 0
         self.policy = NO_EVICTION
         self.samples = 5
-        self.refuses = False  # commands that may need memory
+        self.refuses = False  # whether commands that may need memory are refused
         self.peak_bytes = 0
         self._replicas = replicas
-        self._chance = chance
+        self._rng = rng
         self._clock = clock
         self._evicting_bytes: dict[int, int] = {}  # logged here and not applied, by partition
-        self._owed: dict[int, Owed] = {}  # by leader
+        self._expected: dict[int, Owed] = {}  # by leader
 
     def used_bytes(self) -> int:
-        """Return about how much memory the data takes, and what waits to become data."""
+        """Return the estimated memory use of the data and of commands not yet applied."""
         used = 0
         for replica in self._replicas():
             used += replica.keyspace.used_bytes() + replica.pending_bytes
@@ -79,14 +79,14 @@ class MemoryGuard:
         return used
 
     def limit(self, limit_bytes: int, policy: str, samples: int) -> None:
-        """Take over the options."""
+        """Set maxmemory, maxmemory-policy and maxmemory-samples, and enforce them at once."""
         self.limit_bytes = limit_bytes
         self.policy = policy
         self.samples = samples
         self.end_turn()
 
     def end_turn(self) -> None:
-        """Decide what to refuse until the next turn ends, and start evictions."""
+        """Decide whether to refuse growth during the next turn, and start evictions."""
         excess = self.used_bytes() - self.limit_bytes if self.limit_bytes else 0
         if excess <= 0:
             self._refuse(False)
@@ -97,23 +97,24 @@ class MemoryGuard:
         shrinking = [
             replica
             for replica in self._replicas()
-            if has_victims(replica.keyspace, self.policy)  # led elsewhere: that leader evicts
+            # Includes partitions that another leader evicts from
+            if has_victims(replica.keyspace, self.policy)
         ]
-        fastest = max(self.limit_bytes // EXCESS_MAX, EXCESS_BYTES)
-        self._refuse(not shrinking or excess > fastest)
+        excess_max = max(self.limit_bytes // EXCESS_MAX, EXCESS_BYTES)
+        self._refuse(not shrinking or excess > excess_max)
         self._evict(shrinking, excess)
 
     def _evict(self, replicas: list[Replica], excess: int) -> None:
         """Evict the share of the partitions led here; other leaders evict theirs."""
         now_ms = self._clock.monotonic_ms()
-        excess -= self._under_way(replicas, now_ms)
+        excess -= self._bytes_in_flight(replicas, now_ms)
         if excess <= 0:
             return
         shares = _shares(replicas, excess)
         wanted = 0
         for replica, share in shares:
             if not replica.serving:
-                self._owed[replica.raft.leader_id].add(share, now_ms)
+                self._expected[replica.raft.leader_id].add(share, now_ms)
             elif not replica.is_evicting:
                 wanted += share
         for replica, share in shares:
@@ -124,15 +125,15 @@ class MemoryGuard:
                     self.samples,
                     min(share, wanted),
                     EVICTED_MAX,
-                    self._chance,
+                    self._rng,
                 )
                 replica.evict(victims)
                 evicting_bytes = _bytes_of(replica.keyspace, victims)
                 self._evicting_bytes[replica.partition] = evicting_bytes
                 wanted -= evicting_bytes
 
-    def _under_way(self, replicas: list[Replica], now_ms: int) -> int:
-        """Return how many bytes the evictions under way will free."""
+    def _bytes_in_flight(self, replicas: list[Replica], now_ms: int) -> int:
+        """Return how many bytes the evictions in flight will free."""
         total = 0
         evicted: dict[int, int] = {}
         for replica in replicas:
@@ -142,7 +143,7 @@ class MemoryGuard:
             elif replica.is_evicting:
                 total += self._evicting_bytes.get(replica.partition, 0)
         for leader, evicted_bytes in evicted.items():
-            total += self._owed.setdefault(leader, Owed()).settle(evicted_bytes, now_ms)
+            total += self._expected.setdefault(leader, Owed()).settle(evicted_bytes, now_ms)
         return total
 
     def _refuse(self, refuses: bool) -> None:
@@ -153,7 +154,7 @@ class MemoryGuard:
 
 
 def _shares(replicas: list[Replica], excess: int) -> list[tuple[Replica, int]]:
-    """Share out the excess by partition size, largest first: one key may exceed a share."""
+    """Divide the excess by partition size, largest first, as one key may exceed a share."""
     sizes = [
         (max(1, replica.keyspace.used_bytes() - KEYSPACE_BYTES), replica) for replica in replicas
     ]

@@ -1,7 +1,8 @@
-"""Whose a command is, so that it can be checked against the users at its place in the log.
+"""The ACL user behind a logged command, so that permissions can be checked at its log position.
 
-A node checks a command when it arrives. The command is checked again only if the users have changed
-on its way. In a payload, RESPKV.AUTHOR holds for all commands behind it, as SELECT does.
+A node checks permissions when a command arrives. They are checked again at apply time only if the
+ACL has changed in between. In a payload, RESPKV.AUTHOR applies to all following commands, like
+SELECT.
 """
 
 from typing import Final
@@ -16,12 +17,12 @@ from respkv.wire.reply import Reply
 from respkv.wire.run import encode_command
 
 AUTHOR: Final = b"RESPKV.AUTHOR"
-FOR_GOOD: Final = 1 << 48  # a version that the users never reach
+FOR_GOOD: Final = 1 << 48  # an ACL version that is never reached, so no recheck happens
 _BY_NAME: Final = {b"EVAL": b"EVALSHA", b"EVAL_RO": b"EVALSHA_RO"}
 
 
 class Author:
-    """A user's name, and the version of the users that has allowed its commands."""
+    """A user name, and the ACL version under which the user's commands were authorized."""
 
     def __init__(self, name: bytes, version: int) -> None:
         self.name = name
@@ -29,17 +30,17 @@ class Author:
         self._encoded = b""
 
     def words(self) -> Argv:
-        """Return what `read_author` takes."""
+        """Return the arguments that `read_principal` decodes."""
         return [self.name, b"%d" % self.version]
 
     def encode(self) -> bytes:
-        """Return the command that says in a payload that this author's commands follow."""
+        """Return the RESPKV.AUTHOR command that attributes the following commands to this user."""
         if not self._encoded:
             self._encoded = encode_command([AUTHOR, *self.words()])
         return self._encoded
 
     def refusal(self, keyspace: Keyspace, argv: Argv) -> CommandError | None:
-        """Return why a command is no longer allowed; None if it still is."""
+        """Return the error if the current ACL no longer permits a command, otherwise None."""
         if self.version >= keyspace.users.version:
             return None
         command = resolve_logged(argv)
@@ -55,13 +56,14 @@ class Author:
         if refusal is None:
             sorting = sort_refusal(user, command, argv)
             return CommandError(sorting) if sorting else None
-        by_name = _BY_NAME.get(command.name)  # the node has turned EVALSHA into EVAL
+        # The client may have sent EVALSHA, which is logged as EVAL
+        by_name = _BY_NAME.get(command.name)
         if by_name and user.refusal(TABLE[by_name], [by_name, sha_of(argv[1]), *argv[2:]]) is None:
             return None
         return CommandError(refusal.text())
 
     def checking(self, handler: Handler) -> Handler:
-        """Return a handler that runs only what is still allowed, also inside a script."""
+        """Wrap a handler so that it rechecks permissions, including those of a script's calls."""
 
         def run(keyspace: Keyspace, argv: Argv) -> Reply:
             refusal = self.refusal(keyspace, argv)
@@ -74,10 +76,10 @@ class Author:
         return run
 
 
-# The author of what nodes send themselves, and of what scripts have called.
+# The principal of a node's internal commands, and of the logged effects of scripts.
 NODE: Final = Author(b"", FOR_GOOD)
 
 
 def read_author(words: Argv) -> Author:
-    """Return the author that `Author.words` has described."""
+    """Decode the result of `Principal.words`."""
     return Author(words[0], int(words[1]))

@@ -1,4 +1,4 @@
-"""From what the disk holds to a replica that is ready to join its group."""
+"""Rebuilds a replica at startup from its snapshot and its recovered WAL state."""
 
 from respkv.consensus.configuration import Configuration, decode_configuration
 from respkv.consensus.raft import Raft
@@ -26,13 +26,13 @@ def recovering_replica(
     voters: list[int],
     databases: int,
 ) -> Steps[Replica]:
-    """Return the partition's replica with its snapshot loaded, a chunk of it each step.
+    """Load the partition's snapshot, one chunk per step, and return its replica.
 
     The replica reads the entries after the snapshot from disk once they are known to be committed.
-    `voters` are those that the partition was created with.
+    `voters` are the partition's initial voters.
 
     Raises:
-        LogDamaged: the snapshot that the log relies on is missing or altered.
+        LogDamaged: the snapshot that the log relies on is missing or corrupt.
     """
     found = wal.recovered.get(partition) or RecoveredPartition(partition)
     keyspace, index, term = Keyspace(databases), 0, 0
@@ -44,8 +44,8 @@ def recovering_replica(
         raise LogDamaged(
             directory,
             0,
-            f"the log begins behind snapshot {found.snapshot_term}.{found.snapshot_index} of "
-            f"partition {partition}, which is not there",
+            f"the log starts after snapshot {found.snapshot_term}.{found.snapshot_index} of "
+            f"partition {partition}, which is missing",
         )
     raft = Raft(
         node_id,
@@ -64,6 +64,6 @@ def recovering_replica(
 
 
 def _configuration(found: RecoveredPartition) -> Configuration | None:
-    """Return the configuration as of the snapshot, None when it is the one at the beginning."""
+    """Return the configuration as of the snapshot, or None if it is still the initial one."""
     known = [payload for index, payload in found.configurations if index <= found.snapshot_index]
     return decode_configuration(known[-1]) if known else None

@@ -1,6 +1,7 @@
-"""What a replica asks of the world around it; asyncio in production, virtual time in the simulator.
+"""The I/O interfaces of a replica: asyncio in production, virtual time in the simulator.
 
-What each turn calls is a base class, not a protocol: compiled, such a call needs no lookup.
+Interfaces that are called on every turn are base classes rather than protocols, because compiled
+code can call those without an attribute lookup.
 """
 
 from typing import Protocol
@@ -15,19 +16,19 @@ from respkv.steps import Steps
 
 
 class Audience(Protocol):
-    """The clients of this node that are told what other clients do."""
+    """Delivers key changes and script-published messages to this node's clients."""
 
     def keys_changed(self, client: Client | None, changes: list[Change]) -> None:
-        """Learn what a command changed, while `Keyspace.changed` asks for it."""
+        """Report the keys that a command changed; called only while `Keyspace.changed` is set."""
         ...
 
     def publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
-        """Send what a script publishes, to a channel or a shard channel."""
+        """Deliver a message that a script published to a channel or shard channel."""
         ...
 
 
 class Runtime(Clock):
-    """The node under a replica."""
+    """The services that a node provides to its replicas: time, scheduling, syncs and replies."""
 
     chance: Chance
     audience: Audience
@@ -41,15 +42,15 @@ class Runtime(Clock):
         raise NotImplementedError
 
     def is_time_up(self, began_ms: int) -> bool:
-        """Return whether work that began at `began_ms`, by `monotonic_ms`, has to pause."""
+        """Return whether work started at `began_ms` (`monotonic_ms`) has used up its time slice."""
         raise NotImplementedError
 
     def run_steps(self, steps: Steps[None]) -> None:
-        """Run the steps to their end, a few milliseconds a turn; clients are served in between."""
+        """Run `steps` to completion, a few milliseconds per turn, serving clients in between."""
         raise NotImplementedError
 
     def replies_ready(self, client: Client) -> None:
-        """Send what is in `client.replies` before the turn ends."""
+        """Send `client.replies` before the turn ends."""
         raise NotImplementedError
 
     def fail(self, error: BaseException) -> None:
@@ -58,18 +59,18 @@ class Runtime(Clock):
 
 
 class Peers:
-    """The other nodes, as the replica of one partition sees them."""
+    """The transport from one partition's replica to the other nodes."""
 
     def send(
         self, message: Message | SnapshotChunk | SnapshotAck | Forward | ForwardAnswer
     ) -> None:
-        """Send to `message.recipient`; the message may be lost, doubled or late, never changed."""
+        """Send to `message.recipient`; the message may be lost, duplicated or delayed."""
         raise NotImplementedError
 
     def leader_changed(self, leader_id: int, term: int) -> None:
-        """Learn who leads the partition (0: unknown) in which term."""
+        """Report the partition's current leader (0: unknown) and term."""
         raise NotImplementedError
 
     def redirection(self, client: Client, leader_id: int, argv: list[bytes]) -> bytes:
-        """Return the error line that sends a client with this command to the leader (0: unknown)."""
+        """Return the error that redirects this client's command to the leader (0: unknown)."""
         raise NotImplementedError

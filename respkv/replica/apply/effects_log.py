@@ -1,8 +1,8 @@
-"""Writes an entry's payload while its batch runs: a script is logged as the commands it called.
+"""Effects replication: builds an entry's payload from the commands that its scripts call.
 
-The commands of one script are logged as one MULTI ... EXEC; a single command stands alone if that
-means the same. Random choices and the ids of parked calls depend on `keyspace.position`, so it
-moves exactly as it will when the payload is replayed.
+A script's commands are logged as one MULTI ... EXEC, or as a single command where that is
+equivalent. Random choices and the IDs of blocked calls depend on `keyspace.position`, so the
+position must advance exactly as it will when the payload is replayed.
 """
 
 from typing import Final
@@ -12,7 +12,7 @@ from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.wire.run import encode_command
 
-COMMANDS_MAX: Final = 1_000_000  # called by the scripts of one entry: some seconds to apply
+COMMANDS_MAX: Final = 1_000_000  # script calls per entry; applying this many takes several seconds
 TOO_LONG: Final = b"ERR a script may not write more than %d bytes at once"
 TOO_MANY: Final = b"ERR a script may not call more than %d commands that write"
 _MULTI: Final = b"*1\r\n$5\r\nMULTI\r\n"
@@ -37,23 +37,23 @@ class EntryEffects:
 
     @property
     def has_called(self) -> bool:
-        """Whether what runs has called a command that writes."""
+        """Whether the running script or transaction has called a write command."""
         return bool(self._called)
 
     def log(self, db: int, argv: Argv) -> None:
-        """Write down a command that a client has sent and that is about to run."""
+        """Log a client's command that is about to run."""
         self._select(db)
         self._put(encode_command(argv))
 
     def begin(self, db: int, watches: list[Watched] | None = None) -> None:
-        """A script of a client in database `db` follows; with `watches`, a client's MULTI."""
+        """Begin a script of a client in database `db`, or its transaction if `watches` is given."""
         self._called = []
         self._called_db = db
         self._is_transaction = watches is not None
         self._called += map(encode_watched, watches or ())
 
     def add(self, db: int, argv: Argv) -> None:
-        """Write down what the script calls; see `Effects`."""
+        """Log a command called by the running script or transaction; see `Effects`."""
         raw = encode_command(argv)
         if self.bytes + len(raw) > self._bytes_max:
             raise CommandError(TOO_LONG % self._bytes_max)
@@ -66,18 +66,18 @@ class EntryEffects:
             self._keyspace.position += 1
         if not self._called and not self._is_transaction:
             command = lookup(argv[0])
-            # Outside a transaction, a blocking command would wait when it is replayed.
+            # Outside a transaction, a blocking command would block when replayed.
             self._is_transaction = command is None or command.flags & BLOCKING != 0
         self._commands += 1
         self._called.append(raw)
         self.bytes += len(raw)
 
     def selected(self, db: int) -> None:
-        """A SELECT of the client's transaction has been written down, and has run."""
+        """Record the current database after a transaction's command, which may be SELECT."""
         self._called_db = db
 
     def end(self, db: int) -> bool:
-        """End the script or transaction; return whether it is in the entry.
+        """End the script or transaction; return whether it was logged.
 
         If so, the caller counts it as one command.
         """
@@ -87,7 +87,7 @@ class EntryEffects:
         self._select(db)
         if len(called) == 1 and not self._is_transaction:
             self.payload.append(called[0])
-            self._keyspace.position -= 1  # which the call itself has counted
+            self._keyspace.position -= 1  # the single call has already advanced the position
             return True
         self._put(_MULTI)
         self.payload += called
@@ -105,13 +105,13 @@ class EntryEffects:
 
 
 def encode_watched(watched: Watched) -> bytes:
-    """Return the command that records in an entry what WATCH remembers of a key."""
+    """Encode a watched key and its version as a RESPKV.WATCHED command."""
     db, key, counter, deadline_ms = watched
     deadline = [b"%d" % deadline_ms] if deadline_ms >= 0 else []
     return encode_command([b"RESPKV.WATCHED", b"%d" % db, key, b"%d" % counter, *deadline])
 
 
 def read_watched(argv: Argv) -> Watched:
-    """Return what `encode_watched` wrote."""
-    _, db, key, counter, *deadline = argv  # if there was one
+    """Decode a RESPKV.WATCHED command."""
+    _, db, key, counter, *deadline = argv  # the deadline is optional
     return int(db), key, int(counter), int(deadline[0]) if deadline else -1

@@ -1,61 +1,61 @@
-"""What a replica does about an entry that has ended its process twice.
+"""Poison entries: handling of a log entry that has crashed the process twice.
 
-The replica stops applying before that entry, but goes on voting and appending. If another voter has
-got past the entry, this replica takes the leader's snapshot. If all voters have stopped before it,
-the leader commits a second entry that declares the first one void, and all replicas skip it. The
-decision is in the log, so replicas never stay different.
+The replica halts its state machine before the entry, but continues to vote and append. If another
+voter has applied the entry, this replica installs the leader's snapshot. If all voters have halted
+before it, the leader commits a VOID entry, and all replicas skip the poison entry. The decision is
+in the log, so replicas cannot diverge permanently.
 """
 
 import logging
 from typing import Final
 
 from respkv.consensus.raft import LEADER, Raft
-from respkv.entry import VOID, Entry
+from respkv.entry import VOID, VOID_SEMANTICS, Entry
 from respkv.log.apply_marks import DEATHS, FATAL, no_marks
 
 logger = logging.getLogger("respkv")
 
-DEATHS_MAX: Final = 2  # a single death may have another cause, such as a kill
+DEATHS_MAX: Final = 2  # a single crash may have another cause, such as a kill
 REPORT_TICKS: Final = 5
 HAND_OVER_TICKS: Final = 20
 
 
 class FatalEntries:
-    """One replica's handling of such entries."""
+    """Halts one replica before a poison entry, and skips the entry once it is voided."""
 
     def __init__(self, partition: int, raft: Raft) -> None:
         self.marks = no_marks()
-        self.stands_before = 0  # an entry that is not applied here; 0: none
+        self.stands_before = 0  # the entry that this replica refuses to apply; 0: none
         self._partition = partition
         self._raft = raft
         self.left_out: set[int] = set()
         self._ticks = 0
 
     def take_marks(self, marks: memoryview, applied_index: int) -> None:
-        """Take over the marks that the last process has left."""
+        """Load the previous process's apply marks, and halt if they identify a poison entry."""
         self.marks = marks
         if marks[DEATHS] >= DEATHS_MAX and marks[FATAL] > applied_index:
             self.stand_before(marks[FATAL])
             logger.error(
-                "partition %d: %d processes have ended while they applied entry %d, so this "
-                "replica stops before it until another voter gets past it, or none can",
+                "partition %d: the process crashed %d times while applying entry %d; this replica "
+                "halts before that entry until another voter applies it or all agree to skip it",
                 self._partition,
                 marks[DEATHS],
                 marks[FATAL],
             )
 
     def allowed(self, entry: Entry) -> Entry | None:
-        """Return the entry to apply next; None: wait."""
+        """Return the entry to apply, without its payload if voided; None: the replica must wait."""
         index, raft = entry.index, self._raft
         voided_by = raft.voids.get(index, 0)
         if voided_by:
             if voided_by > raft.commit_index:
                 return None
             self.left_out.add(index)
-            if self.stands_before == index:  # and not before a later one
+            if self.stands_before == index:  # a halt before a later entry stays in effect
                 self.stand_before(0)
             logger.warning(
-                "partition %d: entry %d is left out, because it has ended every voter's process",
+                "partition %d: entry %d is skipped because it crashed every voter",
                 self._partition,
                 index,
             )
@@ -63,20 +63,20 @@ class FatalEntries:
         if index == self.stands_before:
             return None
         if entry.kind == VOID and int(entry.payload) not in self.left_out:
-            # This replica has applied the void entry, so it needs another replica's state.
+            # This replica has already applied the voided entry, so it needs the leader's snapshot.
             self.stand_before(index)
             return None
         return entry
 
     def moved_to(self, index: int) -> None:
-        """The state now comes from another replica's snapshot, taken at entry `index`."""
+        """Resume applying if the snapshot installed at `index` covers the poison entry."""
         if index >= self.stands_before:
             self.stand_before(0)
 
     def tick(self) -> bool:
-        """A follower tells the leader which entry it stops before; a leader voids it or hands over.
+        """Report a halt to the leader; on the leader, void the entry or transfer leadership.
 
-        Return whether Raft has something to do now.
+        Return whether Raft may have new output.
         """
         raft, index = self._raft, self.stands_before
         if not index:
@@ -86,31 +86,32 @@ class FatalEntries:
             if self._ticks % REPORT_TICKS == 0:
                 raft.report()
         elif not self.void_if_all_stand() and self._ticks % HAND_OVER_TICKS == 0:
-            free = self._free_voters()  # the next leader has got past the entry, or will try it
-            if free:
-                raft.transfer(free[self._ticks // HAND_OVER_TICKS % len(free)])
+            # The next leader has applied the entry, or will try to
+            targets = self._unhalted_voters()
+            if targets:
+                raft.transfer(targets[self._ticks // HAND_OVER_TICKS % len(targets)])
         return True
 
     def void_if_all_stand(self) -> bool:
-        """Declare the entry void if no voter can apply it; return whether that was done now."""
+        """Void the entry if all voters have halted before it; return whether this call did so."""
         raft, index = self._raft, self.stands_before
-        if not index or raft.role != LEADER or index in raft.voids or self._free_voters():
+        if not index or raft.role != LEADER or index in raft.voids or self._unhalted_voters():
             return False
-        if raft.semantics < 4 or raft.is_handing_over:  # a member may not know such entries
+        if raft.semantics < VOID_SEMANTICS or raft.is_handing_over:
             return False
         raft.void(index)
         return True
 
-    def _free_voters(self) -> list[int]:
-        """Return the other voters that are not known to stand before the same entry."""
+    def _unhalted_voters(self) -> list[int]:
+        """Return the other voters that are not known to have halted before the same entry."""
         raft = self._raft
-        standing = raft.standing()
+        halted = raft.standing()
         return [
             voter
             for voter in raft.voters
-            if voter != raft.node_id and standing.get(voter) != self.stands_before
+            if voter != raft.node_id and halted.get(voter) != self.stands_before
         ]
 
     def stand_before(self, index: int) -> None:
-        """Apply nothing from here on; 0: go on."""
+        """Halt the state machine before entry `index`; 0 resumes it."""
         self.stands_before = self._raft.stands_before = index

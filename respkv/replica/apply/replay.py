@@ -1,7 +1,7 @@
-"""Runs a committed entry's payload where no client waits for replies: on followers, in recovery.
+"""Applies a committed entry when no client awaits its replies: on followers and during recovery.
 
-A command costs one dictionary lookup and one call (python bench/micro/recovery.py). Building the
-items of a client's batch would double that.
+A command costs one dictionary lookup and one call (python bench/micro/recovery.py). Building batch
+items, as for a client's commands, would double that.
 """
 
 from collections.abc import Iterator
@@ -23,14 +23,15 @@ from respkv.scripts import commands as _scripts  # noqa: F401 - declares EVAL
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Run
 
-_handlers: Final[dict[bytes, Handler]] = {}  # by the name as it was sent; filled as names turn up
+# cache, keyed by the command name as spelled in the log
+_handlers: Final[dict[bytes, Handler]] = {}
 
 
 def apply_entry(keyspace: Keyspace, entry: Entry, marks: ScriptMarks | None = None) -> None:
     """Apply one committed entry; `marks` record which of its scripts is running.
 
     Raises:
-        InvariantViolation: the payload is not what this version (or an older one) writes.
+        InvariantViolation: neither this version nor an older one writes such an entry.
     """
     if entry.semantics > SEMANTICS:
         raise InvariantViolation(f"{entry} was written by a newer version")
@@ -42,14 +43,14 @@ def apply_entry(keyspace: Keyspace, entry: Entry, marks: ScriptMarks | None = No
         _replay(keyspace, entry, commands_of(entry), marks)
 
 
-def _replay(keyspace: Keyspace, entry: Entry, text: bytes, marks: ScriptMarks | None) -> None:
-    # Today's limit for requests does not apply: the entry may have been written under a higher one.
-    parser = RequestParser(len(text))
-    all_runs = parser.feed(text)
+def _replay(keyspace: Keyspace, entry: Entry, payload: bytes, marks: ScriptMarks | None) -> None:
+    # The current request size limit does not apply: the entry may predate a lower limit.
+    parser = RequestParser(len(payload))
+    all_runs = parser.feed(payload)
     if parser.error is not None or parser.buffered_bytes:
-        raise InvariantViolation(f"an entry's payload is not RESP: {text[:64]!r}")
+        raise InvariantViolation(f"an entry's payload is not RESP: {payload[:64]!r}")
     runs = iter(all_runs)
-    db, author = 0, NODE
+    db, principal = 0, NODE
     ready = keyspace.waiters.ready
     keyspace.applying = True
     for argvs, _ in runs:
@@ -57,11 +58,12 @@ def _replay(keyspace: Keyspace, entry: Entry, text: bytes, marks: ScriptMarks | 
         handler = _handlers.get(name)
         if handler is None:
             if name == AUTHOR:
-                author = read_author(argvs[-1][1:])
+                principal = read_author(argvs[-1][1:])
                 continue
             if name.upper() == b"SELECT":
                 db = int(argvs[-1][1])
-                if db >= len(keyspace.databases):  # this log does not say how many there are
+                # This log does not record the number of databases
+                if db >= len(keyspace.databases):
                     keyspace.keep_databases(db + 1)
                 continue
             if name.upper() == b"MULTI":
@@ -70,9 +72,9 @@ def _replay(keyspace: Keyspace, entry: Entry, text: bytes, marks: ScriptMarks | 
                 handler = _handler(name, runs, entry, all_runs, marks)
         if keyspace.db_index != db:
             keyspace.select(db)
-        handler = checked(handler, author, keyspace)
+        handler = checked(handler, principal, keyspace)
         for argv in argvs:
-            try:  # as `execute` does; its call alone would cost 60 ns of some 900
+            try:  # `execute`, inlined: the call alone would cost 60 of about 900 ns
                 handler(keyspace, argv)
             except Exception as error:
                 answer_to(error, argv)
@@ -85,7 +87,7 @@ def _replay(keyspace: Keyspace, entry: Entry, text: bytes, marks: ScriptMarks | 
 def _read_transaction(
     runs: Iterator[Run], entry: Entry, all_runs: list[Run], marks: ScriptMarks | None
 ) -> Transaction:
-    """Take the commands up to EXEC."""
+    """Consume the commands up to EXEC and return them as a transaction."""
     transaction = Transaction()
     for argvs, _ in runs:
         name = argvs[0][0].upper()
@@ -111,11 +113,11 @@ def _handler(
     """Return the handler for the run of commands that `runs` has yielded last."""
     command = lookup(name)
     if command is None or command.flags & CONNECTION:
-        raise InvariantViolation(f"an entry holds a command not known here: {name!r}")
+        raise InvariantViolation(f"unknown command in a log entry: {name!r}")
     if command.flags & SCRIPT:
         if marks is None:
             return command.handler
         return marks.around(command.handler, entry, all_runs, len(all_runs) - length_hint(runs) - 1)
-    if name in (name.upper(), name.lower()):  # there are too many mixed-case spellings to keep
+    if name in (name.upper(), name.lower()):  # mixed-case spellings are too numerous to cache
         _handlers[name] = command.handler
     return command.handler

@@ -1,9 +1,10 @@
-"""Runs a batch that contains scripts, before the batch is logged.
+"""Speculative execution: the leader runs a batch that contains scripts before logging it.
 
-What a script does may depend on the machine, its memory and earlier scripts, and a script may end
-the process. So only the leader runs it, and the entry holds the commands that the script called.
-Those have already changed the leader's keyspace, which is then ahead of the log. Clients do not see
-that state until the entry is committed. If another entry takes its place, the keyspace is rebuilt.
+A script's behavior may depend on the machine, its memory and earlier scripts, and a script may
+crash the process. So only the leader runs it, and the entry contains the commands that it called.
+Those commands have already changed the leader's keyspace, which is then ahead of the log. Clients
+do not see that state until the entry is committed. If the entry is overwritten, the keyspace is
+rebuilt.
 """
 
 from collections.abc import Callable
@@ -18,22 +19,22 @@ from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Batch, Item
 from respkv.scripts.preemption import Run
 from respkv.wire.reply import Reply, frozen
 
-Message = tuple[bytes, bytes, bool]  # channel, text, whether it is a shard channel
+Message = tuple[bytes, bytes, bool]  # channel, message, whether it is a shard channel
 
 
 class Outcome:
-    """The replies and messages of one item, kept until its entry is committed."""
+    """The replies and published messages of one item, withheld until its entry is committed."""
 
     def __init__(self, item: Item) -> None:
         self.item = item
         self.replies: list[Reply] = []
-        self.parked: tuple[int, Parked] | None = None  # the position of a call that waits
+        self.parked: tuple[int, Parked] | None = None  # the position of a call that blocked
         self.messages: list[Message] = []
         self.changed: list[Change] | None = None  # None unless changes are recorded
 
 
 class BatchRun:
-    """One batch on its way: it runs, in pieces if a script takes long, then waits for its commit."""
+    """The speculative execution of one batch; a long script is preempted and resumed later."""
 
     def __init__(
         self,
@@ -45,7 +46,7 @@ class BatchRun:
         refuses_growth: bool,
         is_time_up: Callable[[], bool],
     ) -> None:
-        """`bytes_max`: the size at which the batch is cut, and how much one script may write."""
+        """`bytes_max` is (entry size at which the batch is split, write limit for a script)."""
         self.batch = batch
         self.term = term
         self.index = index
@@ -60,11 +61,11 @@ class BatchRun:
 
     @property
     def script_has_written(self) -> bool:
-        """Whether the script that is paused has changed anything."""
+        """Whether the preempted script has called a write command."""
         return self.effects.has_called
 
     def take_rest(self) -> list[Item]:
-        """Remove and return the items that have not run: this entry is full, they need another."""
+        """Remove and return the items that did not run because the entry is full."""
         items = self.batch.items
         rest = items[len(self.outcomes) :]
         del items[len(self.outcomes) :]
@@ -72,7 +73,7 @@ class BatchRun:
         return rest
 
     def abandon(self) -> None:
-        """Close the batch's clients: this node cannot tell them whether the entry is committed."""
+        """Disconnect the batch's clients: this node cannot know whether the entry will commit."""
         for outcome in self.outcomes:
             client = outcome.item[0]
             if client is not None:
@@ -85,7 +86,7 @@ class BatchRun:
         keyspace.publish = self._publish
         try:
             for item in self.batch.items:
-                # RESPKV.CALLER must stay in the entry of the blocking command before it.
+                # RESPKV.CALLER must be in the same entry as the blocking command before it.
                 if self.effects.bytes >= self._entry_bytes_max and item[1] is not caller:
                     break
                 self._outcome = Outcome(item)
@@ -97,17 +98,18 @@ class BatchRun:
             keyspace.applying = False
 
     def _run_item(self, item: Item) -> None:
-        client, handler, argvs, db, kind, author = item
+        client, handler, argvs, db, kind, principal = item
         keyspace, effects, outcome = self._keyspace, self.effects, self._outcome
         if keyspace.db_index != db:
             keyspace.select(db)
         effects.is_logged = kind in (LOGGED, COMPOSED)
         ends = keyspace.usage.ends_of(handler, argvs)
         began = keyspace.usage.clock()
-        run = handler if kind == LOGGED else checked(handler, author, keyspace)
+        run = handler if kind == LOGGED else checked(handler, principal, keyspace)
         for argv in argvs:
-            refusal = author.refusal(keyspace, argv) if kind == LOGGED else None
-            if refusal is not None:  # this entry names no authors, so it holds only what has run
+            refusal = principal.refusal(keyspace, argv) if kind == LOGGED else None
+            # The entry records no principals, so denied commands are not logged
+            if refusal is not None:
                 outcome.replies.append(refusal)
                 continue
             keyspace.applying = kind == LOGGED

@@ -1,4 +1,4 @@
-"""MULTI ... EXEC as one item of a batch: it applies as a whole, at one position of the log."""
+"""Executes command handlers, and MULTI ... EXEC as one atomic item of a batch."""
 
 import logging
 from collections.abc import Callable
@@ -16,27 +16,28 @@ from respkv.wire.streamed_reply import joined
 
 logger = logging.getLogger(__name__)
 
-_NO_ANSWER: Final = (
+_RERAISED: Final = (
     *(MemoryError, RecursionError, OSError, InvariantViolation),
     *(LogTimeBehind, TakesLong),
 )
 
-internal_errors = 0  # handlers that failed in a way no client can cause; CI fails when not 0
+internal_errors = 0  # unexpected exceptions in handlers, which are bugs; CI fails if not 0
 
 
 def answer_to(error: Exception, argv: list[bytes]) -> CommandError:
-    """Return the reply for what a handler raised; a client's mistake and a bug both get one.
+    """Return the error reply for a handler's exception, whether a client error or a bug.
 
     Raises:
-        MemoryError, RecursionError, OSError, InvariantViolation: may differ between replicas, so
-            this one stops.
-        LogTimeBehind, TakesLong: a read that only a batch can answer.
+        MemoryError, RecursionError, OSError, InvariantViolation: the failure may not occur on other
+            replicas, so this replica must stop.
+        LogTimeBehind, ScriptTooSlow: the read must be retried as part of a batch.
     """
     global internal_errors
     if isinstance(error, CommandError):
-        error.__traceback__ = None  # it refers to the frame that keeps the replies: a cycle
+        # Break the reference cycle through the frame that holds the replies
+        error.__traceback__ = None
         return error
-    if isinstance(error, _NO_ANSWER):
+    if isinstance(error, _RERAISED):
         raise error
     internal_errors += 1
     name = argv[0][:64].decode(errors="replace") if argv else "?"
@@ -47,7 +48,7 @@ def answer_to(error: Exception, argv: list[bytes]) -> CommandError:
 def execute(
     handler: Callable[[Any, list[bytes]], Reply], subject: object, argv: list[bytes]
 ) -> Reply:
-    """Run one handler; raises what `answer_to` raises."""
+    """Run one handler and convert its exception to an error reply, as `error_reply` does."""
     try:
         return handler(subject, argv)
     except Exception as error:
@@ -58,18 +59,17 @@ def execute(
 
 
 class LaterReply:
-    """A reply that `finish` completes when its turn among the client's replies has come."""
+    """A deferred reply: `finish` computes it when it is next in the client's reply order."""
 
     def __init__(self, finish: Callable[[], Reply]) -> None:
         self.finish = finish
 
 
 class Transaction:
-    """Queued commands and what WATCH remembers for them.
+    """The queued commands of a MULTI ... EXEC, and its watched keys.
 
-    `commands` holds (handler, argv, whether it runs on the connection). Whether a watched key has
-    changed is checked when the entry is applied, not when it is proposed: other entries may be
-    committed in between.
+    `commands` holds (handler, argv, whether it is connection-local). Watched keys are checked when
+    the entry is applied, not when it is proposed, because other entries may commit in between.
     """
 
     def __init__(self, client: Client | None = None) -> None:
@@ -77,20 +77,21 @@ class Transaction:
         self.author = NODE  # see `checked`
         self.commands: list[tuple[Handler, list[bytes], bool]] = []
         self.watches: list[Watched] = []
-        self.last_db = -1  # the database selected at its end; -1: it has not run
+        self.last_db = -1  # the database selected at the end; -1: not executed yet
         self.writes = False  # whether any of the commands may change the keyspace
         self.has_scripts = False
-        self.runs_first = False  # it has commands that only the leader may run
-        self.may_grow = False  # whether any of them may need memory
+        # It has commands that only the leader may run, before they are logged
+        self.runs_first = False
+        self.may_grow = False  # whether any command may increase memory use
         self.slots: set[int] | None = None  # of its keys and the watched ones; cluster mode
-        self.ran = False  # neither stopped by WATCH nor refused
-        self.replies: list[Reply] = []  # if it runs before it is logged
+        self.ran = False  # it was neither aborted by WATCH nor refused
+        self.replies: list[Reply] = []  # filled by speculative execution
 
     def __call__(self, keyspace: Keyspace, argv: list[bytes]) -> Reply:
         """Run all commands, or none (a null array) when a watched key has changed."""
         effects = keyspace.effects
         if isinstance(effects, EntryEffects):
-            return self._run_first(keyspace, effects)
+            return self._run_speculatively(keyspace, effects)
         if self._watch_broken(keyspace):
             return NULL_ARRAY
         self.ran = True
@@ -102,7 +103,7 @@ class Transaction:
                 reply = execute(handler, self.client, command_argv)
             else:
                 reply = self._run(keyspace, handler, command_argv)
-                # A transaction that only reads is not logged, so no replica counts its commands.
+                # A read-only transaction is not logged, so it must not advance the position.
                 if keyspace.applying:
                     keyspace.position += 1
             began = keyspace.usage.took(handler, [command_argv], 1, began, self.client)
@@ -113,11 +114,11 @@ class Transaction:
         self.last_db = keyspace.db_index
         return joined(replies)
 
-    def _run_first(self, keyspace: Keyspace, effects: EntryEffects) -> Reply:
-        """Do what a call does, but before the entry is logged, and note what to log.
+    def _run_speculatively(self, keyspace: Keyspace, effects: EntryEffects) -> Reply:
+        """Execute the transaction speculatively, logging its writes in `effects`.
 
-        Pub/sub commands run in `_finish`: others may see a message only once the entry is
-        committed.
+        Pub/sub commands are deferred to `_finish`: subscribers may see a message only after the
+        entry is committed.
         """
         if effects.is_logged:
             effects.begin(keyspace.db_index, self.watches)
@@ -158,7 +159,7 @@ class Transaction:
             return refusal
         try:
             effects.add(keyspace.db_index, argv)
-        except CommandError as error:  # there is no room for it
+        except CommandError as error:  # the entry's size or command limit is reached
             return error
         keyspace.applying = True
         reply = frozen(execute(handler, keyspace, argv))
@@ -177,7 +178,7 @@ class Transaction:
         return joined(self.replies)
 
     def finish_with(self, replies: list[Reply], last_db: int) -> Reply:
-        """Return the reply to a transaction whose commands on the keyspace have run elsewhere."""
+        """Merge the leader's replies to a forwarded transaction with the local commands'."""
         self.ran, self.last_db = True, last_db
         rest = iter(replies)
         self.replies = [
@@ -190,7 +191,7 @@ class Transaction:
         return joined(self.replies)
 
     def uncount(self, usage: Usage) -> None:
-        """Subtract the commands from the statistics, as they do not run."""
+        """Subtract the queued commands from the command statistics, as they will not run."""
         for _, argv, _ in self.commands:
             usage.call(resolve(argv).display_name, -1)
 
@@ -203,27 +204,27 @@ class Transaction:
         return broken
 
 
-def checked(handler: Handler, author: Author, keyspace: Keyspace) -> Handler:
-    """Return the handler, or one that checks each command again if the users have changed."""
-    if author.version >= keyspace.users.version:
+def checked(handler: Handler, principal: Author, keyspace: Keyspace) -> Handler:
+    """Return the handler, wrapped to recheck permissions if the ACL has changed since admission."""
+    if principal.version >= keyspace.users.version:
         return handler
     if isinstance(handler, Transaction):
-        handler.author = author
+        handler.author = principal
         return handler
-    return author.checking(handler)
+    return principal.checking(handler)
 
 
 class Watch:
-    """WATCH: a linearizable read that notes each key's version in the client's own list."""
+    """WATCH: a linearizable read that records each key's version in the client's watch list."""
 
     def __init__(self, watches: list[Watched], db: int) -> None:
         self._watches = watches
         self._db = db
 
     def run(self, keyspace: Keyspace, argv: list[bytes]) -> Reply:
-        """Remember the keys in argv[1:]."""
+        """Watch the keys in argv[1:]."""
         for key in argv[1:]:
-            keyspace.peek(key)  # LogTimeBehind when log time must move before this can be judged
+            keyspace.peek(key)  # raises LogTimeBehind if log time must advance to decide expiry
         for key in argv[1:]:
             if not any(db == self._db and key == known for db, known, *_ in self._watches):
                 self._watches.append(keyspace.watched(self._db, key))

@@ -1,4 +1,4 @@
-"""Answers parked calls once a command, or a whole transaction, has made their keys ready."""
+"""Serves blocked calls after a command or transaction has made their keys ready."""
 
 from typing import Final
 
@@ -9,53 +9,55 @@ from respkv.keyspace.types.values import type_name
 from respkv.replica.apply.transaction import answer_to
 from respkv.wire.reply import NULL_ARRAY, Reply
 
-LOOKED_AT: Final = 32  # waiters of a key taken at once: most pushes serve only the first
+# Blocked calls fetched per key at a time; most pushes serve only the first
+FETCHED_AT_ONCE: Final = 32
 
 
 def serve_ready(keyspace: Keyspace) -> None:
-    """Answer, in log order, all parked calls that can be served; that may make more keys ready."""
+    """Serve the blocked calls on all ready keys in log order; that may make more keys ready."""
     ready = keyspace.waiters.ready
     selected_db = keyspace.db_index
     while ready:
-        place = next(iter(ready))
-        del ready[place]
-        keyspace.select(place[0])
-        _serve_key(keyspace, place)
+        db_key = next(iter(ready))
+        del ready[db_key]
+        keyspace.select(db_key[0])
+        _serve_key(keyspace, db_key)
     keyspace.select(selected_db)
 
 
-def _serve_key(keyspace: Keyspace, place: tuple[int, bytes]) -> None:
-    waiters = keyspace.waiters
-    _end_bound(keyspace, place)
+def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> None:
+    blocked_calls = keyspace.waiters
+    _fail_bound_calls(keyspace, db_key)
     skip = 0
     while True:
-        oldest = waiters.next_of(place, skip, LOOKED_AT)
+        oldest = blocked_calls.next_of(db_key, skip, FETCHED_AT_ONCE)
         if not oldest:
             return
-        for waiter in oldest:
-            value = keyspace.lookup(place[1])
+        for call in oldest:
+            value = keyspace.lookup(db_key[1])
             if value is None:
                 return
-            if 0 < waiter.deadline_ms < keyspace.now_ms:  # its node has not logged the timeout yet
-                waiters.answer(waiter, NULL_ARRAY)
+            # The call has timed out, but its node has not logged the timeout yet.
+            if 0 < call.deadline_ms < keyspace.now_ms:
+                blocked_calls.answer(call, NULL_ARRAY)
                 continue
-            wanted_type, server = SERVERS[waiter.argv[0].upper()]
+            wanted_type, server = SERVERS[call.argv[0].upper()]
             reply: Reply = NOT_SERVED
             if type_name(value) == wanted_type:
                 try:
-                    reply = server(keyspace, waiter.argv, place[1])
+                    reply = server(keyspace, call.argv, db_key[1])
                 except Exception as error:
-                    reply = answer_to(error, waiter.argv)
+                    reply = answer_to(error, call.argv)
             if reply is NOT_SERVED:
                 skip += 1
             else:
-                waiters.answer(waiter, reply)
+                blocked_calls.answer(call, reply)
 
 
-def _end_bound(keyspace: Keyspace, place: tuple[int, bytes]) -> None:
-    """End the calls that depend on a key which is gone, or holds another type."""
-    for waiter in keyspace.waiters.bound_to(place):
-        value = keyspace.lookup(place[1])
-        if value is None or type_name(value) != SERVERS[waiter.argv[0].upper()][0]:
-            gone = Unblocked(b"UNBLOCKED the stream key no longer exists")
-            keyspace.waiters.answer(waiter, gone)
+def _fail_bound_calls(keyspace: Keyspace, db_key: tuple[int, bytes]) -> None:
+    """Fail the calls that require this key to exist, if it was deleted or changed type."""
+    for call in keyspace.waiters.bound_to(db_key):
+        value = keyspace.lookup(db_key[1])
+        if value is None or type_name(value) != SERVERS[call.argv[0].upper()][0]:
+            error = Unblocked(b"UNBLOCKED the stream key no longer exists")
+            keyspace.waiters.answer(call, error)

@@ -1,4 +1,4 @@
-"""Marks which script of an entry is running: some scripts end the process, or never end."""
+"""Marks which logged script is being replayed, as a script may crash or hang the process."""
 
 from respkv.commands.table import Argv
 from respkv.entry import Entry
@@ -11,7 +11,7 @@ from respkv.wire.run import Run
 
 
 def as_eval(argv: Argv) -> Argv:
-    """Return a script's command as EVAL has it: RESPKV.EVAL has a number before the script."""
+    """Return a script command in EVAL's argument layout; RESPKV.EVAL has one extra argument."""
     return argv[1:] if argv[0][:7].upper() == b"RESPKV." else argv
 
 
@@ -21,12 +21,12 @@ class ScriptMarks:
     def __init__(self, partition: int, mark: ScriptMark) -> None:
         self._partition = partition
         self._mark = mark
-        # An entry, how many of its runs have been counted, and the commands in them: counting from
-        # the start for each script would be quadratic.
+        # (term, index, runs counted, commands in those runs). Counting from the start of the entry
+        # for each script would be quadratic.
         self._counted = (0, 0, 0, 0)
 
     def around(self, handler: Handler, entry: Entry, runs: list[Run], run: int) -> Handler:
-        """Return a handler that runs the scripts of one run, and marks each while it runs."""
+        """Wrap the handler of one run of scripts, so that each is marked while it executes."""
         mark, partition = self._mark, self._partition
         number = self._commands_before(entry, runs, run)
 
@@ -36,7 +36,7 @@ class ScriptMarks:
             number += 1
             try:
                 reply = handler(keyspace, argv)
-            except CommandError:  # any other error may stop the node: then the mark stays
+            except CommandError:  # any other error may stop the node, and must leave the mark set
                 mark.end()
                 raise
             mark.end()

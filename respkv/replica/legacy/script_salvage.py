@@ -1,4 +1,4 @@
-"""Removes a script from the log that ends every start, if the operator accepts the loss."""
+"""Removes a logged script that crashes or hangs every startup, if the operator accepts the loss."""
 
 from typing import Final
 
@@ -16,11 +16,11 @@ from respkv.wire.run import encode_command
 
 _SHOWN_BYTES: Final = 1_000  # of the script, and of each key and argument
 _SHOWN_ITEMS: Final = 20
-_INSTEAD: Final = b"dropped by respkv wal salvage "
+_PLACEHOLDER_KEY: Final = b"dropped by respkv wal salvage "
 
 
 class ScriptLoss:
-    """The script that a mark names, and the entry's payload without it."""
+    """A plan to drop the marked script: the entry's new payload, and a report in `lines`."""
 
     def __init__(self, mark: str, found: RunningScript, entry: Entry, commands: list[Argv]) -> None:
         self.mark = mark
@@ -33,23 +33,23 @@ class ScriptLoss:
         self.payload = b"".join(others)
         self.lines = [
             f"partition {found.partition} entry {entry.term}.{entry.index}, command "
-            f"{found.number + 1} of {len(commands)}: a process ended while it ran this script",
+            f"{found.number + 1} of {len(commands)}: a process exited while running this script",
             f"  {argv[0].decode()} {_shown([as_eval(argv)[1]])}",
         ]
         self.lines += _operands(argv)
         self.lines.append(
-            "dropped: this command alone. What the script would have written is lost; every later "
-            "write is applied as it is, also where it built on that"
+            "dropped: this command only. The script's writes are lost; all later writes are still "
+            "applied, even those that depended on them"
         )
 
 
 def find_script(
     fs: FileSystem, directory: str, partitions: dict[int, RecoveredPartition]
 ) -> ScriptLoss | None:
-    """Return the script that ended the last start, or else the last snapshot; None: no script did.
+    """Return the script that was running when the last startup or snapshot build failed, if any.
 
-    `partitions` is what recovery finds in the log. A script that a snapshot covers is not run
-    again.
+    `partitions` is the result of recovery. A script covered by a snapshot is never replayed, and so
+    is not returned.
     """
     for mark in (IN_SERVER, IN_SNAPSHOT):
         found = read_mark(fs, directory, mark)
@@ -65,20 +65,23 @@ def find_script(
 
 
 def drop_script(fs: FileSystem, directory: str, loss: ScriptLoss) -> None:
-    """Replace the script by a harmless command; what it would have written is lost."""
+    """Replace the script with a harmless command; the script's writes are lost."""
     amend_entry(fs, directory, loss.partition, loss.entry, loss.payload)
     ScriptMark(fs, directory, loss.mark).remove()
 
 
 def harmless_command(size: int) -> bytes:
     """Return an EXISTS command of `size` bytes, at least 22; every script's command is longer."""
-    # A key of 10 bytes takes 2 bytes more than one of 9: a second, empty key fills the gap.
+    # Encoded, a 10-byte key is 2 bytes longer than a 9-byte one; an extra empty key fills such
+    # gaps.
     for others in ([], [b""]):
         rest = size - len(encode_command([b"EXISTS", *others, b""])) + 1
         for digits in range(1, len(str(size)) + 1):
             length = rest - digits
             if length >= 0 and len(str(length)) == digits:
-                return encode_command([b"EXISTS", *others, _INSTEAD.ljust(length, b".")[:length]])
+                return encode_command(
+                    [b"EXISTS", *others, _PLACEHOLDER_KEY.ljust(length, b".")[:length]]
+                )
     raise ValueError(f"no command has {size} bytes")
 
 

@@ -1,7 +1,7 @@
-"""What replicas say to each other as bytes: (partition, message) ↔ bytes, little-endian.
+"""Binary encoding of replica-to-replica messages: (partition, message) ↔ little-endian bytes.
 
-All kinds of `Message` share one layout. That takes one pack call, and a kind that starts to use
-another field needs no change here. The 82 bytes are about as many as TCP and IP add.
+All kinds of `Message` share one layout, so encoding takes one pack call, and a kind can start to
+use another field without a change here. Its 82 bytes are comparable to the TCP/IP overhead.
 """
 
 import struct
@@ -22,7 +22,7 @@ from respkv.replica.protocol.forward import (
 )
 from respkv.replica.protocol.snapshot_transfer import SnapshotAck, SnapshotChunk
 
-SNAPSHOT_CHUNK: Final = 128  # kinds of `Message` stay below
+SNAPSHOT_CHUNK: Final = 128  # the kinds of `Message` are below 128
 SNAPSHOT_ACK: Final = 129
 PAIR: Final = 160  # plus the kind of a `PairMessage`
 
@@ -32,13 +32,13 @@ _MESSAGE: Final = struct.Struct("<BBIQQQQQQQQQI")
 _ENTRY: Final = struct.Struct("<QQQBHI")  # term, index, time, kind, semantics, bytes of the payload
 _MESSAGE_BYTES: Final[int] = _MESSAGE.size
 _ENTRY_BYTES: Final[int] = _ENTRY.size
-# Compiled code would look these up for each message.
+# Bound once: compiled code would otherwise look these methods up for each message.
 _pack_message: Final = _MESSAGE.pack
 _pack_entry: Final = _ENTRY.pack
 _unpack_message: Final = _MESSAGE.unpack_from
 _unpack_entry: Final = _ENTRY.unpack_from
-# kind, partition, sender, recipient, term, index, log term, offset, size, bytes of the
-# configuration; this and the data follow
+# kind, partition, sender, recipient, term, index, log term, offset, size, length of the
+# configuration. The configuration and the data follow.
 _CHUNK: Final = struct.Struct("<BIQQQQQQQI")
 _ACK: Final = struct.Struct("<BIQQQQQB")  # kind, partition, sender, recipient, term, index, ...
 
@@ -51,7 +51,7 @@ PeerMessage = (
 
 
 def encode_message(partition: int, message: PeerMessage) -> list[bytes]:
-    """Return the message's bytes, in buffers to join: payloads, which may be large, are not copied."""
+    """Encode a message as a list of buffers, so that large payloads are not copied."""
     if isinstance(message, Message):
         return _encode_message(partition, message)
     if isinstance(message, SnapshotChunk):
@@ -122,7 +122,7 @@ def _encode_message(partition: int, message: Message) -> list[bytes]:
 
 
 def _encode_pair(message: PairMessage) -> list[bytes]:
-    """A pair message is about many partitions, so it carries no single partition number."""
+    """Encode a pair heartbeat, which covers many partitions and so has no partition field."""
     head: bytes = _PAIR.pack(
         PAIR + message.kind,
         message.sender,
@@ -136,13 +136,13 @@ def _encode_pair(message: PairMessage) -> list[bytes]:
 
 
 def decode_message(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]:
-    """Return (partition, message) of the bytes from `start` to `end`, all of them.
+    """Decode `data[start:end]` and return (partition, message).
 
     Raises:
-        PeerCodecError: they are not exactly one message.
+        PeerCodecError: the bytes are not exactly one message.
     """
     if not 0 <= start < end <= len(data):
-        raise PeerCodecError("a message without bytes")
+        raise PeerCodecError("empty message")
     kind = data[start]
     if kind in KIND_NAMES:
         return _decode_message(data, start, end)
@@ -164,7 +164,7 @@ def decode_message(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]
 def _decode_message(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]:
     at = start + _MESSAGE_BYTES
     if at > end:
-        raise PeerCodecError("a message is cut short")
+        raise PeerCodecError("a message is truncated")
     count: int
     size: int
     (
@@ -184,14 +184,14 @@ def _decode_message(data: bytes, start: int, end: int) -> tuple[int, PeerMessage
     ) = _unpack_message(data, start)
     reject = data[start + 1]
     if reject > 1:
-        raise PeerCodecError(f"reject is {reject}, neither yes nor no")
+        raise PeerCodecError(f"reject is {reject}, expected 0 or 1")
     if count * _ENTRY_BYTES > end - at:
         raise PeerCodecError(f"{count} entries do not fit into the message")
     entries: list[Entry] = [] if count else NO_ENTRIES
     for _ in range(count):
         payload_at = at + _ENTRY_BYTES
         if payload_at > end:
-            raise PeerCodecError("an entry is cut short")
+            raise PeerCodecError("an entry is truncated")
         entry_term, entry_index, time_ms, entry_kind, semantics, size = _unpack_entry(data, at)
         at = payload_at + size
         if at > end:
@@ -220,7 +220,7 @@ def _decode_message(data: bytes, start: int, end: int) -> tuple[int, PeerMessage
 def _decode_chunk(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]:
     at = start + _CHUNK.size
     if at > end:
-        raise PeerCodecError("a snapshot chunk is cut short")
+        raise PeerCodecError("a snapshot chunk is truncated")
     (
         _,
         partition,
@@ -235,9 +235,9 @@ def _decode_chunk(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]:
     ) = _CHUNK.unpack_from(data, start)
     data_at = at + configuration_bytes
     if data_at > end:
-        raise PeerCodecError("a snapshot chunk's configuration is cut short")
+        raise PeerCodecError("a snapshot chunk's configuration is truncated")
     if offset + (end - data_at) > size:
-        raise PeerCodecError(f"a snapshot chunk ends behind its file of {size} bytes")
+        raise PeerCodecError(f"a snapshot chunk extends past its file of {size} bytes")
     return partition, SnapshotChunk(
         sender,
         recipient,
@@ -256,14 +256,14 @@ def _decode_ack(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]:
         raise PeerCodecError(f"a snapshot acknowledgement of {end - start} bytes")
     _, partition, sender, recipient, term, index, offset, done = _ACK.unpack_from(data, start)
     if done > 1:
-        raise PeerCodecError(f"done is {done}, neither yes nor no")
+        raise PeerCodecError(f"done is {done}, expected 0 or 1")
     return partition, SnapshotAck(sender, recipient, term, index, offset, done == 1)
 
 
 def _decode_pair(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]:
     at = start + _PAIR.size
     if at > end:
-        raise PeerCodecError("a pair message is cut short")
+        raise PeerCodecError("a pair message is truncated")
     kind, sender, recipient, number, digest, acked, count = _PAIR.unpack_from(data, start)
     if end - at != count * _ROW.size:
         raise PeerCodecError(f"{count} partitions in {end - at} bytes of a pair message")

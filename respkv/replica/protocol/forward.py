@@ -1,10 +1,10 @@
-"""Batches of a follower's clients, on their way through the leader's log.
+"""The write forwarding protocol: a follower sends its clients' batches to the leader.
 
-Where every node takes every command, a follower sends what its clients have written in one turn to
-the leader. The leader's entry names the batch's *origin*: a node, how often that had been started,
-and the batch's number. So the follower knows its own batch when the entry is applied there, and
-answers its clients then. Numbers begin at 1 in each term, and the leader takes them in order: it
-takes no batch twice, and none that was sent to another leader.
+In replicated mode every node accepts every command, and a follower forwards each turn's writes as
+one batch. The leader's entry records the batch's *origin*: the node, its start count and the batch
+number. The follower therefore recognizes its own batch when it applies the entry, and replies to
+its clients then. Numbers start at 1 in each term and the leader accepts them only in order, so it
+never accepts a batch twice, nor one that was sent to another leader.
 """
 
 import struct
@@ -12,29 +12,31 @@ from typing import Final
 
 from respkv.entry import FORWARDED, Entry
 
-FORWARD: Final = 130  # kinds of messages between replicas; see `peer_codec`
+FORWARD: Final = 130  # message kinds; see `codec.py`
 FORWARD_ANSWER: Final = 131
 
-# What the leader tells of a batch while its entry is not committed.
-BEGUN: Final = 1  # its scripts run now: if the leader is lost, they may have ended it
-ENDED: Final = 2  # they have run
-REFUSED: Final = 3  # `text` says why; nothing of the batch was done
+# The status that the leader reports for a batch before its entry is committed.
+BEGUN: Final = 1  # its scripts are running: if the leader fails now, they may be the cause
+ENDED: Final = 2  # its scripts have finished
+REFUSED: Final = 3  # nothing was executed; the answer carries the error
 
-UNANSWERED_MAX: Final = 4  # batches under way; what comes meanwhile makes one more
+UNANSWERED_MAX: Final = 4  # batches in flight; later commands accumulate in one further batch
 REFUSED_MAX: Final = 10_000  # batches whose refusal is remembered
-RESENT_AFTER_TICKS: Final = 3  # without an answer; then twice as long each time
-LOST_REFUSAL: Final = b"TRYAGAIN the leader refused this, why was lost, and nothing of it was done"
+RESENT_AFTER_TICKS: Final = 3  # initial retransmission timeout; it doubles with each retry
+LOST_REFUSAL: Final = (
+    b"TRYAGAIN the leader refused this command and the reason was lost; nothing was changed"
+)
 LOST_WITH_SCRIPT: Final = (
-    b"TRYAGAIN the leader was lost while it ran this script, and nothing of it was done"
+    b"TRYAGAIN the leader was lost while running this script; nothing was changed"
 )
 
 _HEAD: Final = struct.Struct("<BIQQQQQB")  # kind partition sender recipient term start number ...
-# Origin of an entry: node, start, number, whether more of the batch follows, bytes of the results.
+# An entry's origin: node, start count, number, whether the batch continues, length of the results.
 _ORIGIN: Final = struct.Struct("<QQQBI")
 
 
 class Forward:
-    """A batch on its way to the leader of `term`; `runs_first`: see `batch_run.py`."""
+    """A batch forwarded to the leader of `term`; `is_speculative`: see `speculative_run.py`."""
 
     __slots__ = ("number", "payload", "recipient", "runs_first", "sender", "start", "term")
 
@@ -45,7 +47,7 @@ class Forward:
         term: int,
         start: int,
         number: int,
-        runs_first: bool,
+        is_speculative: bool,
         payload: bytes,
     ) -> None:
         self.sender = sender
@@ -53,12 +55,12 @@ class Forward:
         self.term = term
         self.start = start
         self.number = number
-        self.runs_first = runs_first
+        self.runs_first = is_speculative
         self.payload = payload
 
 
 class ForwardAnswer:
-    """What the leader of `term` says of a batch before it is committed."""
+    """The leader's status report for a forwarded batch that is not committed yet."""
 
     __slots__ = ("number", "recipient", "said", "sender", "start", "term", "text")
 
@@ -69,24 +71,24 @@ class ForwardAnswer:
         term: int,
         start: int,
         number: int,
-        said: int,
-        text: bytes,
+        status: int,
+        error: bytes,
     ) -> None:
         self.sender = sender
         self.recipient = recipient
         self.term = term
         self.start = start
         self.number = number
-        self.said = said
-        self.text = text
+        self.said = status
+        self.text = error
 
 
 def encode_forward(partition: int, message: Forward | ForwardAnswer) -> list[bytes]:
-    """Return the message's bytes, in buffers to join."""
+    """Encode a message as a list of buffers."""
     if isinstance(message, Forward):
-        kind, last, text = FORWARD, int(message.runs_first), message.payload
+        kind, last, body = FORWARD, int(message.runs_first), message.payload
     else:
-        kind, last, text = FORWARD_ANSWER, message.said, message.text
+        kind, last, body = FORWARD_ANSWER, message.said, message.text
     head: bytes = _HEAD.pack(
         kind,
         partition,
@@ -97,26 +99,26 @@ def encode_forward(partition: int, message: Forward | ForwardAnswer) -> list[byt
         message.number,
         last,
     )
-    return [head, text]
+    return [head, body]
 
 
 def decode_forward(data: bytes, start: int, end: int) -> tuple[int, Forward | ForwardAnswer]:
-    """Return (partition, message) of the bytes from `start` to `end`.
+    """Decode `data[start:end]` and return (partition, message).
 
     Raises:
-        ValueError: there are too few bytes.
+        ValueError: the message is truncated.
     """
     if end - start < _HEAD.size:
-        raise ValueError("a forwarded batch is cut short")
+        raise ValueError("a forwarded batch is truncated")
     kind, partition, sender, recipient, term, starts, number, last = _HEAD.unpack_from(data, start)
-    text = data[start + _HEAD.size : end]
+    body = data[start + _HEAD.size : end]
     if kind == FORWARD:
-        return partition, Forward(sender, recipient, term, starts, number, last == 1, text)
-    return partition, ForwardAnswer(sender, recipient, term, starts, number, last, text)
+        return partition, Forward(sender, recipient, term, starts, number, last == 1, body)
+    return partition, ForwardAnswer(sender, recipient, term, starts, number, last, body)
 
 
 class Origin:
-    """Where an entry's batch comes from, and what its scripts have returned."""
+    """The header of a FORWARDED entry: the batch's origin, and the results of its scripts."""
 
     def __init__(self, payload: bytes) -> None:
         self.node, self.start, self.number, has_rest, size = _ORIGIN.unpack_from(payload)
@@ -137,7 +139,7 @@ def with_origin(
 
 
 def commands_of(entry: Entry) -> bytes:
-    """Return the commands of an entry, without what says where they come from."""
+    """Return an entry's commands, without the origin header of a forwarded entry."""
     if entry.kind != FORWARDED:
         return entry.payload
     size = _ORIGIN.unpack_from(entry.payload)[4]
@@ -145,62 +147,64 @@ def commands_of(entry: Entry) -> bytes:
 
 
 class Forwarding:
-    """Both ends of one node: what it has sent as a follower, and what it has taken as the leader.
+    """Sequence numbers for write forwarding: batches sent as follower, and accepted as leader.
 
-    `start`: how often this node has been started.
+    `start` is the number of times this node has been started.
     """
 
     def __init__(self, node: int, start: int) -> None:
         self.node = node
         self.start = start
-        self.sent = 0  # in this term
-        self.unanswered = 0  # of these
-        self.given_up: list[int] = []  # numbers that the leader may still wait for
-        self.ticks = 0  # since the last answer, or since all were sent again
+        self.sent = 0  # batches sent in this term
+        self.unanswered = 0  # of those, the ones still in flight
+        # Abandoned batch numbers that the leader may still be waiting for
+        self.given_up: list[int] = []
+        self.ticks = 0  # since the last answer or retransmission
         self.patience = RESENT_AFTER_TICKS
-        self._taken: dict[int, tuple[int, int]] = {}  # by node: its start, and its last number
+        # Node → (its start count, last accepted number)
+        self._accepted: dict[int, tuple[int, int]] = {}
         self._refused: dict[tuple[int, int, int], bytes] = {}  # (node, start, number) → error line
 
     @property
     def is_full(self) -> bool:
-        """Whether the next batch waits until one is answered."""
+        """Whether the window is full, so that the next batch must wait for an answer."""
         return self.unanswered >= UNANSWERED_MAX
 
     def begin_term(self) -> None:
-        """Another leader counts from 1."""
+        """Restart the numbering at 1 for a new term."""
         self.sent = self.unanswered = self.ticks = 0
         self.given_up = []
         self.patience = RESENT_AFTER_TICKS
 
     def begin_leading(self) -> None:
-        """This node leads in a new term, and has taken nothing in it."""
-        self._taken.clear()
+        """Clear the accepted and refused batches when this node becomes leader."""
+        self._accepted.clear()
         self._refused.clear()
 
     def next_number(self) -> int:
-        """Count one more batch, and return its number."""
+        """Allocate the next batch number, and count that batch as in flight."""
         self.sent += 1
         self.unanswered += 1
         return self.sent
 
     def answered(self) -> None:
-        """A batch of this node has been applied, or refused."""
-        self._wait_for_one_less()
+        """Record that one of this node's batches has been applied or refused."""
+        self._finish_one()
         if self.given_up:
-            self.given_up = []  # the leader is past them
+            self.given_up = []  # the leader has moved past these numbers
 
     def give_up(self, number: int) -> None:
-        """This node will not learn whether the leader has taken a batch."""
-        self._wait_for_one_less()
+        """Abandon a batch whose outcome this node cannot learn."""
+        self._finish_one()
         self.given_up.append(number)
 
-    def _wait_for_one_less(self) -> None:
+    def _finish_one(self) -> None:
         self.unanswered -= 1
         self.ticks = 0
         self.patience = RESENT_AFTER_TICKS
 
     def is_late(self) -> bool:
-        """Count a tick; return whether what was sent may have been lost."""
+        """Advance one tick; return whether the batches in flight must be retransmitted."""
         if not self.unanswered:
             return False
         self.ticks += 1
@@ -211,21 +215,21 @@ class Forwarding:
         return True
 
     def takes(self, message: Forward) -> bool:
-        """Return whether a batch is the next one of its node, and note it as taken."""
-        start, last = self._taken.get(message.sender, (0, 0))
+        """Accept a batch if it is the next in its sender's sequence; return whether it was."""
+        start, last = self._accepted.get(message.sender, (0, 0))
         if message.start > start:
             start, last = message.start, 0
         if message.start < start or message.number != last + 1:
             return False
-        self._taken[message.sender] = (start, message.number)
+        self._accepted[message.sender] = (start, message.number)
         return True
 
-    def refuse(self, message: Forward, text: bytes) -> None:
-        """Remember that a batch was refused: its node may not hear that at first."""
+    def refuse(self, message: Forward, error: bytes) -> None:
+        """Remember a batch's refusal, so that it can be resent if the answer is lost."""
         if len(self._refused) >= REFUSED_MAX:
             del self._refused[next(iter(self._refused))]
-        self._refused[message.sender, message.start, message.number] = text
+        self._refused[message.sender, message.start, message.number] = error
 
     def refusal_of(self, message: Forward) -> bytes:
-        """Return the error line with which a batch was refused; empty if it was not."""
+        """Return the error with which a batch was refused, or empty bytes if it was not."""
         return self._refused.get((message.sender, message.start, message.number), b"")

@@ -1,7 +1,7 @@
-"""A snapshot travels to a follower in chunks, one in flight, while serving goes on.
+"""InstallSnapshot: streams a snapshot to a follower, with one chunk in flight at a time.
 
-The leader reads its own durable snapshot file; the follower writes the same bytes, syncs them and
-only then restarts its log there (Raft paper, section 7).
+The leader reads its own durable snapshot file and continues to serve. The follower writes the same
+bytes, syncs them, and only then restarts its log at the snapshot (Raft paper, section 7).
 """
 
 from typing import Final, Protocol
@@ -11,9 +11,9 @@ RESEND_AFTER_TICKS: Final = 5
 
 
 class SnapshotChunk:
-    """Bytes of a snapshot file at `offset`; `size` is the whole file's.
+    """A chunk of a snapshot file at `offset`; `size` is the size of the entire file.
 
-    `configuration` is the partition's as of the snapshot.
+    `configuration` is the partition's Raft configuration as of the snapshot.
     """
 
     __slots__ = (
@@ -42,8 +42,8 @@ class SnapshotChunk:
     ) -> None:
         self.sender = sender
         self.recipient = recipient
-        self.term = term  # the leader's
-        self.index = index  # the last entry the snapshot holds, and its term
+        self.term = term  # the leader's current term
+        self.index = index  # (index, log_term) is the last entry that the snapshot covers
         self.log_term = log_term
         self.offset = offset
         self.size = size
@@ -52,7 +52,7 @@ class SnapshotChunk:
 
 
 class SnapshotAck:
-    """The follower holds the file's first `offset` bytes; `done`: it is installed and durable."""
+    """Acknowledges the first `offset` bytes of a snapshot; `done`: it is installed and durable."""
 
     __slots__ = ("done", "index", "offset", "recipient", "sender", "term")
 
@@ -68,24 +68,24 @@ class SnapshotAck:
 
 
 class Pace:
-    """How fast copies may move away from a node, over all its partitions."""
+    """A token bucket that limits a node's snapshot traffic to learners, across all partitions."""
 
     def __init__(self) -> None:
-        self.bytes_per_second = 0  # 0: as fast as it goes
-        self._left = 0
+        self.bytes_per_second = 0  # 0: unlimited
+        self._tokens = 0
 
     def tick(self) -> None:
-        """A tenth of a second has passed."""
+        """Refill the bucket for one tick, a tenth of a second."""
         limit = self.bytes_per_second
-        self._left = min(self._left + limit // 10, limit)
+        self._tokens = min(self._tokens + limit // 10, limit)
 
     def takes(self, size: int) -> bool:
-        """Return whether so many bytes may leave now."""
+        """Return whether `size` bytes may be sent now, and if so, deduct them."""
         if not self.bytes_per_second:
             return True
-        if self._left <= 0:
+        if self._tokens <= 0:
             return False
-        self._left -= size
+        self._tokens -= size
         return True
 
 
@@ -106,14 +106,14 @@ class SnapshotSource(Protocol):
 
 
 class SnapshotSender:
-    """The leader's side for one follower."""
+    """The leader's state of a snapshot transfer to one follower."""
 
     def __init__(self, source: SnapshotSource, peer: int, configuration: bytes = b"") -> None:
         self.source = source
         self.peer = peer
         self._configuration = configuration
         self.offset = 0
-        self.is_held = False  # the next chunk waits until the pace allows it
+        self.is_held = False  # the next chunk is waiting for the rate limit
         self._ticks_waited = 0
 
     def chunk(self, sender: int, term: int) -> SnapshotChunk:
@@ -133,13 +133,13 @@ class SnapshotSender:
         )
 
     def acknowledged(self, ack: SnapshotAck) -> bool:
-        """Take an acknowledgement; return whether the next chunk may go."""
+        """Handle an acknowledgement; return whether the next chunk may be sent."""
         if ack.index != self.source.index or ack.offset == self.offset:
             return False
-        self.offset = ack.offset  # lower than ours after the follower restarted
+        self.offset = ack.offset  # moves backward if the follower has restarted
         return True
 
     def tick(self) -> bool:
-        """Return whether the chunk in flight counts as lost and must go again."""
+        """Advance one tick; return whether the chunk in flight timed out and must be resent."""
         self._ticks_waited += 1
         return self._ticks_waited >= RESEND_AFTER_TICKS

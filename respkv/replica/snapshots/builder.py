@@ -1,7 +1,7 @@
-"""Builds a snapshot from the one before it and closed segments, beside the running server.
+"""Builds a snapshot in the background, from the previous snapshot and the closed WAL segments.
 
-It needs only the log and never looks at the server's memory, so it can be a process of its own. It
-recomputes the state that the server has, which also checks that the log leads there.
+The builder reads only files, never the server's memory, so it can run as a separate process. It
+recomputes the server's state by replay, which also verifies that the log produces that state.
 """
 
 from collections.abc import Generator
@@ -43,9 +43,9 @@ def build_snapshot(
     databases: int,
     mark: ScriptMark | None = None,
 ) -> Generator[None, None, bytes]:
-    """Write the snapshot as of entry (index, term); yield between slices of the work.
+    """Write the snapshot as of entry (index, term), yielding between slices of work.
 
-    The generator returns the digest of that state, which is the server's own at that entry.
+    The generator returns the digest of that state, which equals the server's digest at that entry.
     `mark` records which script is running.
 
     Raises:
@@ -58,7 +58,7 @@ def build_snapshot(
     marks = None if mark is None else ScriptMarks(partition, mark)
     for entry in read_entries(fs, directory, segments, partition, at, index):
         apply_entry(keyspace, entry, marks)
-        while keyspace.free_some(FREED_AT_ONCE):  # else deleted data would stay until the end
+        while keyspace.free_some(FREED_AT_ONCE):  # otherwise lazily freed data would accumulate
             pass
         at, last_term = entry.index, entry.term
         if at % ENTRIES_PER_STEP == 0:

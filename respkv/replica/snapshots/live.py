@@ -1,7 +1,7 @@
-"""Writes a snapshot of a replica's own keyspace, where memory is too short for a second copy.
+"""Writes a snapshot from a replica's live keyspace, when memory is too low for a second copy.
 
-The replica applies nothing meanwhile, so writes to its partition wait. It still votes, appends and
-sends heartbeats.
+The replica applies nothing in the meantime, so writes to its partition wait. It still votes,
+appends and sends heartbeats.
 """
 
 from typing import Final
@@ -12,13 +12,13 @@ from respkv.replica.log_writer import LogWriter
 from respkv.replica.replica import Replica
 from respkv.steps import Steps
 
-WAITS_MAX: Final = 1_000  # steps until a batch that has run ahead of the log must be committed
+WAITS_MAX: Final = 1_000  # steps to wait for a speculatively executed batch to commit
 
 
 def pausing(replica: Replica) -> Steps[bool]:
-    """Stop applying; return whether the keyspace now holds exactly the applied entries.
+    """Pause applying; return whether the keyspace now reflects exactly the applied entries.
 
-    Each step yields 0, and only waits. `resume` must follow, whatever the result.
+    Each step only waits, and yields 0. The caller must call `resume`, whatever the result.
     """
     replica.wants_pause = True
     for _ in range(WAITS_MAX):
@@ -29,15 +29,15 @@ def pausing(replica: Replica) -> Steps[bool]:
 
 
 def resume(replica: Replica, log_writer: LogWriter) -> None:
-    """Apply entries again."""
+    """Resume applying entries."""
     replica.wants_pause = False
     log_writer.touch(replica)
 
 
 def writing(replica: Replica, fs: FileSystem, directory: str) -> Steps[bool]:
-    """Write a paused replica's snapshot, a chunk each step; return whether it is durable.
+    """Write a paused replica's snapshot, one chunk per step; return whether it is durable.
 
-    It is not if a leader's snapshot or DEBUG RELOAD replaces the keyspace in between.
+    The snapshot is abandoned if a leader's snapshot or DEBUG RELOAD replaces the keyspace.
 
     Raises:
         OSError: the file cannot be written.

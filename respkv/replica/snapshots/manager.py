@@ -1,4 +1,4 @@
-"""When a partition's snapshot is due, what it frees, and how a lagging follower gets it."""
+"""Schedules a partition's snapshots, compacts the log, and sends and installs snapshots."""
 
 from collections.abc import Callable, Iterable
 
@@ -32,7 +32,7 @@ from respkv.steps import Steps
 
 
 class SnapshotJob:
-    """What `snapshot_builder.build_snapshot` is asked for."""
+    """The arguments for one run of `builder.build_snapshot`."""
 
     def __init__(self, partition: int, index: int, term: int, segments: list[str]) -> None:
         self.partition = partition
@@ -42,44 +42,45 @@ class SnapshotJob:
 
 
 def due_snapshots(
-    keepers: Iterable["SnapshotKeeper"], wal: Wal, log_bytes_between: int, oldest_only: bool
+    managers: Iterable["SnapshotKeeper"], wal: Wal, log_bytes_between: int, oldest_only: bool
 ) -> list["SnapshotKeeper"]:
-    """Return those whose next snapshot is wanted.
+    """Return the managers whose partitions are due for a snapshot.
 
-    If the log has grown enough or room is short, all are due, or those that keep its oldest segment.
+    When the log is large enough or disk space is low, every partition with new entries is due; with
+    `oldest_only`, only those that pin the oldest segment. A requested snapshot is due regardless.
     """
     is_long = wal.bytes_held() >= log_bytes_between or wal.is_cramped()
-    due = [keeper for keeper in keepers if (is_long or keeper.is_wanted) and keeper.has_news()]
+    due = [manager for manager in managers if (is_long or manager.is_wanted) and manager.has_news()]
     if due and oldest_only:
         pinning = wal.pinning()
-        return [keeper for keeper in due if keeper.is_wanted or keeper.partition in pinning]
+        return [manager for manager in due if manager.is_wanted or manager.partition in pinning]
     return due
 
 
 def begin_snapshots(
-    keepers: "list[SnapshotKeeper]",
+    managers: "list[SnapshotKeeper]",
     wal: Wal,
     log_writer: LogWriter,
     start: Callable[[list[SnapshotJob] | None], None],
 ) -> None:
-    """Call `start` with a job for each partition that has news, once its segments are closed.
+    """Close the current segment, then call `start` with a job per partition with new entries.
 
-    It is called with None if the disk has no room for another segment, nor then for snapshots.
+    `start` receives None if there is no disk space for another segment, and so none for snapshots.
     """
 
     def close_segment() -> None:
-        due = [keeper for keeper in keepers if keeper.has_news()]
+        due = [manager for manager in managers if manager.has_news()]
         if due and not wal.roll():
             start(None)
             return
         segments = wal.closed_segments()
-        start([keeper.start(segments) for keeper in due])
+        start([manager.start(segments) for manager in due])
 
     log_writer.call_when_written(close_segment)
 
 
 class SnapshotKeeper:
-    """One partition's snapshots on one node; the node runs the jobs it hands out."""
+    """Manages one replica's snapshots; the node runs the build jobs that it returns."""
 
     def __init__(
         self,
@@ -91,8 +92,8 @@ class SnapshotKeeper:
         directory: str,
     ) -> None:
         self.partition = replica.partition
-        self.installed = 0  # snapshots taken over from a leader
-        self.job: SnapshotJob | None = None  # the one under way
+        self.installed = 0  # snapshots installed from a leader
+        self.job: SnapshotJob | None = None  # the build in progress
         self._replica = replica
         self._wal = wal
         self._log_writer = log_writer
@@ -104,18 +105,21 @@ class SnapshotKeeper:
         self._is_installing = False
         self._is_rebuilding = False
         self.snapshot_index = replica.raft.log.base_index
-        self._log_begins_after = self.snapshot_index  # also counts a record that is not durable yet
+        # Includes a snapshot record that is not durable yet
+        self._log_begins_after = self.snapshot_index
         self._saved_bytes = self.data_bytes()  # when the last snapshot was loaded or recorded
-        self.is_wanted = False  # as soon as possible: a follower needs it, or states are compared
-        self.leader_begun = 0  # the entry that the leader's newest snapshot is taken at
-        self.pace = Pace()  # that of the node, for copies that move
+        # Snapshot as soon as possible, for a follower or the consistency check
+        self.is_wanted = False
+        self.leader_begun = 0  # index of the leader's newest snapshot
+        self.pace = Pace()  # shared by the node's partitions; limits transfers to learners
         self._is_closed = False
-        self._when_built: Callable[[], None] = lambda: None  # called once it is closed
+        # Called when a build ends after `close`
+        self._when_built: Callable[[], None] = lambda: None
 
     def close(self, then: Callable[[], None]) -> None:
-        """The partition leaves this node: `then` is called once no snapshot of it is under way.
+        """Stop when the replica leaves this node; call `then` once no build is in progress.
 
-        Until then its builder reads the log and the last snapshot.
+        Until then, the builder may still read the log and the last snapshot.
         """
         self._is_closed = True
         for sender in self._senders.values():
@@ -134,21 +138,23 @@ class SnapshotKeeper:
     # --- building ----------------------------------------------------------------------------
 
     def has_news(self) -> bool:
-        """Return whether a snapshot would hold more than the last one, or the one under way."""
+        """Return whether a new snapshot can start now and would cover more than the last one."""
         applied = self._replica.applied_index
-        # The builder learns from the log which entries are void, so it must read that far.
-        is_told = all([by <= applied for by in self._replica.raft.voids.values()])
-        is_right = not self._replica.is_distrusted
-        return self.job is None and applied > self.snapshot_index and is_told and is_right
+        # The builder finds VOID entries in the log, so the snapshot must include all of them.
+        voids_applied = all([by <= applied for by in self._replica.raft.voids.values()])
+        is_consistent = not self._replica.is_distrusted
+        return (
+            self.job is None and applied > self.snapshot_index and voids_applied and is_consistent
+        )
 
     def start(self, segments: list[str]) -> SnapshotJob:
-        """Return the job for a snapshot of all that is applied now, from these closed segments.
+        """Return the job for a snapshot at the applied index, built from these closed segments.
 
-        If a snapshot at the leader's entry frees about as much, it is taken there: then the two can
-        be compared.
+        If the index of the leader's snapshot frees about as much of the log, use that index
+        instead, so that the two digests can be compared.
         """
         replica, index = self._replica, self.leader_begun
-        if not self._serves_as_well(index):
+        if not self._frees_enough_log(index):
             index = replica.applied_index
         self.is_wanted = False
         self.leader_begun = 0
@@ -159,15 +165,15 @@ class SnapshotKeeper:
         return self.job
 
     def data_bytes(self) -> int:
-        """Return about how much memory the partition's keys take."""
+        """Return the estimated memory use of the partition's keys."""
         return self._replica.keyspace.used_bytes()
 
     def copy_bytes(self) -> int:
-        """Return about how much data the builder holds: the last snapshot's, later today's."""
+        """Estimate the builder's peak memory: the larger of the previous and current data."""
         return max(self.data_bytes(), self._saved_bytes)
 
     def writing_live(self) -> Steps[bool]:
-        """Write the snapshot from the replica's own keyspace; return whether its file is durable.
+        """Write the snapshot from the live keyspace; return whether its file is durable.
 
         A step that yields 0 only waits. The replica applies nothing until `ended` is called.
 
@@ -182,7 +188,7 @@ class SnapshotKeeper:
         self.start([])
         return (yield from live.writing(replica, self._fs, self._directory))
 
-    def _serves_as_well(self, index: int) -> bool:
+    def _frees_enough_log(self, index: int) -> bool:
         """Return whether a snapshot at an earlier entry frees about as much of the log."""
         replica = self._replica
         return (
@@ -192,11 +198,11 @@ class SnapshotKeeper:
         )
 
     def needs(self, job: SnapshotJob) -> bool:
-        """Return whether a snapshot under way is of use: a leader's may have overtaken it."""
+        """Return whether a build is still useful: a leader's snapshot may have superseded it."""
         return not self._is_closed and job.index > self.snapshot_index
 
     def ended(self, ok: bool, then: Callable[[], None]) -> None:
-        """The job's file is durable, or has failed; `then` is called once the log says so too."""
+        """Finish the current job; on success, record it in the WAL before calling `then`."""
         job, self.job = self.job, None
         if self._replica.wants_pause and not self._is_closed:
             live.resume(self._replica, self._log_writer)
@@ -219,19 +225,19 @@ class SnapshotKeeper:
         self._log_writer.add_snapshot(job.partition, job.index, job.term, covered)
 
     def _covered(self, index: int) -> None:
-        """The log durably records a snapshot up to `index`: earlier entries can go."""
+        """Compact the log, now that the WAL durably records a snapshot up to `index`."""
         if index <= self.snapshot_index or self._is_closed:
             return
         self.snapshot_index = index
         self._saved_bytes = self.data_bytes()
         self._wal.recycle()
         self._replica.snapshot_index = index
-        self._log_writer.touch(self._replica)  # it may forget what the snapshot covers
+        self._log_writer.touch(self._replica)  # lets the replica compact its in-memory log
         if not self._senders:
             remove_older(self._fs, self._directory, self._replica.partition, index)
 
     def _rebuilding(self) -> Steps[None]:
-        """Rebuild the keyspace after a batch has changed it and was never committed."""
+        """Rebuild the keyspace after a speculatively executed batch failed to commit."""
         replica = self._replica
         keyspace, index, term = yield from load_latest(
             self._fs,
@@ -248,13 +254,13 @@ class SnapshotKeeper:
     # --- sending -----------------------------------------------------------------------------
 
     def sending(self) -> tuple[int, int]:
-        """Return how many bytes of snapshots have arrived at followers, of how many under way."""
+        """Return (acknowledged bytes, total bytes) of the snapshot transfers in flight."""
         senders = self._senders.values()
         arrived = sum([sender.offset for sender in senders])
         return arrived, sum([sender.source.size for sender in senders])
 
     def tick(self) -> None:
-        """One heartbeat interval: start transfers that are asked for, repeat lost chunks."""
+        """Advance one tick: start any needed rebuild or transfer, and resend lost chunks."""
         raft = self._replica.raft
         replica = self._replica
         if replica.lost_state and not self._is_rebuilding and not replica.is_distrusted:
@@ -269,7 +275,8 @@ class SnapshotKeeper:
             if peer not in self._senders:
                 self._start_sending(peer)
         for peer, sender in list(self._senders.items()):
-            # Not `serving`: a leader that does not serve yet may need this very follower.
+            # Check the role, not `serving`: a new leader may need this follower before it can
+            # serve.
             if raft.role != LEADER or not raft.is_member(peer):
                 self._stop_sending(peer, False)
             elif sender.is_held:
@@ -281,7 +288,7 @@ class SnapshotKeeper:
         raft = self._replica.raft
         found = snapshots(self._fs, self._directory, self._replica.partition)
         if not found or found[-1].index < raft.log.base_index:
-            self.is_wanted = True  # a sole voter forgets entries that no snapshot covers
+            self.is_wanted = True  # a sole voter discards entries that no snapshot covers
             raft.snapshot_sent(peer, 0, False)
             return
         source = SnapshotFile(self._fs, self._directory, found[-1])
@@ -297,7 +304,7 @@ class SnapshotKeeper:
         self._log_writer.touch(self._replica)
 
     def take_ack(self, ack: SnapshotAck) -> None:
-        """Take a follower's acknowledgement: done, or the next chunk."""
+        """Handle a follower's acknowledgement: finish the transfer, or send the next chunk."""
         sender = self._senders.get(ack.sender)
         raft = self._replica.raft
         if sender is None or ack.index != sender.source.index or ack.term != raft.term:
@@ -316,7 +323,7 @@ class SnapshotKeeper:
     # --- receiving ---------------------------------------------------------------------------
 
     def take_chunk(self, chunk: SnapshotChunk) -> None:
-        """Take a chunk from the leader; install the snapshot when it is whole."""
+        """Handle a chunk from the leader, and install the snapshot once it is complete."""
         replica = self._replica
         if chunk.term != replica.raft.term or chunk.sender != replica.raft.leader_id:
             return
@@ -343,23 +350,18 @@ class SnapshotKeeper:
         self._runtime.run_steps(self._installing(chunk, receiver.name))
 
     def _installing(self, chunk: SnapshotChunk, name: str) -> Steps[None]:
-        """Load the file, a chunk a step, then go on from it."""
+        """Load a received snapshot, one chunk per step, then install it."""
         replica = self._replica
         keyspace = yield from Keyspace.loading(read_snapshot(self._fs, self._directory, name))
         self._is_installing = False
         if self._is_closed:
             return
         configuration = decode_configuration(chunk.configuration) if chunk.configuration else None
-        if (
-            replica.raft.role == LEADER
-            or not (
-                (
-                    replica.raft.stands_before  # then only the state is taken: the log has it all, or more
-                    and chunk.index <= replica.raft.commit_index
-                )
-                or replica.raft.install_snapshot(
-                    chunk.index, chunk.log_term, keyspace.now_ms, configuration
-                )
+        # A halted replica needs only the state: its log already reaches the snapshot's index.
+        if replica.raft.role == LEADER or not (
+            (replica.raft.stands_before and chunk.index <= replica.raft.commit_index)
+            or replica.raft.install_snapshot(
+                chunk.index, chunk.log_term, keyspace.now_ms, configuration
             )
         ):
             self._acknowledge(chunk, chunk.size, done=False)
