@@ -1,4 +1,4 @@
-"""Parses arguments: accepts exactly what Redis accepts, and nothing that only Python would."""
+"""Argument parsers that accept exactly Redis' integer syntax, not Python's more lenient one."""
 
 from typing import Final
 
@@ -13,81 +13,79 @@ INT32_MIN: Final = -(1 << 31)
 INT32_MAX: Final = (1 << 31) - 1
 
 
-def parse_int64(text: bytes) -> int:
-    """Return the number: strict decimal, 64-bit signed, no sign but "-", no leading zero.
+def parse_int64(raw: bytes) -> int:
+    """Parse a signed 64-bit decimal integer: no "+" sign, no leading zeros, no spaces.
 
     Raises:
-        NotAnInteger: the text is not such a number.
+        NotAnInteger: `raw` is not such an integer.
     """
-    number = int64_or_none(text)
+    number = int64_or_none(raw)
     if number is None:
         raise NotAnInteger
     return number
 
 
-def int64_or_none(text: bytes | bytearray) -> int | None:
-    """Return the number as `parse_int64` reads it, None when it is not one."""
-    if isinstance(text, bytes):
-        number = short_number(text)
-        if number >= 0 and (text[0] != 0x30 or len(text) == 1):
+def int64_or_none(raw: bytes | bytearray) -> int | None:
+    """Parse an integer as `parse_int64` does, but return None instead of raising."""
+    if isinstance(raw, bytes):
+        number = short_number(raw)
+        if number >= 0 and (raw[0] != 0x30 or len(raw) == 1):
             return number
-    if not text or len(text) > 20:
+    if not raw or len(raw) > 20:
         return None
     try:
-        number = int(text)
+        number = int(raw)
     except ValueError:
         return None
-    if b"%d" % number != text or not INT64_MIN <= number <= INT64_MAX:
+    if b"%d" % number != raw or not INT64_MIN <= number <= INT64_MAX:
         return None
     return number
 
 
-def parse_range(text: bytes, low: int, high: int) -> int:
-    """Return a number in [low, high] (getRangeLongFromObjectOrReply).
+def parse_range(raw: bytes, low: int, high: int) -> int:
+    """Parse an integer in [low, high] (Redis' getRangeLongFromObjectOrReply).
 
     Raises:
-        NotAnInteger: it is not an integer.
-        CommandError: it is outside the range.
+        NotAnInteger: `raw` is not an integer.
+        CommandError: the integer is out of range.
     """
-    number = parse_int64(text)
+    number = parse_int64(raw)
     if not low <= number <= high:
         raise CommandError(b"ERR value is out of range, value must between %d and %d" % (low, high))
     return number
 
 
-def parse_natural(
-    text: bytes, error: bytes = b"ERR value is out of range, must be positive"
-) -> int:
-    """Return a number that is not negative (getPositiveLongFromObjectOrReply).
+def parse_natural(raw: bytes, error: bytes = b"ERR value is out of range, must be positive") -> int:
+    """Parse a non-negative integer (Redis' getPositiveLongFromObjectOrReply).
 
     Raises:
-        CommandError: it is negative or not a number; `error` is the text.
+        CommandError: with the message `error`, if `raw` is negative or not an integer.
     """
-    number = int64_or_none(text)
+    number = int64_or_none(raw)
     if number is None or number < 0:
         raise CommandError(error)
     return number
 
 
-def parse_positive(text: bytes, name: bytes) -> int:
-    """Return a number above 0; the error text names `name` (getRangeLongFromObjectOrReply).
+def parse_positive(raw: bytes, name: bytes) -> int:
+    """Parse an integer greater than 0; `name` names the argument in the error message.
 
     Raises:
-        CommandError: it is not a number above 0.
+        CommandError: `raw` is not an integer greater than 0.
     """
-    number = int64_or_none(text)
+    number = int64_or_none(raw)
     if number is None or number < 1:
         raise CommandError(b"ERR %b should be greater than 0" % name)
     return number
 
 
 def wrapped_int64(number: int) -> int:
-    """Return a number as it wraps around in a signed 64-bit integer."""
+    """Wrap `number` to a signed 64-bit integer (two's complement overflow)."""
     return ((number + (1 << 63)) & ((1 << 64) - 1)) - (1 << 63)
 
 
 def lookup_string(keyspace: Keyspace, key: bytes) -> Text | None:
-    """Return the string at `key`, None when there is none.
+    """Return the string at `key`, or None if the key does not exist.
 
     Raises:
         WrongType: the key holds another type.

@@ -1,4 +1,7 @@
-"""Strings as arrays of bits: SETBIT, GETBIT, BITCOUNT and BITPOS. Bit 0 is a byte's highest."""
+"""Bitmap commands: SETBIT, GETBIT, BITCOUNT, BITPOS, BITOP and BITFIELD.
+
+Bitmaps are strings. Bit 0 is the most significant bit of the first byte.
+"""
 
 from typing import Final
 
@@ -26,7 +29,8 @@ from respkv.keyspace.strings.long_string import (
 )
 from respkv.keyspace.types.values import Text
 
-# Blocks are counted and searched as integers, at 0.4 ms a megabyte; larger ones leave the cache.
+# Strings are counted and searched one block at a time, as integers, at 0.4 ms per megabyte. Larger
+# blocks would not fit in the CPU cache.
 _ONES: Final = b"\xff" * BLOCK_BYTES
 
 
@@ -76,7 +80,7 @@ def bitcount(keyspace: Keyspace, argv: Argv) -> int:
 
 @command(arity=-3, flags=READONLY, group="bitmap", keys=(1, 1, 1), access="RO access")
 def bitpos(keyspace: Keyspace, argv: Argv) -> int:
-    """Without an end, the string counts as followed by zeros; with an end, it does not."""
+    """Find the first 0 or 1 bit. Without an end argument, the string is treated as zero-padded."""
     bit = parse_int64(argv[2])
     if not 0 <= bit <= 1:
         raise CommandError(b"ERR The bit argument must be 1 or 0.")
@@ -95,14 +99,14 @@ def bitpos(keyspace: Keyspace, argv: Argv) -> int:
     return last + 1 if found < 0 and bit == 0 and len(argv) < 5 else found
 
 
-def parse_bit_offset(text: bytes, width: int = 0) -> int:
-    """Return a bit's number; with a `width`, `#n` means the first bit of the n-th integer.
+def parse_bit_offset(raw: bytes, width: int = 0) -> int:
+    """Parse a bit offset. With a `width`, `#n` means the first bit of the n-th field.
 
     Raises:
-        CommandError: it is not a number, negative, or beyond the largest string.
+        CommandError: the offset is not an integer, is negative, or exceeds the string size limit.
     """
-    times = width if width and text[:1] == b"#" else 0
-    offset = int64_or_none(text[1:] if times else text)
+    times = width if width and raw[:1] == b"#" else 0
+    offset = int64_or_none(raw[1:] if times else raw)
     if offset is not None and times:
         offset = wrapped_int64(offset * times)
     if offset is None or not 0 <= offset < STRING_BYTES_MAX * 8:
@@ -110,16 +114,16 @@ def parse_bit_offset(text: bytes, width: int = 0) -> int:
     return offset
 
 
-def _parse_unit(text: bytes) -> bool:
-    """Return whether a range is given in bits."""
-    unit = text.upper()
+def _parse_unit(raw: bytes) -> bool:
+    """Parse BIT or BYTE; return True for BIT."""
+    unit = raw.upper()
     if unit not in (b"BIT", b"BYTE"):
         raise BadSyntax
     return unit == b"BIT"
 
 
 def _bit_range(start: int, end: int, size: int, in_bits: bool) -> tuple[int, int]:
-    """Return a range's first and last bit; negative ends count from the end of the string."""
+    """Return the first and last bit of a range; negative indexes count from the string's end."""
     total = size * 8 if in_bits else size
     start = max(start + total if start < 0 else start, 0)
     end = min(max(end + total if end < 0 else end, 0), total - 1)
@@ -127,7 +131,7 @@ def _bit_range(start: int, end: int, size: int, in_bits: bool) -> tuple[int, int
 
 
 def _count(value: Text, first: int, last: int) -> int:
-    """Return how many bits from `first` to `last` are set."""
+    """Count the set bits from `first` to `last`, inclusive."""
     if first > last:
         return 0
     start, end = first >> 3, (last >> 3) + 1
@@ -145,13 +149,13 @@ def _count(value: Text, first: int, last: int) -> int:
 
 
 def _find(value: Text, bit: int, first: int, last: int) -> int:
-    """Return the first bit from `first` to `last` with the value `bit`, -1 if there is none."""
+    """Return the position of the first bit equal to `bit` in [first, last], or -1."""
     ignored = first & 7
-    passed = ZERO_BLOCK if bit else _ONES
+    skippable = ZERO_BLOCK if bit else _ONES
     at, end = first >> 3, (last >> 3) + 1
     while at < end:
         block = value[at : at + BLOCK_BYTES]
-        if block != passed:
+        if block != skippable:
             width = len(block) * 8
             wanted = int.from_bytes(block, "big")
             if bit == 0:
@@ -167,7 +171,7 @@ def _find(value: Text, bit: int, first: int, last: int) -> int:
     return -1
 
 
-# BITOP: AND, OR, XOR and NOT of whole strings.
+# BITOP
 
 _COMPLEMENTS: Final = bytes(range(255, -1, -1))
 
@@ -182,7 +186,7 @@ def bitop(keyspace: Keyspace, argv: Argv) -> int:
         raise CommandError(b"ERR BITOP NOT must be called with a single source key.")
     sources = [lookup_string(keyspace, source) or b"" for source in argv[3:]]
     size = max(map(len, sources))
-    result = _result(operation, sources, size)
+    result = _combine_strings(operation, sources, size)
     if size:
         keyspace.set(key, result)
         keyspace.notify(STRING, b"set", key)
@@ -192,16 +196,18 @@ def bitop(keyspace: Keyspace, argv: Argv) -> int:
     return size
 
 
-def _result(operation: bytes, sources: list[Text], size: int) -> bytearray | LongString:
-    """Return the sources combined block by block; shorter ones are filled up with zeros."""
+def _combine_strings(operation: bytes, sources: list[Text], size: int) -> bytearray | LongString:
+    """Apply a BITOP operation block by block; shorter sources are zero-padded to `size`."""
     if size <= BLOCK_BYTES:
         return bytearray(
-            _combined(operation, [_block(source, 0, size) for source in sources])[:size]
+            _combine_blocks(operation, [_block(source, 0, size) for source in sources])[:size]
         )
     blocks: dict[int, bytes] = {}
     count = -(-size // BLOCK_BYTES)
     for number in range(count):
-        block = _combined(operation, [_block(source, number, BLOCK_BYTES) for source in sources])
+        block = _combine_blocks(
+            operation, [_block(source, number, BLOCK_BYTES) for source in sources]
+        )
         if block is not ZERO_BLOCK:
             blocks[number] = block
     if operation == b"NOT":
@@ -209,12 +215,12 @@ def _result(operation: bytes, sources: list[Text], size: int) -> bytearray | Lon
         blocks[count - 1] = last.ljust(BLOCK_BYTES, b"\0")
     if size > LONG_BYTES:
         return of_blocks(blocks, size)
-    whole = b"".join([blocks.get(number, ZERO_BLOCK) for number in range(count)])
-    return bytearray(whole[:size])
+    joined = b"".join([blocks.get(number, ZERO_BLOCK) for number in range(count)])
+    return bytearray(joined[:size])
 
 
 def _block(source: Text, number: int, width: int) -> Block:
-    """Return a block, filled up to `width`; `ZERO_BLOCK` itself if nothing is stored there."""
+    """Return a block zero-padded to `width`, or the `ZERO_BLOCK` object for an absent block."""
     if isinstance(source, LongString):
         part = source.block(number)
     else:
@@ -222,8 +228,12 @@ def _block(source: Text, number: int, width: int) -> Block:
     return part.ljust(width, b"\0") if part else ZERO_BLOCK
 
 
-def _combined(operation: bytes, blocks: list[Block]) -> bytes:
-    """Return the blocks combined as integers; `ZERO_BLOCK` itself if that is known beforehand."""
+def _combine_blocks(operation: bytes, blocks: list[Block]) -> bytes:
+    """Apply a BITOP operation to one block of each source.
+
+    Returns the `ZERO_BLOCK` object if absent blocks alone make the result zero, so that a sparse
+    string stays sparse.
+    """
     if operation == b"NOT":
         return _ONES if blocks[0] is ZERO_BLOCK else bytes(blocks[0].translate(_COMPLEMENTS))
     stored = [block for block in blocks if block is not ZERO_BLOCK]
@@ -243,7 +253,7 @@ def _combined(operation: bytes, blocks: list[Block]) -> bytes:
     return combined.to_bytes(len(stored[0]), "little")
 
 
-# BITFIELD: integers of any width at any bit of a string, their highest bit first.
+# BITFIELD: big-endian integers of any width, at any bit offset.
 
 _UINT64_MASK: Final = (1 << 64) - 1
 _BAD_TYPE: Final = (
@@ -255,7 +265,7 @@ _BAD_TYPE: Final = (
 @command(arity=-2, flags=WRITE | DENYOOM, group="bitmap", keys=(1, 1, 1),
          access="RW access update variable_flags")  # fmt: skip
 def bitfield(keyspace: Keyspace, argv: Argv) -> list[int | None]:
-    operations = _parse(argv)
+    operations = _parse_operations(argv)
     key = argv[1]
     value = lookup_string(keyspace, key)
     size = max([operation.end for operation in operations if operation.writes], default=0)
@@ -281,14 +291,14 @@ def bitfield(keyspace: Keyspace, argv: Argv) -> list[int | None]:
 
 @command(arity=-2, flags=READONLY | FAST, group="bitmap", keys=(1, 1, 1), access="RO access")
 def bitfield_ro(keyspace: Keyspace, argv: Argv) -> list[int | None]:
-    operations = _parse(argv)
+    operations = _parse_operations(argv)
     if any([operation.writes for operation in operations]):
         raise CommandError(b"ERR BITFIELD_RO only supports the GET subcommand")
     return _read_all(operations, lookup_string(keyspace, argv[1]))
 
 
-class Operation:
-    """GET, SET or INCRBY of the integer of `width` bits at bit `offset`, in bytes [start, end)."""
+class FieldOperation:
+    """One GET, SET or INCRBY of BITFIELD, on a field of `width` bits in bytes [start, end)."""
 
     def __init__(self, name: bytes, integer_type: bytes, offset: bytes) -> None:
         self.name = name
@@ -305,26 +315,26 @@ class Operation:
         bit = parse_bit_offset(offset, width)
         self.start: int = bit >> 3
         self.end: int = (bit + width + 7) >> 3
-        self.shift: int = self.end * 8 - bit - width  # bits after the integer in its last byte
+        self.shift: int = self.end * 8 - bit - width  # bits that follow the field in its last byte
         self.mask: int = (1 << width) - 1
         self.overflow = b"WRAP"
         self.argument = 0
 
     def read(self, value: Text) -> int:
-        """Return the integer; beyond its end the string counts as zeros."""
+        """Return the field's value; bytes past the end of the string read as zero."""
         part = value[self.start : self.end]
         missing = self.end - self.start - len(part)
         number = (int.from_bytes(part, "big") << 8 * missing >> self.shift) & self.mask
         return self._with_sign(number)
 
     def write(self, value: bytearray | LongString, number: int) -> None:
-        """Store the integer; the string must be long enough."""
+        """Store `number` in the field; the string must already be long enough."""
         old = int.from_bytes(value[self.start : self.end], "big") & ~(self.mask << self.shift)
         new = old | (number & self.mask) << self.shift
         value[self.start : self.end] = new.to_bytes(self.end - self.start, "big")
 
     def result(self, old: int) -> int | None:
-        """Return the value to store in place of `old`, None if an overflow has to fail."""
+        """Return the value that replaces `old`, or None on overflow with OVERFLOW FAIL."""
         if self.name == b"INCRBY":
             number = old + self.argument
         else:
@@ -335,7 +345,7 @@ class Operation:
             return None
         if self.overflow == b"WRAP":
             return self._with_sign(number & self.mask)
-        # For a SET this low, Redis' own check overflows, and takes the number for too high.
+        # For a SET this far below the range, Redis' own check overflows and saturates upward.
         if number > self.high or (self.name == b"SET" and self.high - number > INT64_MAX):
             return self.high
         return self.low
@@ -344,8 +354,8 @@ class Operation:
         return number if number <= self.high else number - self.mask - 1
 
 
-def _parse(argv: Argv) -> list[Operation]:
-    operations: list[Operation] = []
+def _parse_operations(argv: Argv) -> list[FieldOperation]:
+    operations: list[FieldOperation] = []
     overflow = b"WRAP"
     position = 2
     while position < len(argv):
@@ -357,7 +367,7 @@ def _parse(argv: Argv) -> list[Operation]:
                 raise CommandError(b"ERR Invalid OVERFLOW type specified")
             position += 2
         elif (name == b"GET" and left >= 2) or (name in (b"SET", b"INCRBY") and left >= 3):
-            operation = Operation(name, argv[position + 1], argv[position + 2])
+            operation = FieldOperation(name, argv[position + 1], argv[position + 2])
             if operation.writes:
                 operation.argument = parse_int64(argv[position + 3])
                 operation.overflow = overflow
@@ -368,5 +378,5 @@ def _parse(argv: Argv) -> list[Operation]:
     return operations
 
 
-def _read_all(operations: list[Operation], value: Text | None) -> list[int | None]:
+def _read_all(operations: list[FieldOperation], value: Text | None) -> list[int | None]:
     return [operation.read(value or b"") for operation in operations]

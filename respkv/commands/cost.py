@@ -1,7 +1,8 @@
-"""Estimates how much memory a command may take beyond its own bytes, from the size of its sources.
+"""Cost estimates for write commands: the bytes they may create and the elements they may touch.
 
-SUNIONSTORE with two keys may create a million members, and a RESTORE of one kilobyte a hundred
-kilobytes. So the bytes of commands do not tell how many of them may be under way at once.
+A command's size says little about its cost: SUNIONSTORE with two keys may create a million members,
+and a RESTORE of one kilobyte may create a hundred kilobytes. `estimate_cost` lets admission control
+apply backpressure to such commands. `estimate_elements` serves `refuse-huge-commands`.
 """
 
 from bisect import bisect_right
@@ -25,7 +26,7 @@ from respkv.keyspace.types.values import Container, Value
 from respkv.keyspace.types.zset import ZSet
 from respkv.wire.streamed_reply import LONG_ITEMS
 
-SizeOf = Callable[[bytes], int]  # returns the size of the value at a key
+SizeOf = Callable[[bytes], int]  # key -> estimated size of its value, in bytes
 
 _INTERSECTIONS: Final = frozenset((b"SINTERSTORE", b"ZINTERSTORE"))
 _DIFFERENCES: Final = frozenset((b"SDIFFSTORE", b"ZDIFFSTORE"))
@@ -33,20 +34,20 @@ _RANGED_ITEM_BYTES: Final = 200
 
 
 def weight_of(command: Command, argv: Argv, size_of: SizeOf) -> tuple[int, bytes]:
-    """Return about how many bytes a WEIGHED command creates at most, and at which key."""
+    """Return roughly the most bytes that an EXPANDS command creates, and the destination key."""
     name = command.name
     if name.startswith(b"RESTORE"):
         return payload_weight(argv[3]), argv[1]
     if name == b"COPY":
         return size_of(argv[1]), argv[2]
     if name == b"SORT":
-        return size_of(argv[1]), argv[_behind(argv, b"STORE")]
+        return size_of(argv[1]), argv[_option_argument(argv, b"STORE")]
     if name == b"ZRANGESTORE":
-        return min(size_of(argv[2]), _RANGED_ITEM_BYTES * _ranged(argv)), argv[1]
+        return min(size_of(argv[2]), _RANGED_ITEM_BYTES * _range_size_max(argv)), argv[1]
     try:
         destination, *sources = keys_of(command, argv)
     except (CommandError, IndexError, ValueError):
-        return 0, b""  # the command will be refused
+        return 0, b""  # the command will fail
     sizes = list(map(size_of, dict.fromkeys(sources)))
     if name in _INTERSECTIONS:
         return min(sizes, default=0), destination
@@ -55,20 +56,20 @@ def weight_of(command: Command, argv: Argv, size_of: SizeOf) -> tuple[int, bytes
     return sum(sizes), destination
 
 
-def _behind(argv: Argv, option: bytes) -> int:
-    """Return the position of an option's argument, or that of the first key without the option."""
+def _option_argument(argv: Argv, option: bytes) -> int:
+    """Return the position of an option's argument, or 1 (the first key) without the option."""
     for position in range(len(argv) - 2, 1, -1):
         if argv[position].upper() == option:
             return position + 1
     return 1
 
 
-def _ranged(argv: Argv) -> int:
-    """Return the most members that ZRANGESTORE can take, judging by its arguments."""
+def _range_size_max(argv: Argv) -> int:
+    """Return an upper bound on the members that ZRANGESTORE stores, from its arguments alone."""
     words = [word.upper() for word in argv[5:]]
     first, last = argv[3:5]
     if b"LIMIT" in words:
-        first, last = b"1", argv[min(_behind(argv, b"LIMIT") + 1, len(argv) - 1)]
+        first, last = b"1", argv[min(_option_argument(argv, b"LIMIT") + 1, len(argv) - 1)]
     elif b"BYSCORE" in words or b"BYLEX" in words:
         return 1 << 32
     if first.isdigit() and last.isdigit() and len(last) < 10:
@@ -76,55 +77,58 @@ def _ranged(argv: Argv) -> int:
     return 1 << 32
 
 
-# Which commands `refuse-huge-commands` refuses: those that would work for 50 ms and more in one go.
+# `refuse-huge-commands` refuses commands that would run for 50 ms or more without yielding.
 #
-# A command is judged before it is logged, by the data as it is then. Replicas never judge: their
-# options may differ.
+# The check runs before a command is logged, against the data at that time. It never runs when an
+# entry is applied: replicas may be configured differently, and would diverge.
 
-STRING_BYTES: Final = 500  # BITOP takes as long for these as others for one element
+# BITOP processes this many bytes in the time that other commands need for one element.
+STRING_BYTES_PER_ELEMENT: Final = 500
 
 Values = dict[bytes, Value]
 
 
 def elements_of(keyspace: Keyspace, db: int, command: Command, argv: Argv) -> int:
-    """Return about how many elements a command takes or changes at most, arguments included.
+    """Return roughly the most elements that a command reads or changes, arguments included.
 
-    With more than LONG_ITEMS it is huge.
+    A command with more than LONG_ITEMS is huge.
     """
     if command.flags & INTERNAL:
         return 0
     if len(argv) > LONG_ITEMS or not is_logged(command, argv):
         return len(argv)
     values = keyspace.databases[db].values
-    count = _COUNTED.get(command.name)
+    count = _ESTIMATORS.get(command.name)
     try:
         if count is not None:
             return max(count(values, argv), len(argv))
         if command.flags & WEIGHED:
-            weight, _ = weight_of(command, argv, lambda key: _weight(values.get(key)))
-            return max(weight // ITEM_BYTES, len(argv))
+            cost, _ = weight_of(command, argv, lambda key: _value_cost(values.get(key)))
+            return max(cost // ITEM_BYTES, len(argv))
     except CommandError:
-        pass  # the command will say what is wrong with it
+        pass  # the command itself will report the error
     return len(argv)
 
 
-def _weight(value: Value | None) -> int:
+def _value_cost(value: Value | None) -> int:
     if value is None:
         return 0
-    return ITEM_BYTES * (len(value) if isinstance(value, Container) else len(value) // STRING_BYTES)
+    return ITEM_BYTES * (
+        len(value) if isinstance(value, Container) else len(value) // STRING_BYTES_PER_ELEMENT
+    )
 
 
-def _popped(values: Values, argv: Argv) -> int:
+def _pop_count(values: Values, argv: Argv) -> int:
     return parse_int64(argv[2]) if len(argv) > 2 else 1
 
 
-def _with_count(values: Values, argv: Argv) -> int:
-    """Return the number behind the last COUNT."""
+def _count_option(values: Values, argv: Argv) -> int:
+    """Return the argument of the last COUNT option, or 1."""
     counts = [count for word, count in pairwise(argv) if word.upper() == b"COUNT"]
     return parse_int64(counts[-1]) if counts else 1
 
 
-def _in_range(source: int, kind: int, values: Values, argv: Argv) -> int:
+def _range_size(source: int, kind: int, values: Values, argv: Argv) -> int:
     zset = values.get(argv[source])
     if not isinstance(zset, ZSet):
         return 0
@@ -134,11 +138,11 @@ def _in_range(source: int, kind: int, values: Values, argv: Argv) -> int:
     return count if options.limit < 0 else min(count, options.limit)
 
 
-def _restored(values: Values, argv: Argv) -> int:
+def _restore_size(values: Values, argv: Argv) -> int:
     return 0 if argv[3][:1] == bytes([STRING]) else payload_weight(argv[3]) // ITEM_BYTES
 
 
-def _delivered(values: Values, argv: Argv) -> int:
+def _delivery_count(values: Values, argv: Argv) -> int:
     options = ReadOptions(argv, grouped=True)
     if options.count:
         return options.count * len(options.keys)
@@ -148,19 +152,19 @@ def _delivered(values: Values, argv: Argv) -> int:
         if isinstance(stream, Stream) and options.group in stream.groups:
             group = stream.groups[options.group]
             if after == b">":
-                count += _new(stream, group)
+                count += _undelivered(stream, group)
             else:
                 count += _pending(group, options.consumer)
     return count
 
 
-def _of_consumer(values: Values, argv: Argv) -> int:
+def _consumer_pending(values: Values, argv: Argv) -> int:
     stream = values.get(argv[2])
     group = stream.groups.get(argv[3]) if isinstance(stream, Stream) else None
     return 0 if group is None else _pending(group, argv[4])
 
 
-def _new(stream: Stream, group: Group) -> int:
+def _undelivered(stream: Stream, group: Group) -> int:
     first = max(bisect_right(stream.firsts, group.last_id) - 1, 0)
     return sum([node.live for node in stream.nodes[first:]])
 
@@ -169,15 +173,15 @@ def _pending(group: Group, name: bytes) -> int:
     return len(group.consumers[name].pending) if name in group.consumers else 0
 
 
-_COUNTED: Final[dict[bytes, Callable[[Values, Argv], int]]] = {
-    **dict.fromkeys(b"LPOP RPOP SPOP ZPOPMAX ZPOPMIN".split(), _popped),
-    **dict.fromkeys(b"LMPOP BLMPOP ZMPOP BZMPOP XAUTOCLAIM".split(), _with_count),
-    **dict.fromkeys(b"RESTORE RESTORE-ASKING".split(), _restored),
-    b"COPY": lambda values, argv: 0,  # it copies references
-    b"ZRANGESTORE": partial(_in_range, 2, ANY),
-    b"ZREMRANGEBYRANK": partial(_in_range, 1, RANK),
-    b"ZREMRANGEBYSCORE": partial(_in_range, 1, SCORE),
-    b"ZREMRANGEBYLEX": partial(_in_range, 1, LEX),
-    b"XREADGROUP": _delivered,
-    b"XGROUP|DELCONSUMER": _of_consumer,
+_ESTIMATORS: Final[dict[bytes, Callable[[Values, Argv], int]]] = {
+    **dict.fromkeys(b"LPOP RPOP SPOP ZPOPMAX ZPOPMIN".split(), _pop_count),
+    **dict.fromkeys(b"LMPOP BLMPOP ZMPOP BZMPOP XAUTOCLAIM".split(), _count_option),
+    **dict.fromkeys(b"RESTORE RESTORE-ASKING".split(), _restore_size),
+    b"COPY": lambda values, argv: 0,  # copies only references
+    b"ZRANGESTORE": partial(_range_size, 2, ANY),
+    b"ZREMRANGEBYRANK": partial(_range_size, 1, RANK),
+    b"ZREMRANGEBYSCORE": partial(_range_size, 1, SCORE),
+    b"ZREMRANGEBYLEX": partial(_range_size, 1, LEX),
+    b"XREADGROUP": _delivery_count,
+    b"XGROUP|DELCONSUMER": _consumer_pending,
 }

@@ -1,4 +1,4 @@
-"""Hashes: fields of a key with their values."""
+"""Hash commands: HSET, HGET, HDEL, HINCRBY, HRANDFIELD, HSCAN and their variants."""
 
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, int64_or_none, parse_int64
 from respkv.commands.common import long_double
@@ -16,7 +16,7 @@ from respkv.wire.reply import OK, MapReply, Reply, stepped_if_large
 def hset(keyspace: Keyspace, argv: Argv) -> int:
     if len(argv) % 2:
         raise WrongArity(argv[0].lower())
-    hash_ = _hash_to_change(keyspace, argv[1])
+    hash_ = _lookup_or_create(keyspace, argv[1])
     added = hash_.set_all(argv[2:]) if len(argv) > 4 else int(hash_.set(argv[2], argv[3]))
     keyspace.modified(argv[1])
     keyspace.notify(HASH, b"hset", argv[1])
@@ -139,7 +139,7 @@ def hincrbyfloat(keyspace: Keyspace, argv: Argv) -> bytes:
 
 
 def lookup_hash(keyspace: Keyspace, key: bytes) -> Hash | None:
-    """Return the hash at `key`, None when there is none.
+    """Return the hash at `key`, or None if the key does not exist.
 
     Raises:
         WrongType: the key holds another type.
@@ -151,12 +151,12 @@ def lookup_hash(keyspace: Keyspace, key: bytes) -> Hash | None:
 
 
 def _set_number(keyspace: Keyspace, argv: Argv, number: bytes, event: bytes) -> None:
-    _hash_to_change(keyspace, argv[1]).set(argv[2], number)
+    _lookup_or_create(keyspace, argv[1]).set(argv[2], number)
     keyspace.modified(argv[1])
     keyspace.notify(HASH, event, argv[1])
 
 
-def _hash_to_change(keyspace: Keyspace, key: bytes) -> Hash:
+def _lookup_or_create(keyspace: Keyspace, key: bytes) -> Hash:
     hash_ = lookup_hash(keyspace, key)
     if hash_ is None:
         hash_ = Hash()
@@ -164,7 +164,7 @@ def _hash_to_change(keyspace: Keyspace, key: bytes) -> Hash:
     return hash_
 
 
-# Commands that return fields of a hash without naming them: HRANDFIELD and HSCAN.
+# Random fields and iteration
 
 
 @command(arity=-2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=VARIES)
@@ -191,5 +191,7 @@ def hscan(keyspace: Keyspace, argv: Argv) -> Reply:
         return [b"0", []]
     options.parse(argv, 3)
     if hash_.encoding(keyspace.limits) == b"listpack":
-        return options.shown_with_values(0, hash_.fields.items.copy(), hash_.values.copy(), bytes)
+        return options.page_reply_with_values(
+            0, hash_.fields.items.copy(), hash_.values.copy(), bytes
+        )
     return options.reply_with_values(hash_.fields, hash_.values, bytes)

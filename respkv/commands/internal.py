@@ -1,4 +1,4 @@
-"""Commands that exist only in log entries."""
+"""Internal RESPKV.* commands, which appear only in log entries; clients cannot call them."""
 
 from typing import Final
 
@@ -6,22 +6,24 @@ from respkv.commands.table import INTERNAL, WRITE, Argv, command
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import OK
 
-VERSION: Final = b"version"
-REGISTER: Final = b"register"
+# Keys in the metadata group's keyspace. They are stored on disk, so they must not change.
+VERSION_KEY: Final = b"version"
+TOPOLOGY_KEY: Final = b"register"
 
 
 @command(name="RESPKV.SWEEP", arity=2, flags=WRITE | INTERNAL, group="internal")
 def sweep(keyspace: Keyspace, argv: Argv) -> int:
-    """Remove at most argv[1] keys that have expired by the entry's time.
+    """Active expiration: remove at most argv[1] keys that have expired by the entry's time.
 
-    A DEL by name would not do: it might find a newer value at the key.
+    Logging a DEL for each key would be wrong: the key may hold a newer value when the entry is
+    applied.
     """
     return keyspace.sweep(int(argv[1]))
 
 
 @command(name="RESPKV.EVICT", arity=-4, flags=WRITE | INTERNAL, group="internal")
 def evict(keyspace: Keyspace, argv: Argv) -> int:
-    """Remove keys to free memory, unless they have changed since the leader chose them.
+    """Evict keys to free memory, except those modified since the leader chose them.
 
     Arguments: the database, then each key with the modification counter that the leader saw.
     """
@@ -30,9 +32,9 @@ def evict(keyspace: Keyspace, argv: Argv) -> int:
 
 @command(name="RESPKV.POPULATE", arity=4, flags=WRITE | INTERNAL, group="internal")
 def populate(keyspace: Keyspace, argv: Argv) -> str:
-    """Create string keys for tests: number, prefix, size of each or 0; see DEBUG POPULATE.
+    """Create string keys for DEBUG POPULATE. Arguments: count, prefix, value size or 0.
 
-    Existing keys stay as they are.
+    Existing keys are not overwritten.
     """
     prefix, size = argv[2], int(argv[3])
     for number in range(int(argv[1])):
@@ -45,9 +47,10 @@ def populate(keyspace: Keyspace, argv: Argv) -> str:
 
 @command(name="RESPKV.DATABASES", arity=2, flags=WRITE | INTERNAL, group="internal")
 def databases(keyspace: Keyspace, argv: Argv) -> str:
-    """Set how many databases there are from here on.
+    """Set the number of databases for all later entries.
 
-    The log says this because COPY, MOVE and SWAPDB must not depend on an option of a later start.
+    The number is logged so that replaying COPY, MOVE and SWAPDB does not depend on the `databases`
+    directive of a later start.
     """
     keyspace.keep_databases(int(argv[1]))
     return OK
@@ -55,16 +58,16 @@ def databases(keyspace: Keyspace, argv: Argv) -> str:
 
 @command(name="RESPKV.CLOCK", arity=2, flags=WRITE | INTERNAL, group="internal")
 def clock(keyspace: Keyspace, argv: Argv) -> str:
-    """Set the clock offset: from here on, Unix time is log time plus argv[1] milliseconds."""
+    """Set the clock offset: for later entries, Unix time is log time plus argv[1] milliseconds."""
     keyspace.clock_offset_ms = int(argv[1])
     return OK
 
 
 @command(name="RESPKV.LIBRARIES", arity=-3, flags=WRITE | INTERNAL, group="internal")
 def libraries(keyspace: Keyspace, argv: Argv) -> str:
-    """Change the libraries of functions: the change's version, what it does, and to which.
+    """Apply a change to the function libraries. Arguments: version, operation, its operands.
 
-    See `Everywhere.change`.
+    See `respkv.keyspace.cluster_wide`.
     """
     keyspace.libraries.change(int(argv[1]), argv[2], argv[3:])
     return OK
@@ -72,32 +75,36 @@ def libraries(keyspace: Keyspace, argv: Argv) -> str:
 
 @command(name="RESPKV.USERS", arity=-3, flags=WRITE | INTERNAL, group="internal")
 def users(keyspace: Keyspace, argv: Argv) -> str:
-    """Change the users: the change's version, what it does, and to whom; see `Everywhere.change`."""
+    """Apply a change to the ACL users. Arguments: version, operation, its operands.
+
+    See `respkv.keyspace.cluster_wide`.
+    """
     keyspace.users.change(int(argv[1]), argv[2], argv[3:])
     keyspace.usage.users_changed()
     return OK
 
 
 @command(name="RESPKV.REGISTER", arity=3, flags=WRITE | INTERNAL, group="internal")
-def register(keyspace: Keyspace, argv: Argv) -> int:
-    """Keep the cluster's register in version argv[1], if the one before it is kept now.
+def set_topology(keyspace: Keyspace, argv: Argv) -> int:
+    """Compare-and-set the cluster topology: store argv[2] as version argv[1].
 
-    Only the metadata group's log has this. Before the first, version 1 counts as kept.
+    Returns 1 if the stored version is argv[1] - 1; otherwise changes nothing and returns 0. Only
+    the metadata group logs this command. Version 1 is implicit and never stored.
     """
     if int(argv[1]) != register_version(keyspace) + 1:
         return 0
-    keyspace.set(VERSION, argv[1])
-    keyspace.set(REGISTER, argv[2])
+    keyspace.set(VERSION_KEY, argv[1])
+    keyspace.set(TOPOLOGY_KEY, argv[2])
     return 1
 
 
 def register_version(keyspace: Keyspace) -> int:
-    """Return the version of the register that is kept."""
-    version = keyspace.peek(VERSION)
+    """Return the version of the stored topology, or 1 if none is stored."""
+    version = keyspace.peek(VERSION_KEY)
     return int(version) if isinstance(version, bytes) else 1
 
 
 def register_text(keyspace: Keyspace) -> str:
-    """Return the register that is kept, empty for version 1."""
-    text = keyspace.peek(REGISTER)
-    return text.decode() if isinstance(text, bytes) else ""
+    """Return the serialized topology, or "" for the implicit version 1."""
+    value = keyspace.peek(TOPOLOGY_KEY)
+    return value.decode() if isinstance(value, bytes) else ""

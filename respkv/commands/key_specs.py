@@ -1,18 +1,20 @@
-"""Where a command's keys stand in its argv (Redis' key specifications)."""
+"""Key specifications, as in Redis: where a command's keys are in its argv."""
 
 from collections.abc import Callable
 
 
 class KeySpec:
-    """Describes some keys of a command: where they are, and what the command does to them.
+    """Locates some of a command's keys, and says how the command accesses them.
 
-    `access` holds Redis' words, such as "RW access update". The keys begin at argument `keys[0]`.
-    If `keyword` is set, they begin after that word, which is searched from argument `keys[0]` on
-    (backwards from the end if negative). They go on to `keys[1]` in steps of `keys[2]`. A negative
-    `keys[1]` counts from the end, and with `limit` 2 only the first half of the arguments counts
-    (3: the first third, and so on). With `counted`, argument `keys[0]` holds the number of keys
-    instead. `unknown` means that Redis cannot say where the keys are. A `finder` returns the
-    positions if all this is not enough.
+    Attributes:
+        access: Redis' key-spec flags, such as "RW access update".
+        keys: (first, last, step), as positions in argv. A negative `last` counts from the end.
+        keyword: if set, the keys follow this token. The search for it starts at `first`, and runs
+            backwards from the end if `first` is negative.
+        limit: with a negative `last`, only 1/limit of the remaining arguments are keys.
+        counted: the argument at `first` is the number of keys, and the keys follow it.
+        unknown: Redis' key specs cannot express where the keys are.
+        finder: returns the positions of the keys, if the fields above are not enough.
     """
 
     def __init__(
@@ -34,7 +36,7 @@ class KeySpec:
         self.finder = finder
 
     def is_range(self) -> bool:
-        """Return whether first, last and step describe all keys."""
+        """Return whether (first, last, step) alone locates the keys."""
         return not (self.keyword or self.counted or self.unknown)
 
     def incomplete(self) -> bool:
@@ -82,9 +84,9 @@ class KeySpec:
 
 
 def positions(specs: tuple[KeySpec, ...]) -> tuple[int, int, int, bool]:
-    """Return (first, last, step) for COMMAND INFO, and whether there are keys elsewhere.
+    """Return COMMAND INFO's (first, last, step), and whether the command has movable keys.
 
-    As Redis' populateCommandLegacyRangeSpec: consecutive plain ranges count as one.
+    As in Redis' populateCommandLegacyRangeSpec, consecutive plain ranges are merged.
     """
     if len(specs) == 1 and specs[0].is_range():
         return *specs[0].keys, specs[0].incomplete()

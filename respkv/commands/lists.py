@@ -1,17 +1,17 @@
-"""Lists at their ends: pushed, popped, counted."""
+"""List commands: push and pop, access by index or value, moves, and the blocking variants."""
 
 from functools import partial
 
 from respkv.commands.arguments import INT64_MIN, parse_int64, parse_natural
 from respkv.commands.common.blocking import (
     NOT_SERVED,
+    block,
     first_served,
-    park,
     parse_timeout,
-    serve_or_park,
+    serve_or_block,
     serves,
 )
-from respkv.commands.common.mpop import ManyPop
+from respkv.commands.common.mpop import MultiPopOptions
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import BLOCKING, DENYOOM, FAST, NOSCRIPT, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, NoSuchKey, WrongArity, WrongType
@@ -63,7 +63,7 @@ def llen(keyspace: Keyspace, argv: Argv) -> int:
 
 
 def lookup_list(keyspace: Keyspace, key: bytes) -> List | None:
-    """Return the list at `key`, None when there is none.
+    """Return the list at `key`, or None if the key does not exist.
 
     Raises:
         WrongType: the key holds another type.
@@ -75,7 +75,7 @@ def lookup_list(keyspace: Keyspace, key: bytes) -> List | None:
 
 
 def push(keyspace: Keyspace, key: bytes, items: list[bytes], left: bool) -> int:
-    """Push to the list at `key`, a new one if there is none, and return its length.
+    """Push items to the list at `key`, creating it if needed, and return its new length.
 
     Raises:
         WrongType: the key holds another type.
@@ -90,8 +90,8 @@ def push(keyspace: Keyspace, key: bytes, items: list[bytes], left: bool) -> int:
     return list_.count
 
 
-def shrunk(keyspace: Keyspace, key: bytes, list_: List, left: bool) -> None:
-    """Count that items were popped from a list, and delete it if it is empty."""
+def _after_pop(keyspace: Keyspace, key: bytes, list_: List, left: bool) -> None:
+    """Record a pop: mark the key as modified, notify, and delete the list if it is empty."""
     keyspace.shrunk(key, list_, LIST, b"lpop" if left else b"rpop")
 
 
@@ -99,16 +99,16 @@ def _pop(keyspace: Keyspace, argv: Argv, left: bool) -> Reply:
     if len(argv) > 3:
         raise WrongArity(argv[0].lower())
     if len(argv) == 3:
-        return _pop_many(keyspace, argv, left)
+        return _pop_count(keyspace, argv, left)
     list_ = lookup_list(keyspace, argv[1])
     if list_ is None:
         return None
     item = list_.pop(left)
-    shrunk(keyspace, argv[1], list_, left)
+    _after_pop(keyspace, argv[1], list_, left)
     return item
 
 
-def _pop_many(keyspace: Keyspace, argv: Argv, left: bool) -> Reply:
+def _pop_count(keyspace: Keyspace, argv: Argv, left: bool) -> Reply:
     count = parse_natural(argv[2])
     list_ = lookup_list(keyspace, argv[1])
     if list_ is None:
@@ -123,11 +123,11 @@ def _pop_many(keyspace: Keyspace, argv: Argv, left: bool) -> Reply:
         start = 0 if left else list_.count - count
         popped = ArrayInParts(count, partial(list_.part(start, start + count).pop_part, left))
         list_.drop(count, left)
-    shrunk(keyspace, argv[1], list_, left)
+    _after_pop(keyspace, argv[1], list_, left)
     return popped
 
 
-# Items inside a list: read, found and changed by position or by value.
+# Access by index or value
 
 
 @command(arity=4, flags=READONLY, group="list", keys=(1, 1, 1), access="RO access")
@@ -205,12 +205,12 @@ def ltrim(keyspace: Keyspace, argv: Argv) -> str:
     if list_ is None:
         return OK
     start, end = list_.bounds(first, last)
-    kept = end - start
+    remaining = end - start
     keyspace.notify(LIST, b"ltrim", key)
-    if kept == 0:
+    if remaining == 0:
         keyspace.delete(key)
         keyspace.notify(GENERIC, b"del", key)
-    elif kept < len(list_) - kept:  # the larger part is freed later, in slices
+    elif remaining < len(list_) - remaining:  # copy the smaller part, and free the old list lazily
         keyspace.set(key, list_.part(start, end), keeps_deadline=True)
     else:
         list_.drop(len(list_) - end, left=False)
@@ -243,7 +243,7 @@ def lpos(keyspace: Keyspace, argv: Argv) -> Reply:
     if list_ is None:
         return None if count < 0 else []
     skip, limit = abs(rank) - 1, abs(count)
-    if rank == INT64_MIN:  # in C its absolute value is negative, so no count is ever reached
+    if rank == INT64_MIN:  # its absolute value is negative in C, so COUNT is never reached
         skip, limit = 0, int(count < 0)
     found = list_.find(argv[2], rank > 0, skip, limit, within or len(list_))
     if count >= 0:
@@ -251,7 +251,7 @@ def lpos(keyspace: Keyspace, argv: Argv) -> Reply:
     return found[0] if found else None
 
 
-# Moves items from list to list, or pops them from the first list that has any.
+# Moves between lists, and pops from the first non-empty list
 
 
 @command(arity=5, flags=WRITE | DENYOOM, group="list",
@@ -270,13 +270,13 @@ def rpoplpush(keyspace: Keyspace, argv: Argv) -> bytes | None:
 @command(arity=-4, flags=WRITE, group="list",
          specs=(KeySpec("RW access delete", (1, 0, 1), counted=True),))  # fmt: skip
 def lmpop(keyspace: Keyspace, argv: Argv) -> Reply:
-    wanted = ManyPop(argv, 1, b"LEFT", b"RIGHT")
+    wanted = MultiPopOptions(argv, 1, b"LEFT", b"RIGHT")
     reply = first_served(wanted.keys, lambda key: pop_many(keyspace, wanted, key))
     return NULL_ARRAY if reply is NOT_SERVED else reply
 
 
-def pop_many(keyspace: Keyspace, wanted: ManyPop, key: bytes) -> Reply:
-    """Return the key and the items popped from it, NOT_SERVED if there is no list.
+def pop_many(keyspace: Keyspace, wanted: MultiPopOptions, key: bytes) -> Reply:
+    """Pop for LMPOP or BLMPOP: return [key, items], or NOT_SERVED if the key does not exist.
 
     Raises:
         WrongType: the key holds another type.
@@ -285,17 +285,17 @@ def pop_many(keyspace: Keyspace, wanted: ManyPop, key: bytes) -> Reply:
     if list_ is None:
         return NOT_SERVED
     popped = list_.pop_some(wanted.count, wanted.from_first)
-    shrunk(keyspace, key, list_, wanted.from_first)
+    _after_pop(keyspace, key, list_, wanted.from_first)
     return [key, popped]
 
 
-def is_left(text: bytes) -> bool:
-    """Return whether the word is LEFT.
+def is_left(raw: bytes) -> bool:
+    """Parse LEFT or RIGHT; return True for LEFT.
 
     Raises:
-        BadSyntax: the word is neither LEFT nor RIGHT.
+        BadSyntax: the argument is neither.
     """
-    word = text.upper()
+    word = raw.upper()
     if word not in (b"LEFT", b"RIGHT"):
         raise BadSyntax
     return word == b"LEFT"
@@ -304,7 +304,7 @@ def is_left(text: bytes) -> bool:
 def move(
     keyspace: Keyspace, source_key: bytes, key: bytes, from_left: bool, to_left: bool
 ) -> bytes | None:
-    """Move an item between two lists, or within one, and return it; None without a source.
+    """Move an item between two lists, or within one; return it, or None without a source list.
 
     Raises:
         WrongType: one of the keys holds another type.
@@ -312,34 +312,34 @@ def move(
     source = lookup_list(keyspace, source_key)
     if source is None:
         return None
-    lookup_list(keyspace, key)  # nothing below this line can fail
+    lookup_list(keyspace, key)  # check the type first: nothing below may fail
     item = source.pop(from_left)
     push(keyspace, key, [item], to_left)
-    shrunk(keyspace, source_key, source, from_left)
+    _after_pop(keyspace, source_key, source, from_left)
     return item
 
 
-# List commands that wait for an element: BLPOP and its relatives.
+# Blocking commands
 
 
 @command(arity=-3, flags=WRITE | NOSCRIPT | BLOCKING, group="list", keys=(1, -2, 1),
          access="RW access delete")  # fmt: skip
 def blpop(keyspace: Keyspace, argv: Argv) -> Reply:
-    return _pop_or_wait(keyspace, argv)
+    return _pop_or_block(keyspace, argv)
 
 
 @command(arity=-3, flags=WRITE | NOSCRIPT | BLOCKING, group="list", keys=(1, -2, 1),
          access="RW access delete")  # fmt: skip
 def brpop(keyspace: Keyspace, argv: Argv) -> Reply:
-    return _pop_or_wait(keyspace, argv)
+    return _pop_or_block(keyspace, argv)
 
 
 @command(arity=-5, flags=WRITE | BLOCKING, group="list",
          specs=(KeySpec("RW access delete", (2, 0, 1), counted=True),))  # fmt: skip
 def blmpop(keyspace: Keyspace, argv: Argv) -> Reply:
-    wanted = ManyPop(argv, 2, b"LEFT", b"RIGHT")
+    wanted = MultiPopOptions(argv, 2, b"LEFT", b"RIGHT")
     timeout_ms = parse_timeout(argv[1])
-    return serve_or_park(
+    return serve_or_block(
         keyspace, argv, wanted.keys, timeout_ms, lambda key: pop_many(keyspace, wanted, key)
     )
 
@@ -350,7 +350,7 @@ def blmove(keyspace: Keyspace, argv: Argv) -> Reply:
     from_left, to_left = is_left(argv[3]), is_left(argv[4])
     timeout_ms = parse_timeout(argv[5])
     item = move(keyspace, argv[1], argv[2], from_left, to_left)
-    return park(keyspace, argv, argv[1:2], timeout_ms, None) if item is None else item
+    return block(keyspace, argv, argv[1:2], timeout_ms, None) if item is None else item
 
 
 @command(arity=4, flags=WRITE | DENYOOM | NOSCRIPT | BLOCKING, group="list",
@@ -358,7 +358,7 @@ def blmove(keyspace: Keyspace, argv: Argv) -> Reply:
 def brpoplpush(keyspace: Keyspace, argv: Argv) -> Reply:
     timeout_ms = parse_timeout(argv[3])
     item = move(keyspace, argv[1], argv[2], False, True)
-    return park(keyspace, argv, argv[1:2], timeout_ms, None) if item is None else item
+    return block(keyspace, argv, argv[1:2], timeout_ms, None) if item is None else item
 
 
 @serves("BLPOP", "BRPOP", type_name="list")
@@ -368,13 +368,13 @@ def _serve_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
         return NOT_SERVED
     left = argv[0].upper() == b"BLPOP"
     item = list_.pop(left)
-    shrunk(keyspace, key, list_, left)
+    _after_pop(keyspace, key, list_, left)
     return [key, item]
 
 
 @serves("BLMPOP", type_name="list")
-def _serve_many_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
-    return pop_many(keyspace, ManyPop(argv, 2, b"LEFT", b"RIGHT"), key)
+def _serve_multi_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
+    return pop_many(keyspace, MultiPopOptions(argv, 2, b"LEFT", b"RIGHT"), key)
 
 
 @serves("BLMOVE", type_name="list")
@@ -387,8 +387,8 @@ def _serve_rotation(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
     return move(keyspace, key, argv[2], False, True)
 
 
-def _pop_or_wait(keyspace: Keyspace, argv: Argv) -> Reply:
+def _pop_or_block(keyspace: Keyspace, argv: Argv) -> Reply:
     timeout_ms = parse_timeout(argv[-1])
-    return serve_or_park(
+    return serve_or_block(
         keyspace, argv, argv[1:-1], timeout_ms, lambda key: _serve_pop(keyspace, argv, key)
     )

@@ -1,4 +1,4 @@
-"""The slot of a command: the one that all of its keys share."""
+"""Hash slot routing: the slot that all keys of a command must share."""
 
 from respkv.commands.table import CONNECTION, MOVABLE_KEYS, PUBSUB, Argv, Command, keys_of
 from respkv.errors import CrossSlot
@@ -11,15 +11,15 @@ def is_routed(command: Command) -> bool:
 
 
 def slot_of_command(command: Command, argv: Argv) -> int:
-    """Return the slot of the command's keys; `command` is what `resolve(argv)` returned.
+    """Return the hash slot of the command's keys; `command` is the result of `resolve(argv)`.
 
-    -1 means that there are no keys, so any node may run it.
+    Returns -1 for a command without keys, which any node may run.
 
     Raises:
-        CrossSlot: the keys belong to several slots.
+        CrossSlot: the keys hash to different slots.
     """
-    # Nearly every command has one key at a fixed place: 50 ns more than the hash takes
-    # (bench/micro/slots.py).
+    # Fast path: nearly every command has one key at a fixed position. This costs 50 ns on top of
+    # the hash (bench/micro/slots.py).
     first, last, _ = command.keys
     if first == last and not command.flags & MOVABLE_KEYS:
         return slot_of(argv[first]) if first else -1

@@ -1,16 +1,17 @@
-"""Sets: members added, removed, moved and looked up by name."""
+"""Set commands: membership, union, intersection and difference, random members, and SSCAN."""
 
 from itertools import chain, compress
 
 from respkv.commands.arguments import parse_natural, parse_positive
 from respkv.commands.common.incremental_algebra import (
-    long_count,
-    long_difference,
-    long_intersection,
-    long_union,
+    incremental_count,
+    incremental_difference,
+    incremental_intersection,
+    incremental_union,
 )
 from respkv.commands.common.random_picks import parse_picks, pick, picks
 from respkv.commands.common.scan_options import scan_options
+from respkv.commands.common.semantics import BULK_REMOVAL_SEMANTICS
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import (
     DENYOOM,
@@ -109,7 +110,7 @@ def smembers(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 def lookup_set(keyspace: Keyspace, key: bytes) -> Set | None:
-    """Return the set at `key`, None when there is none.
+    """Return the set at `key`, or None if the key does not exist.
 
     Raises:
         WrongType: the key holds another type.
@@ -120,14 +121,14 @@ def lookup_set(keyspace: Keyspace, key: bytes) -> Set | None:
     raise WrongType
 
 
-# Intersections, unions and differences of sets, returned or stored.
+# Intersection, union and difference
 
 
 @command(arity=-2, flags=READONLY, group="set", keys=(1, -1, 1), access="RO access", tips=UNORDERED)
 def sinter(keyspace: Keyspace, argv: Argv) -> Reply:
     sets = _distinct(_lookup_sets(keyspace, argv[1:]))
     if min(_sizes(sets)) >= LONG_ITEMS:
-        return long_intersection(_copies(sets))
+        return incremental_intersection(_copy_members(sets))
     return _reply(keyspace, _intersection(sets, 0))
 
 
@@ -145,7 +146,7 @@ def sintercard(keyspace: Keyspace, argv: Argv) -> Reply:
         limit = parse_natural(argv[position + 1], b"ERR LIMIT can't be negative")
     sets = _distinct(_lookup_sets(keyspace, argv[2 : 2 + count]))
     if min(*_sizes(sets), limit or LONG_ITEMS) >= LONG_ITEMS:
-        return long_count(_copies(sets), limit)
+        return incremental_count(_copy_members(sets), limit)
     return len(_intersection(sets, limit))
 
 
@@ -160,7 +161,7 @@ def sinterstore(keyspace: Keyspace, argv: Argv) -> int:
 def sunion(keyspace: Keyspace, argv: Argv) -> Reply:
     sets = _distinct(_lookup_sets(keyspace, argv[1:]))
     if sum(_sizes(sets)) >= LONG_ITEMS:
-        return long_union(_copies(sets))
+        return incremental_union(_copy_members(sets))
     return _reply(keyspace, _union(sets))
 
 
@@ -182,7 +183,7 @@ def sdiff(keyspace: Keyspace, argv: Argv) -> Reply:
     first, *others = _lookup_sets(keyspace, argv[1:])
     sets = [first, *_distinct(others)]
     if _sizes(sets)[0] >= LONG_ITEMS:
-        return long_difference(_copies(sets))
+        return incremental_difference(_copy_members(sets))
     return _reply(keyspace, _difference(sets))
 
 
@@ -198,7 +199,7 @@ def _lookup_sets(keyspace: Keyspace, keys: list[bytes]) -> list[Set | None]:
 
 
 def _distinct(sets: list[Set | None]) -> list[Set | None]:
-    """Return each set once: naming it again has no effect."""
+    """Drop repeated sets: naming a key twice does not change the result."""
     return list({id(set_): set_ for set_ in sets}.values())
 
 
@@ -206,7 +207,7 @@ def _sizes(sets: list[Set | None]) -> list[int]:
     return [0 if set_ is None else len(set_) for set_ in sets]
 
 
-def _copies(sets: list[Set | None]) -> list[list[bytes]]:
+def _copy_members(sets: list[Set | None]) -> list[list[bytes]]:
     return [[] if set_ is None else set_.members.items.copy() for set_ in sets]
 
 
@@ -215,7 +216,7 @@ def _intersection(sets: list[Set | None], limit: int) -> list[bytes]:
     present = [set_ for set_ in sets if set_ is not None]
     if len(present) < len(sets):
         return []
-    present.sort(key=len)  # stable: equal logs give equal orders
+    present.sort(key=len)  # a stable sort, so that all replicas get the same order
     common = present[0].members.items
     if limit:
         return _first_common(common, present[1:], limit)
@@ -244,7 +245,7 @@ def _union(sets: list[Set | None]) -> list[bytes]:
 
 
 def _difference(sets: list[Set | None]) -> list[bytes]:
-    """Return the members of the first set that are in no other, in their order."""
+    """Return the members of the first set that are in no other set, in the first set's order."""
     if sets[0] is None:
         return []
     left = sets[0].members.items.copy()
@@ -256,14 +257,14 @@ def _difference(sets: list[Set | None]) -> list[bytes]:
 
 
 def _reply(keyspace: Keyspace, members: list[bytes]) -> Reply:
-    """Return members as the reply for a set, sorted if Redis would have them in an intset."""
+    """Return a set reply, sorted numerically if Redis would encode the members as an intset."""
     if 0 < len(members) <= keyspace.limits.set_max_intset_entries and all_integers(members):
         members.sort(key=int)
     return SetReply(members)
 
 
 def _store(keyspace: Keyspace, key: bytes, members: list[bytes], event: bytes) -> int:
-    """Make `members` the set at `key`, replacing any value; delete the key if there are none."""
+    """Store `members` as the set at `key`, replacing any value; delete the key if empty."""
     if members:
         set_ = Set()
         set_.extend(members)
@@ -275,7 +276,7 @@ def _store(keyspace: Keyspace, key: bytes, members: list[bytes], event: bytes) -
     return len(members)
 
 
-# Commands that return members of a set without naming them: SPOP, SRANDMEMBER and SSCAN.
+# Random members and iteration
 
 
 @command(arity=-2, flags=WRITE | FAST, group="set", keys=(1, 1, 1), access="RW access delete",
@@ -299,16 +300,17 @@ def spop(keyspace: Keyspace, argv: Argv) -> Reply:
         popped = set_.members.items.copy()
         keyspace.delete(key)
         keyspace.notify(GENERIC, b"del", key)
-    elif left < count and keyspace.semantics >= 2:  # the larger part is freed later, in slices
-        kept = sorted(pick(keyspace.chance(), len(set_), left))
+    elif left < count and keyspace.semantics >= BULK_REMOVAL_SEMANTICS:
+        # Copy the smaller part, and free the old set lazily.
+        remaining = sorted(pick(keyspace.chance(), len(set_), left))
         is_popped = bytearray(b"\1") * len(set_)
-        for position in kept:
+        for position in remaining:
             is_popped[position] = 0
         popped = list(compress(set_.members.items, is_popped))
-        keyspace.set(key, set_.of_positions(kept), keeps_deadline=True)
+        keyspace.set(key, set_.of_positions(remaining), keeps_deadline=True)
     else:
-        chance = keyspace.chance()
-        popped = [set_.pop(chance.below(len(set_))) for _ in range(count)]
+        rng = keyspace.chance()
+        popped = [set_.pop(rng.below(len(set_))) for _ in range(count)]
         if popped:
             keyspace.modified(key)
     return SetReply(popped)
@@ -336,5 +338,5 @@ def sscan(keyspace: Keyspace, argv: Argv) -> Reply:
         return [b"0", []]
     options.parse(argv, 3)
     if set_.encoding(keyspace.limits) == b"intset":
-        return options.shown(0, set_.in_order(keyspace.limits))
+        return options.page_reply(0, set_.in_order(keyspace.limits))
     return options.reply(set_.members)

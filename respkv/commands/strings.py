@@ -1,8 +1,7 @@
-"""Whole strings: SET, GET and their relatives."""
+"""String commands: GET and SET with their variants, counters, substrings and LCS."""
 
 from typing import Final
 
-from respkv.commands import strings as algorithm
 from respkv.commands.arguments import (
     INT64_MAX,
     INT64_MIN,
@@ -50,7 +49,7 @@ def set_(keyspace: Keyspace, argv: Argv) -> Reply:
         keyspace.notify(STRING, b"set", key)
         return OK
     options = StringOptions()
-    options.parse(argv, 3, of_set=True)
+    options.parse(argv, 3, for_set=True)
     deadline_ms = options.deadline_ms(keyspace, b"set")
     reply: Reply = None
     if options.get:
@@ -58,8 +57,8 @@ def set_(keyspace: Keyspace, argv: Argv) -> Reply:
     if options.condition and (keyspace.lookup(key) is None) == (options.condition == b"XX"):
         return reply
     if deadline_ms is not None and deadline_ms < keyspace.now_ms:
-        keyspace.delete(key)  # Redis stores the value, but nobody can ever see it
-    elif options.keep_deadline and keyspace.contains(key):
+        keyspace.delete(key)  # already expired: Redis stores it, but no client can read it
+    elif options.keepttl and keyspace.contains(key):
         keyspace.set(key, value, keeps_deadline=True)
     else:
         keyspace.store(keyspace.db_index, key, value, deadline_ms)
@@ -99,7 +98,7 @@ def _set_expiring(keyspace: Keyspace, argv: Argv, deadline_ms: int) -> str:
 def getex(keyspace: Keyspace, argv: Argv) -> Reply:
     key = argv[1]
     options = StringOptions()
-    options.parse(argv, 2, of_set=False)
+    options.parse(argv, 2, for_set=False)
     value = get(keyspace, argv)
     if value is None:
         return None
@@ -138,7 +137,7 @@ def getset(keyspace: Keyspace, argv: Argv) -> Reply:
 @command(arity=-2, flags=READONLY | FAST, group="string", keys=(1, -1, 1), access="RO access",
          tips=("request_policy:multi_shard",))  # fmt: skip
 def mget(keyspace: Keyspace, argv: Argv) -> Reply:
-    """A key of another type counts as missing."""
+    """Return the value of each key; a key of another type counts as missing."""
     replies: list[bytes | None] = []
     for key in argv[1:]:
         value = keyspace.lookup(key)
@@ -146,7 +145,7 @@ def mget(keyspace: Keyspace, argv: Argv) -> Reply:
             replies.append(None)
         else:
             replies.append(bytes(value))
-    return stepped_if_large(replies, sum([len(text) for text in replies if text is not None]))
+    return stepped_if_large(replies, sum([len(reply) for reply in replies if reply is not None]))
 
 
 @command(arity=-3, flags=WRITE | DENYOOM, group="string", keys=(1, -1, 2), access="OW update",
@@ -174,7 +173,7 @@ def msetnx(keyspace: Keyspace, argv: Argv) -> int:
     return 1
 
 
-# Strings that hold numbers: INCR and its relatives.
+# Counters
 
 
 @command(
@@ -239,39 +238,40 @@ def _increment(keyspace: Keyspace, key: bytes, increment: int) -> int:
     return number
 
 
-# The longest common subsequence that LCS replies, by bit vectors (Hyyrö 2004).
+# Longest common subsequence, by the bit-parallel algorithm of Hyyrö (2004).
 #
-# Bit j of a row is set if the length grows from column j to j + 1. So each row of the usual table is
-# one integer, and the way back needs only these bits. A row of 4,096 columns takes about 1
-# microsecond instead of 400.
+# Each row of the dynamic programming table is one integer, in which bit j is set if the length
+# grows from column j to j + 1. Backtracking needs only these bits. A row of 4,096 columns takes
+# about 1 microsecond instead of 400.
 
 
-def rows_of(one: bytes, other: bytes) -> list[int]:
-    """Return the bit rows of the table: rows[i] belongs to the prefix one[:i]."""
-    masks = _masks(one, other)
-    every = (1 << len(other)) - 1
-    grows_not = every
+def _lcs_rows(one: bytes, other: bytes) -> list[int]:
+    """Return the rows of the LCS table as bit vectors: rows[i] is for the prefix one[:i]."""
+    masks = _lcs_masks(one, other)
+    all_columns = (1 << len(other)) - 1
+    unchanged = all_columns
     rows = [0]
     for byte in one:
-        matches = grows_not & masks[byte]
-        grows_not = ((grows_not + matches) | (grows_not - matches)) & every
-        rows.append(grows_not ^ every)
+        matches = unchanged & masks[byte]
+        unchanged = ((unchanged + matches) | (unchanged - matches)) & all_columns
+        rows.append(unchanged ^ all_columns)
     return rows
 
 
-def length(one: bytes, other: bytes) -> int:
+def _lcs_length(one: bytes, other: bytes) -> int:
     """Return the length of the longest common subsequence."""
-    return rows_of(one, other)[-1].bit_count()
+    return _lcs_rows(one, other)[-1].bit_count()
 
 
-def matches(one: bytes, other: bytes) -> list[tuple[int, int, int]]:
-    """Return the matching runs (start in one, start in other, length), the last one first.
+def _lcs_matches(one: bytes, other: bytes) -> list[tuple[int, int, int]]:
+    """Return the matching runs as (start in `one`, start in `other`, length), last run first.
 
-    They form the same subsequence as in Redis. From the end, a match is taken if there is one.
-    Otherwise the last byte of `one` is skipped if only that keeps the length, else that of `other`.
+    Ties are broken as in Redis, so the subsequence is the same. Backtracking from the end takes a
+    match if there is one. Otherwise it skips the last byte of `one` if only that preserves the
+    length, and else the last byte of `other`.
     """
-    rows = rows_of(one, other)
-    masks = _masks(one, other)
+    rows = _lcs_rows(one, other)
+    masks = _lcs_masks(one, other)
     runs: list[tuple[int, int, int]] = []
     i, j, run = len(one), len(other), 0
     while i and j:
@@ -298,8 +298,8 @@ def matches(one: bytes, other: bytes) -> list[tuple[int, int, int]]:
     return runs
 
 
-def _masks(one: bytes, other: bytes) -> dict[int, int]:
-    """Return for each byte of `one` the columns of `other` that hold it."""
+def _lcs_masks(one: bytes, other: bytes) -> dict[int, int]:
+    """Map each byte of `one` to the bit mask of its positions in `other`."""
     backwards = other[::-1]
     masks: dict[int, int] = {}
     for byte in set(one):
@@ -309,9 +309,9 @@ def _masks(one: bytes, other: bytes) -> dict[int, int]:
     return masks
 
 
-# The options of SET and GETEX (Redis' parseExtendedStringArgumentsOrReply).
+# Options of SET and GETEX (Redis' parseExtendedStringArgumentsOrReply)
 
-# Option -> (its unit in milliseconds, whether the time counts from now).
+# Option -> (unit in milliseconds, whether the time is relative to now).
 _TIMES: Final = {
     b"EX": (1000, True),
     b"PX": (1, True),
@@ -321,32 +321,32 @@ _TIMES: Final = {
 
 
 class StringOptions:
-    """The options after they were read."""
+    """The parsed options of SET or GETEX."""
 
     def __init__(self) -> None:
         self.condition = b""  # NX or XX
         self.get = False
-        self.keep_deadline = False
+        self.keepttl = False
         self.persist = False
         self.time_option = b""
-        self._time_text = b""
+        self._raw_time = b""
 
     def deadline_ms(self, keyspace: Keyspace, command_name: bytes) -> int | None:
-        """Return the deadline in log time, None if no option sets one.
+        """Return the deadline in log time, or None if no option sets one.
 
         Raises:
-            NotAnInteger, InvalidExpireTime: the argument is no time, or not a positive one.
+            NotAnInteger, InvalidExpireTime: the time is not an integer, or is out of range.
         """
         if not self.time_option:
             return None
         unit_ms, relative = _TIMES[self.time_option]
-        return parse_deadline(keyspace, self._time_text, unit_ms, relative, command_name)
+        return parse_deadline(keyspace, self._raw_time, unit_ms, relative, command_name)
 
-    def parse(self, argv: list[bytes], first: int, of_set: bool) -> None:
-        """Read the options in argv[first:]: those of SET if `of_set`, else those of GETEX.
+    def parse(self, argv: list[bytes], first: int, for_set: bool) -> None:
+        """Parse argv[first:] as the options of SET if `for_set`, else as those of GETEX.
 
         Raises:
-            BadSyntax: an option is unknown, lacks its argument or contradicts another.
+            BadSyntax: an option is unknown, lacks its argument or conflicts with another.
         """
         position = first
         while position < len(argv):
@@ -355,43 +355,45 @@ class StringOptions:
             if option in _TIMES:
                 if (
                     (self.time_option and self.time_option != option)
-                    or self.keep_deadline
+                    or self.keepttl
                     or self.persist
                     or position == len(argv)
                 ):
                     raise BadSyntax
                 self.time_option = option
-                self._time_text = argv[position]
+                self._raw_time = argv[position]
                 position += 1
-            elif not (self._take_set_option(option) if of_set else self._take_persist(option)):
+            elif not (self._parse_set_option(option) if for_set else self._parse_persist(option)):
                 raise BadSyntax
 
-    def _take_set_option(self, option: bytes) -> bool:
+    def _parse_set_option(self, option: bytes) -> bool:
         if option == b"GET":
             self.get = True
         elif option == b"KEEPTTL" and not self.time_option:
-            self.keep_deadline = True
+            self.keepttl = True
         elif option in (b"NX", b"XX") and self.condition in (b"", option):
             self.condition = option
         else:
             return False
         return True
 
-    def _take_persist(self, option: bytes) -> bool:
+    def _parse_persist(self, option: bytes) -> bool:
         self.persist = option == b"PERSIST" and not self.time_option
         return self.persist
 
 
 def parse_deadline(
-    keyspace: Keyspace, text: bytes, unit_ms: int, relative: bool, command_name: bytes
+    keyspace: Keyspace, raw: bytes, unit_ms: int, relative: bool, command_name: bytes
 ) -> int:
-    """Return the log time `text` units after now or after 1970 (getExpireMillisecondsOrReply).
+    """Parse a TTL (`relative`) or a Unix time, and return the deadline in log time.
+
+    Validates as Redis' getExpireMillisecondsOrReply does.
 
     Raises:
-        NotAnInteger, InvalidExpireTime: `text` is no integer, or the time is not positive or
-            beyond 64 bits.
+        NotAnInteger: `raw` is not an integer.
+        InvalidExpireTime: the time is not positive, or overflows 64 bits.
     """
-    number = parse_int64(text)
+    number = parse_int64(raw)
     offset_ms = keyspace.clock_offset_ms
     unix_ms = number * unit_ms + (keyspace.now_ms + offset_ms if relative else 0)
     if number <= 0 or unix_ms > INT64_MAX:
@@ -399,7 +401,7 @@ def parse_deadline(
     return unix_ms - offset_ms
 
 
-# Parts of strings: APPEND, SETRANGE, GETRANGE; and LCS, which compares two strings.
+# Substrings and LCS
 
 STRING_BYTES_MAX: Final = 512 << 20  # proto-max-bulk-len
 LCS_CELLS_MAX: Final = STRING_BYTES_MAX // 4
@@ -435,7 +437,7 @@ def strlen(keyspace: Keyspace, argv: Argv) -> int:
 
 @command(arity=4, flags=WRITE | DENYOOM, group="string", keys=(1, 1, 1), access="RW update")
 def setrange(keyspace: Keyspace, argv: Argv) -> int:
-    """Fill a gap before the offset with zero bytes."""
+    """Overwrite part of a string, zero-padding it up to the offset if needed."""
     key, patch = argv[1], argv[3]
     offset = parse_int64(argv[2])
     if offset < 0:
@@ -470,7 +472,7 @@ def substr(keyspace: Keyspace, argv: Argv) -> bytes:
 
 @command(arity=-3, flags=READONLY, group="string", keys=(1, 2, 1), access="RO access")
 def lcs(keyspace: Keyspace, argv: Argv) -> Reply:
-    """The table may have 2**27 cells, as in Redis, and the first string 2**20 bytes."""
+    """Run LCS. The table is limited to 2**27 cells, as in Redis, and the first string to 1 MiB."""
     one, other = _lcs_string(keyspace, argv[1]), _lcs_string(keyspace, argv[2])
     options = LcsOptions(argv)
     if options.length and options.indexes:
@@ -480,8 +482,8 @@ def lcs(keyspace: Keyspace, argv: Argv) -> Reply:
             b"ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
         )
     if options.length:
-        return algorithm.length(one, other)
-    runs = algorithm.matches(one, other)
+        return _lcs_length(one, other)
+    runs = _lcs_matches(one, other)
     if not options.indexes:
         return b"".join([one[start : start + size] for start, _, size in reversed(runs)])
     return {
@@ -519,7 +521,7 @@ class LcsOptions:
                 raise BadSyntax
 
     def describe(self, first: int, second: int, size: int) -> Reply:
-        """Return one match in the form of IDX."""
+        """Format one match for the IDX reply."""
         match: list[Reply] = [[first, first + size - 1], [second, second + size - 1]]
         if self.with_lengths:
             match.append(size)

@@ -1,7 +1,7 @@
-"""The command table: each command is declared once, next to its code, and all else derives from it.
+"""The command table: each command is declared once, by a decorator on its handler.
 
-Dispatch, arity, slot routing, ACL categories, COMMAND INFO and the docs table all read it. Texts
-that only COMMAND DOCS and HELP show are in `respkv.commands.docs`.
+Dispatch, arity checks, slot routing, ACL categories, COMMAND INFO and the manual's command list all
+derive from this table. The texts of COMMAND DOCS and HELP are in `respkv.commands.docs`.
 """
 
 from collections.abc import Callable
@@ -16,9 +16,9 @@ Argv = list[bytes]
 Handler = Callable[[Any, Argv], Reply]
 HandlerT = TypeVar("HandlerT", bound=Handler)
 
-# Redis' flags as plain ints: testing an IntFlag takes ten times as long. A command that is both
-# WRITE and READONLY runs as a write and is shown as a read. Redis lets PFCOUNT, a read, change its
-# key, and here only logged commands may do that.
+# Redis' command flags, as plain ints: testing an IntFlag takes ten times as long. A command with
+# both WRITE and READONLY runs as a write but is reported as a read. PFCOUNT needs this: Redis lets
+# that read update its key, and here only logged commands may change a key.
 WRITE: Final = 1 << 0
 READONLY: Final = 1 << 1
 DENYOOM: Final = 1 << 2
@@ -39,17 +39,17 @@ NO_ASYNC_LOADING: Final = 1 << 16
 NO_MULTI: Final = 1 << 17
 MOVABLE_KEYS: Final = 1 << 18
 ALLOW_BUSY: Final = 1 << 19
-# Our own flags, mostly about how a command is run.
+# Our own flags, mostly about how a command is executed.
 CONNECTION: Final = 1 << 24  # the node runs handler(session, argv), which is never logged
-INTERNAL: Final = 1 << 25  # occurs only in log entries; clients cannot call it
-MAY_STORE: Final = 1 << 26  # a write only if it stores its result, as SORT may: see `is_logged`
-SCRIPT: Final = 1 << 27  # runs a script; EVAL is logged as a write, but not shown as one
-COMPUTED: Final = 1 << 28  # the result may depend on the machine: see composed.py
-FREES: Final = 1 << 29  # removes whole keys: accepted even if there is little room for the log
-WEIGHED: Final = 1 << 30  # may create far more data than its arguments have: see weights.py
-RUNS_FIRST: Final = SCRIPT | COMPUTED  # the leader runs it before the log has it
+INTERNAL: Final = 1 << 25  # appears only in log entries; clients cannot call it
+MAY_STORE: Final = 1 << 26  # a write only if it stores its result (SORT): see `is_logged`
+SCRIPT: Final = 1 << 27  # runs a script; EVAL is logged as a write, but not reported as one
+COMPUTED: Final = 1 << 28  # machine-dependent result: see common/effects.py
+FREES: Final = 1 << 29  # deletes keys: accepted even when disk space for the log is low
+WEIGHED: Final = 1 << 30  # may create far more data than its arguments hold: see cost.py
+RUNS_FIRST: Final = SCRIPT | COMPUTED  # the leader executes it before it is logged
 
-# Tips to clients about a command whose reply may vary although the data is the same.
+# Command tips that tell clients a reply can vary even though the data has not changed.
 VARIES: Final = ("nondeterministic_output",)
 UNORDERED: Final = ("nondeterministic_output_order",)
 
@@ -76,7 +76,7 @@ _GROUP_CATEGORIES: Final = {
 
 
 class Command:
-    """One command, subcommand (`parent` is set) or container of subcommands."""
+    """A command, a subcommand, or a container of subcommands."""
 
     def __init__(
         self,
@@ -109,7 +109,7 @@ class Command:
         self.is_subcommand = "|" in name
 
     def with_handler(self, handler: Handler) -> "Command":
-        """Return the same command with another handler."""
+        """Return a copy of this command with another handler."""
         other = Command(
             self.name.decode(),
             handler,
@@ -125,11 +125,12 @@ class Command:
         return other
 
     def accepts(self, argument_count: int) -> bool:
-        """Return whether so many arguments fit the arity; a negative arity is a minimum."""
+        """Check an argument count against the arity; a negative arity is a minimum."""
         return argument_count == self.arity or argument_count >= -self.arity > 0
 
 
-# By name, in upper and lower case, as clients send either. Subcommands are in their container.
+# Keyed by both the upper-case and the lower-case name, as clients send either. Subcommands are
+# stored in their container.
 TABLE: Final[dict[bytes, Command]] = {}
 
 
@@ -139,7 +140,7 @@ def lookup(name: bytes) -> Command | None:
 
 
 def names_by_handler() -> dict[Handler, str]:
-    """Return names of commands as INFO shows them, by handler, if no other command shares it."""
+    """Map each handler to its command's name in INFO; shared handlers are omitted."""
     names: dict[Handler, str] = {}
     for found in TABLE.values():
         for each in (found, *found.subcommands.values()):
@@ -149,17 +150,17 @@ def names_by_handler() -> dict[Handler, str]:
 
 
 def quick_handlers() -> frozenset[Handler]:
-    """Return the handlers of commands whose calls take about the same time, if they are as long."""
+    """Return the handlers of the FAST commands and SET, whose calls take near-constant time."""
     return frozenset(
         [found.handler for found in TABLE.values() if found.flags & FAST or found.name == b"SET"]
     )
 
 
 def resolve(argv: Argv) -> Command:
-    """Return the command or subcommand that `argv` calls, after a check of its arity.
+    """Return the command or subcommand that `argv` calls, after checking its arity.
 
     Raises:
-        CommandError: the command or subcommand does not exist, or has other numbers of arguments.
+        CommandError: the command or subcommand is unknown, or the argument count is wrong.
     """
     command = TABLE.get(argv[0]) or TABLE.get(argv[0].upper())
     if command is None or command.flags & (INTERNAL | CONNECTION) == INTERNAL:
@@ -172,7 +173,7 @@ def resolve(argv: Argv) -> Command:
 
 
 def resolve_logged(argv: Argv) -> Command:
-    """Return what `resolve` does, but also find commands that only nodes create."""
+    """Resolve a logged command: like `resolve`, but INTERNAL commands are found too."""
     command = TABLE.get(argv[0])
     return command if command is not None and command.flags & INTERNAL else resolve(argv)
 
@@ -181,7 +182,7 @@ def resolve_subcommand(container: Command, argv: Argv) -> Command:
     """Return the subcommand named by argv[1].
 
     Raises:
-        CommandError: it does not exist.
+        CommandError: the subcommand is unknown.
     """
     command = container.subcommands.get(argv[1].upper())
     if command is None:
@@ -192,7 +193,7 @@ def resolve_subcommand(container: Command, argv: Argv) -> Command:
 
 
 def keys_of(command: Command, argv: Argv) -> list[bytes]:
-    """Return the keys among the arguments; `command` is what `resolve(argv)` returned."""
+    """Return the keys among the arguments; `command` is the result of `resolve(argv)`."""
     first, last, step = command.keys
     if command.flags & MOVABLE_KEYS:
         return [argv[position] for spec in command.specs for position in spec.find(argv)]
@@ -202,7 +203,7 @@ def keys_of(command: Command, argv: Argv) -> list[bytes]:
 
 
 def unknown_command(argv: Argv) -> CommandError:
-    """Return the error for an unknown command; it repeats up to 128 bytes of the arguments."""
+    """Return the error for an unknown command, quoting up to 128 bytes of its arguments."""
     shown = b""
     for argument in argv[1:]:
         if len(shown) >= 128:
@@ -244,14 +245,19 @@ def command(
     tips: tuple[str, ...] = (),
     in_transaction: Handler | None = None,
 ) -> Callable[[HandlerT], HandlerT]:
-    """Declare the decorated function as a command; `name` is the function's name by default.
+    """Declare the decorated function as the handler of a command.
 
-    `keys` is (first, last, step), and `access` says what happens to them ("RW access update");
-    `specs` replaces both if they are not enough. `categories` adds ACL categories that do not
-    follow from flags and group; with a "-" it removes one that does. For a subcommand `name` is
-    "OBJECT|FREQ", and its container has to be declared first. `in_transaction` is the handler that
-    EXEC uses instead of that of a CONNECTION command. The texts for COMMAND DOCS are in
-    `respkv.commands.docs`.
+    The texts for COMMAND DOCS are in `respkv.commands.docs`.
+
+    Args:
+        name: defaults to the function's name. A subcommand is named like "OBJECT|FREQ", and its
+            container must be declared first.
+        keys: the key positions, as (first, last, step).
+        access: the key-spec flags of those keys, such as "RW access update".
+        specs: full key specs, for commands that `keys` and `access` cannot describe.
+        categories: ACL categories besides those implied by `flags` and `group`. A "-" prefix
+            removes an implied one.
+        in_transaction: for a CONNECTION command, the handler that EXEC runs instead.
     """
     if not specs and keys[0]:
         specs = (KeySpec(access, keys),)
@@ -285,9 +291,9 @@ def container(
     tips: tuple[str, ...] = (),
     handler: Handler | None = None,
 ) -> None:
-    """Declare a command with subcommands; its handler runs the one named by argv[1].
+    """Declare a command with subcommands, which dispatches on argv[1].
 
-    `handler` is for a container that also does something without a subcommand (COMMAND).
+    `handler` runs when the container is called without a subcommand, as COMMAND can be.
     """
 
     def run(subject: Any, argv: Argv) -> Reply:

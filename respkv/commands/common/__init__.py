@@ -1,1 +1,1 @@
-"""Helpers that several command groups share: blocking, globs, numbers and incremental work."""
+"""Helpers shared by command groups: blocking, globs, number parsing and incremental replies."""

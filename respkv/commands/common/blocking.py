@@ -1,7 +1,10 @@
-"""What commands that wait have in common: how they are parked, and how they are served later.
+"""Support for blocking commands: how a call blocks, is served, times out or is cancelled.
 
-A handler that finds nothing returns `park(...)`. When a key that it waits for has changed, the
-function declared with `serves` answers the oldest waiter, or returns NOT_SERVED.
+A handler that finds no data returns `block(...)`. When one of the keys changes, the function
+registered with `serves` answers the oldest blocked call, or returns NOT_SERVED.
+
+Blocked calls are replicated state, so only a log entry can end one. Timeouts, CLIENT UNBLOCK and
+disconnects therefore go through the internal commands at the end of this module.
 """
 
 from collections.abc import Callable
@@ -15,26 +18,26 @@ from respkv.keyspace.blocked import CALLER_SEMANTICS, Waiter
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import NULL_ARRAY, Reply
 
-# (keyspace, the parked argv, the key that is ready) -> reply. NOT_SERVED: it changed nothing.
-Server = Callable[[Keyspace, Argv, bytes], Reply]
-ServerT = TypeVar("ServerT", bound=Server)
+# (keyspace, argv of the blocked call, ready key) -> reply, or NOT_SERVED if nothing was changed.
+ServeFunction = Callable[[Keyspace, Argv, bytes], Reply]
+ServeFunctionT = TypeVar("ServeFunctionT", bound=ServeFunction)
 
 NOT_SERVED: Final = object()
 UNBLOCKED: Final = b"UNBLOCKED client unblocked via CLIENT UNBLOCK"
 CLIENT_CLOSED: Final = b"UNBLOCKED not executed, because the client has closed the connection"
 
-# By command name: the type that the command waits for, and the function that serves it.
-SERVERS: Final[dict[bytes, tuple[str, Server]]] = {}
+# Command name -> (the type of value that the command waits for, its serve function).
+SERVERS: Final[dict[bytes, tuple[str, ServeFunction]]] = {}
 
 
 class Parked:
-    """Stands for the reply that a parked call does not have yet. `timeout_ms` 0 means for ever."""
+    """Placeholder for the reply of a blocked call. A `timeout_ms` of 0 means no timeout."""
 
     def __init__(self, timeout_ms: int) -> None:
         self.timeout_ms = timeout_ms
 
 
-def park(
+def block(
     keyspace: Keyspace,
     argv: Argv,
     keys: list[bytes],
@@ -43,20 +46,20 @@ def park(
     *,
     bound: bool = False,
 ) -> Reply:
-    """Park the call until one of `keys` is ready; if it may not wait (MULTI), return `null`.
+    """Block the call until one of `keys` is ready, or return `null` if it may not block (MULTI).
 
-    A `bound` call ends with an error as soon as a key is gone or holds another type.
+    A `bound` call fails with an error as soon as one of its keys is deleted or changes type.
     """
     if not keyspace.park(keys, argv, bound):
         return null
     if timeout_ms and keyspace.semantics >= CALLER_SEMANTICS:
-        waiter = keyspace.waiters.by_id[keyspace.index, keyspace.position]
-        waiter.deadline_ms = keyspace.now_ms + timeout_ms
+        call = keyspace.waiters.by_id[keyspace.index, keyspace.position]
+        call.deadline_ms = keyspace.now_ms + timeout_ms
     return Parked(timeout_ms)
 
 
 def first_served(keys: list[bytes], serve: Callable[[bytes], Reply]) -> Reply:
-    """Return `serve(key)` for the first key that can be served, NOT_SERVED if none can."""
+    """Return `serve(key)` for the first key that can be served, or NOT_SERVED."""
     for key in keys:
         reply = serve(key)
         if reply is not NOT_SERVED:
@@ -64,66 +67,66 @@ def first_served(keys: list[bytes], serve: Callable[[bytes], Reply]) -> Reply:
     return NOT_SERVED
 
 
-def serve_or_park(
+def serve_or_block(
     keyspace: Keyspace,
     argv: Argv,
     keys: list[bytes],
     timeout_ms: int,
     serve: Callable[[bytes], Reply],
 ) -> Reply:
-    """Return `serve(key)` for the first key that can be served; if none can, park the call."""
+    """Return `serve(key)` for the first key that can be served, or else block the call."""
     reply = first_served(keys, serve)
-    return park(keyspace, argv, keys, timeout_ms) if reply is NOT_SERVED else reply
+    return block(keyspace, argv, keys, timeout_ms) if reply is NOT_SERVED else reply
 
 
-def serves(*names: str, type_name: str) -> Callable[[ServerT], ServerT]:
-    """Declare the function that serves these commands' parked calls when such a key is ready."""
+def serves(*names: str, type_name: str) -> Callable[[ServeFunctionT], ServeFunctionT]:
+    """Register the function that serves blocked calls of these commands when a key is ready."""
 
-    def declare(server: ServerT) -> ServerT:
+    def declare(serve: ServeFunctionT) -> ServeFunctionT:
         for name in names:
-            SERVERS[name.encode()] = (type_name, server)
-        return server
+            SERVERS[name.encode()] = (type_name, serve)
+        return serve
 
     return declare
 
 
 def may_wait(called: Command, argv: Argv) -> bool:
-    """Return whether this call may wait; a command that only reads does so with BLOCK."""
+    """Return whether a call may block: any blocking write command, or XREAD with BLOCK."""
     if not called.flags & BLOCKING:
         return False
     return called.flags & WRITE != 0 or any([word.upper() == b"BLOCK" for word in argv[1:]])
 
 
 def is_blocking(called: Command, argv: Argv) -> bool:
-    """Return whether a call asks to block; unlike `may_wait`, XREADGROUP does only with BLOCK."""
+    """Return whether a call asks to block. Unlike in `may_wait`, XREADGROUP needs BLOCK too."""
     if called.name == b"XREADGROUP":
         return any([word.upper() == b"BLOCK" for word in argv[4:]])
     return may_wait(called, argv)
 
 
-def parse_timeout(text: bytes) -> int:
-    """Return a timeout given in seconds as milliseconds, rounded up; 0 waits for ever.
+def parse_timeout(raw: bytes) -> int:
+    """Parse a timeout in seconds and return milliseconds, rounded up; 0 means no timeout.
 
     Raises:
-        CommandError: it is not a number, negative or too large.
+        CommandError: the timeout is not a number, is negative or is too large.
     """
     try:
-        seconds = long_double.parse(text)
+        seconds = long_double.parse(raw)
     except NotAFloat:
         raise CommandError(b"ERR timeout is not a float or out of range") from None
     if seconds is None or not 0 <= seconds[0] * 1000 <= INT64_MAX * seconds[1]:
-        # Redis answers this as well if the number is too large: in C it becomes negative.
+        # Redis gives this error for a number that is too large as well: it overflows in C.
         raise CommandError(b"ERR timeout is negative")
     return -(-seconds[0] * 1000 // seconds[1])
 
 
-def parse_timeout_ms(text: bytes) -> int:
-    """Return a timeout given in milliseconds; 0 waits for ever.
+def parse_timeout_ms(raw: bytes) -> int:
+    """Parse a timeout in milliseconds; 0 means no timeout.
 
     Raises:
-        CommandError: it is not an integer, or negative.
+        CommandError: the timeout is negative or not an integer.
     """
-    timeout_ms = int64_or_none(text)
+    timeout_ms = int64_or_none(raw)
     if timeout_ms is None:
         raise CommandError(b"ERR timeout is not an integer or out of range")
     if timeout_ms < 0:
@@ -132,61 +135,62 @@ def parse_timeout_ms(text: bytes) -> int:
 
 
 @command(name="RESPKV.UNPARK", arity=4, flags=WRITE | INTERNAL, group="internal")
-def unpark(keyspace: Keyspace, argv: Argv) -> Reply:
-    """End the wait of the call parked at (entry, position): TIMEOUT, ERROR, GONE or LOST.
+def unblock(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Unblock a call. Arguments: entry index, position in the entry, reason.
 
-    LOST: the node of its client may be gone; if it is not, it has the call wait again. Position -1
-    means all calls that the entry has parked.
+    The reason is TIMEOUT, ERROR (CLIENT UNBLOCK ... ERROR), GONE (the client disconnected) or LOST
+    (the client's node may be down; if it is alive, it blocks the call again). Position -1 means
+    every call that the entry blocked.
 
-    If the call was served in the meantime, nothing happens.
+    Does nothing if the call has been served in the meantime.
     """
-    waiters = keyspace.waiters
-    waiter_id = (int(argv[1]), int(argv[2]))
-    if waiter_id[1] < 0:
-        for parked in waiters.parked_by(waiter_id[0]):
-            waiters.answer(parked, Unblocked())
+    calls = keyspace.waiters
+    call_id = (int(argv[1]), int(argv[2]))
+    if call_id[1] < 0:
+        for blocked in calls.parked_by(call_id[0]):
+            calls.answer(blocked, Unblocked())
         return None
-    waiter = waiters.by_id.get(waiter_id)
-    if waiter is not None:
-        _end_wait(keyspace, waiter, argv[3])
+    call = calls.by_id.get(call_id)
+    if call is not None:
+        _unblock_call(keyspace, call, argv[3])
     return None
 
 
 @command(name="RESPKV.CALLER", arity=3, flags=WRITE | INTERNAL, group="internal")
 def caller(keyspace: Keyspace, argv: Argv) -> Reply:
-    """Give a token to the call that the command before this one has parked, if it has.
+    """Attach the token argv[1] to the preceding command of this entry, if that command blocked.
 
-    The second argument is what is left of the timeout of a call that is parked again, or 0.
+    argv[2] is the remaining timeout in milliseconds of a call that is blocked again, or 0.
     """
-    waiter = keyspace.waiters.by_id.get((keyspace.index, keyspace.position - 1))
-    if waiter is not None:
-        keyspace.waiters.name(waiter, argv[1])
+    call = keyspace.waiters.by_id.get((keyspace.index, keyspace.position - 1))
+    if call is not None:
+        keyspace.waiters.name(call, argv[1])
         if left_ms := int(argv[2]):
-            waiter.deadline_ms = keyspace.now_ms + left_ms
+            call.deadline_ms = keyspace.now_ms + left_ms
     return None
 
 
 @command(name="RESPKV.CANCEL", arity=3, flags=WRITE | INTERNAL, group="internal")
 def cancel(keyspace: Keyspace, argv: Argv) -> Reply:
-    """Do what RESPKV.UNPARK does, for the call with a token.
+    """Unblock a call as RESPKV.UNPARK does, but identify the call by its token.
 
-    Its node can log this before it has learnt where the call is parked.
+    The client's node can therefore log this before it knows the call's index and position.
     """
-    waiter = keyspace.waiters.by_token.get(argv[1])
-    if waiter is not None:
-        _end_wait(keyspace, waiter, argv[2])
+    call = keyspace.waiters.by_token.get(argv[1])
+    if call is not None:
+        _unblock_call(keyspace, call, argv[2])
     return None
 
 
-def _end_wait(keyspace: Keyspace, waiter: Waiter, reason: bytes) -> None:
+def _unblock_call(keyspace: Keyspace, call: Waiter, reason: bytes) -> None:
     if reason == b"GONE":
-        keyspace.waiters.remove((waiter.index, waiter.position))
+        keyspace.waiters.remove((call.index, call.position))
     else:
-        keyspace.waiters.answer(waiter, reply_for(reason))
+        keyspace.waiters.answer(call, reply_for(reason))
 
 
 def reply_for(reason: bytes) -> Reply:
-    """Return the reply to a call whose wait is ended for this reason."""
+    """Return the reply to a call that is unblocked for `reason` without being served."""
     if reason == b"TIMEOUT":
         return NULL_ARRAY
     if reason == b"LOST":

@@ -1,7 +1,8 @@
-"""Commands whose result may differ between machines: the log has the data they store instead.
+"""Effects replication for commands whose result may differ between machines.
 
-Distances depend on the C library's sin, cos and asin. So only the leader computes them, before the
-entry is logged. The log then has ordinary commands with all arguments.
+Geo distances depend on the C library's sin, cos and asin, so replicas that computed them could
+diverge. The leader alone runs such a command, speculatively, and the log entry holds ordinary
+commands that store the result.
 """
 
 from respkv.commands.table import Argv, lookup
@@ -11,10 +12,10 @@ from respkv.wire.reply import Reply
 
 
 def run_logged(keyspace: Keyspace, argv: Argv) -> Reply:
-    """Record an ordinary command for the log, and run it as the replicas will."""
+    """Record a command as an effect for the log, and apply it exactly as the replicas will."""
     command = lookup(argv[0])
     if command is None or keyspace.effects is None:
-        raise InvariantViolation(f"{argv[0]!r} has no place in the log here")
+        raise InvariantViolation(f"cannot log {argv[0]!r}: unknown, or not in a speculative run")
     keyspace.effects.add(keyspace.db_index, argv)
     keyspace.applying = True
     try:

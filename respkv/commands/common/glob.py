@@ -1,8 +1,8 @@
-"""Glob patterns of KEYS, SCAN and PSUBSCRIBE: Redis' stringmatchlen, corner cases included.
+"""Glob matching for KEYS, SCAN and PSUBSCRIBE, compatible with Redis' stringmatchlen.
 
-A pattern becomes a regular expression that cannot take exponential time. Between two stars there is
-a fixed number of single-byte matchers. So the first place where they match is as good as any later
-one, and an atomic group keeps it. The part after the last star has to match at the end.
+A pattern compiles to a regular expression that cannot backtrack exponentially. The piece between
+two stars matches a fixed number of bytes, so its first match is as good as any later one, and an
+atomic group commits to it. The piece after the last star must match at the end of the string.
 """
 
 import re
@@ -12,22 +12,22 @@ from typing import Final
 
 from respkv.errors import CommandError
 
-PATTERN_BYTES_MAX: Final = 64 << 10  # compiling takes about 1 microsecond a byte
+PATTERN_BYTES_MAX: Final = 64 << 10  # compiling takes about 1 microsecond per byte
 CACHED_BYTES_MAX: Final = 1_024
-# The most matchers between two stars: all are tried at each byte of the text.
+# Limit on the matchers between two stars, since all of them are tried at each byte of the string.
 REPEATED_ITEMS_MAX: Final = 256
 _ANY: Final = b"."
 _NONE: Final = b"(?!)"
 
 Matcher = Callable[[bytes], object]
-Piece = list[int | bytes]  # between two stars: plain bytes, and regular expressions for one byte
+Piece = list[int | bytes]  # the part between two stars: literal bytes and one-byte regexes
 
 
 def matcher(pattern: bytes) -> Matcher:
-    """Return a function that is true for exactly the strings that `pattern` matches.
+    """Return a predicate that is true for exactly the strings that `pattern` matches.
 
     Raises:
-        CommandError: the pattern is over 64 KiB, or would take too long (Redis has no limit).
+        CommandError: the pattern is over 64 KiB or too slow to match (Redis has no such limits).
     """
     check_length(pattern)
     if len(pattern) > CACHED_BYTES_MAX:
@@ -41,13 +41,13 @@ def check_length(pattern: bytes) -> None:
         raise CommandError(b"ERR pattern is longer than %d bytes" % PATTERN_BYTES_MAX)
 
 
-def matches_pieces(first: bytes, middle: list[bytes], last: bytes, text: bytes) -> bool:
-    """Return whether the text consists of these pieces in order, with anything in between."""
-    at, end = len(first), len(text) - len(last)
-    if at > end or not text.startswith(first) or not text.endswith(last):
+def matches_pieces(first: bytes, middle: list[bytes], last: bytes, string: bytes) -> bool:
+    """Return whether `string` matches the literal pieces in order, with a star between each two."""
+    at, end = len(first), len(string) - len(last)
+    if at > end or not string.startswith(first) or not string.endswith(last):
         return False
     for piece in middle:
-        at = text.find(piece, at, end)
+        at = string.find(piece, at, end)
         if at < 0:
             return False
         at += len(piece)
@@ -78,7 +78,7 @@ def _compile(pattern: bytes) -> Matcher:
 
 
 def _pieces(pattern: bytes) -> list[Piece]:
-    """Return the pieces between the stars; several stars in a row count as one."""
+    """Split a pattern at its stars; consecutive stars count as one."""
     pieces: list[Piece] = [[]]
     at = 0
     while at < len(pattern):
@@ -114,7 +114,7 @@ def _expression(item: int | bytes) -> bytes:
 
 
 def _bracket(pattern: bytes, at: int) -> tuple[int, bytes]:
-    """Return where the class ends (at the pattern's end if it is not closed), and its matcher."""
+    """Parse a character class; return its end (the pattern's end if unclosed) and its regex."""
     end = len(pattern)
     negated = at < end and pattern[at] == 0x5E
     if negated:

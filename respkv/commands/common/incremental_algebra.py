@@ -1,4 +1,4 @@
-"""Intersections, unions and differences of large sets, in steps on copies of their members."""
+"""Incremental SUNION, SINTER, SINTERCARD and SDIFF of large sets, on copies of their members."""
 
 from typing import Any, Final
 
@@ -6,44 +6,44 @@ from respkv.steps import Steps
 from respkv.wire.reply import SetReply, SteppedReply
 
 STEP_MEMBERS: Final = 1_000
-PART_MEMBERS: Final = 10_000
+SHARD_MEMBERS: Final = 10_000
 
 
-class Known:
-    """A set of members as many small sets, by hash: a single large one takes 200 ms to grow.
+class ShardedSet:
+    """A set of members, sharded by hash: resizing one set of a million members takes 200 ms.
 
-    It is never iterated, so its order is no part of the state.
+    The shards are never iterated, so their order cannot reach a reply or the replicated state.
     """
 
     def __init__(self, count: int) -> None:
-        self.parts: list[set[bytes]] = [set() for _ in range(count // PART_MEMBERS + 1)]
+        self.shards: list[set[bytes]] = [set() for _ in range(count // SHARD_MEMBERS + 1)]
 
     def add(self, members: list[bytes]) -> list[bytes]:
-        """Add members; return those that are new."""
-        parts = self.parts
-        count = len(parts)
+        """Add `members`, and return those that were not yet present."""
+        shards = self.shards
+        count = len(shards)
         new: list[bytes] = []
         for member in members:
-            part = parts[hash(member) % count]
-            if member not in part:
-                part.add(member)
+            shard = shards[hash(member) % count]
+            if member not in shard:
+                shard.add(member)
                 new.append(member)
         return new
 
     def filter(self, members: list[bytes], wanted: bool) -> list[bytes]:
-        """Return the members that are known, or with `wanted` False those that are not."""
-        parts = self.parts
-        count = len(parts)
-        return [member for member in members if (member in parts[hash(member) % count]) == wanted]
+        """Return the members that are present, or those that are absent if `wanted` is False."""
+        shards = self.shards
+        count = len(shards)
+        return [member for member in members if (member in shards[hash(member) % count]) == wanted]
 
 
-def long_union(sets: list[list[bytes]]) -> SteppedReply:
-    """Return all members, in the order in which they first occur."""
-    known = Known(sum(map(len, sets)))
-    return SteppedReply(_union(sets, known), [*sets, known.parts])
+def incremental_union(sets: list[list[bytes]]) -> SteppedReply:
+    """Return the union, in order of first occurrence."""
+    known = ShardedSet(sum(map(len, sets)))
+    return SteppedReply(_union(sets, known), [*sets, known.shards])
 
 
-def _union(sets: list[list[bytes]], known: Known) -> Steps[SetReply]:
+def _union(sets: list[list[bytes]], known: ShardedSet) -> Steps[SetReply]:
     union: list[bytes] = []
     for members in sets:
         for start in range(0, len(members), STEP_MEMBERS):
@@ -52,15 +52,15 @@ def _union(sets: list[list[bytes]], known: Known) -> Steps[SetReply]:
     return SetReply(union)
 
 
-def long_intersection(sets: list[list[bytes]]) -> SteppedReply:
-    """Return the common members, in the order of the smallest set."""
+def incremental_intersection(sets: list[list[bytes]]) -> SteppedReply:
+    """Return the intersection, in the order of the smallest set."""
     sets.sort(key=len)  # stable, as for small sets
     held: list[list[Any]] = []
     return SteppedReply(_filtered(sets, True, held), held)
 
 
-def long_count(sets: list[list[bytes]], limit: int) -> SteppedReply:
-    """Return the number of common members, at most `limit` unless that is 0."""
+def incremental_count(sets: list[list[bytes]], limit: int) -> SteppedReply:
+    """Return the size of the intersection, capped at `limit` unless that is 0."""
     sets.sort(key=len)
     held: list[list[Any]] = []
     return SteppedReply(_count(sets, limit, held), held)
@@ -72,18 +72,18 @@ def _count(sets: list[list[bytes]], limit: int, held: list[list[Any]]) -> Steps[
     return min(len(common.items), limit or len(common.items))
 
 
-def long_difference(sets: list[list[bytes]]) -> SteppedReply:
-    """Return the members of the first set that are in no other, in their order."""
+def incremental_difference(sets: list[list[bytes]]) -> SteppedReply:
+    """Return the members of the first set that are in no other set, in the first set's order."""
     held: list[list[Any]] = []
     return SteppedReply(_filtered(sets, False, held), held)
 
 
 def _filtered(sets: list[list[bytes]], wanted: bool, held: list[list[Any]]) -> Steps[SetReply]:
-    """Return the first set's members that are in each of the others, or in none of them."""
+    """Return the first set's members that are in all other sets (`wanted`), or in none."""
     left = sets[0]
     for members in sets[1:]:
-        known = Known(len(members))
-        held += [members, known.parts, left]
+        known = ShardedSet(len(members))
+        held += [members, known.shards, left]
         if left:
             for start in range(0, len(members), STEP_MEMBERS):
                 known.add(members[start : start + STEP_MEMBERS])

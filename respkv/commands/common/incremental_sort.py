@@ -1,4 +1,4 @@
-"""Sorting in steps of about 1 ms: pivots divide the elements into buckets, each sorted alone."""
+"""Incremental sample sort, in steps of about 1 ms: pivots split the input into small buckets."""
 
 from bisect import bisect_left
 from typing import Any, Final
@@ -8,8 +8,8 @@ from respkv.steps import Steps
 
 STEP_ITEMS: Final = 1_000
 BUCKET_ITEMS: Final = 2_000
-SAMPLES: Final = 4  # for each pivot
-DEPTH_MAX: Final = 8  # how often a bucket is divided again; then it is sorted at once
+SAMPLES: Final = 4  # per pivot
+DEPTH_MAX: Final = 8  # recursion limit; a bucket below it is sorted without yielding
 
 
 def sort_in_steps(
@@ -19,9 +19,10 @@ def sort_in_steps(
     descending: bool,
     wanted: tuple[int, int],
 ) -> Steps[list[int]]:
-    """Return the positions in `order` sorted by their keys, and by `ties` for equal keys.
+    """Sort the positions in `order` by `keys`, breaking ties by `ties`, and return them.
 
-    Stable in both directions, as list.sort is. Only the `wanted` range of the result is sorted.
+    The sort is stable in both directions, like list.sort. Only the `wanted` range of the result is
+    guaranteed to be sorted.
     """
     first, end = wanted
     if not descending:
@@ -33,12 +34,12 @@ def sort_in_steps(
     return sorted_
 
 
-def at_places(column: list[Any], order: list[int], first: int, end: int) -> Steps[list[Any]]:
-    """Return the values of a column at the positions order[first:end]."""
+def values_at(column: list[Any], order: list[int], first: int, end: int) -> Steps[list[Any]]:
+    """Return the values of `column` at the positions order[first:end]."""
     chosen: list[Any] = []
     for start in range(first, end, STEP_ITEMS):
-        places = order[start : min(start + STEP_ITEMS, end)]
-        chosen += [column[place] for place in places]
+        positions = order[start : min(start + STEP_ITEMS, end)]
+        chosen += [column[position] for position in positions]
         yield 0
     return chosen
 
@@ -68,8 +69,8 @@ def _ascending(
         yield 0
     result: list[int] = []
     equal.append([])
-    for lower, alike in zip(between, equal, strict=True):
-        for bucket, by, then in ((lower, keys, ties), (alike, ties, None)):
+    for lower, tied in zip(between, equal, strict=True):
+        for bucket, by, then in ((lower, keys, ties), (tied, ties, None)):
             past = len(result)
             if by is not None and past < end and past + len(bucket) > first:
                 bucket = yield from _ascending(
@@ -81,9 +82,9 @@ def _ascending(
 
 
 def _pivots(order: list[int], keys: list[Any]) -> list[Any]:
-    """Return distinct keys that divide the rest into buckets of about BUCKET_ITEMS."""
-    chance = SeededChance(len(order))
+    """Sample distinct pivots that split the keys into buckets of about BUCKET_ITEMS."""
+    rng = SeededChance(len(order))
     buckets = min(len(order) // BUCKET_ITEMS, STEP_ITEMS)
-    picked = [keys[order[chance.below(len(order))]] for _ in range(SAMPLES * buckets)]
+    picked = [keys[order[rng.below(len(order))]] for _ in range(SAMPLES * buckets)]
     picked.sort()
     return list(dict.fromkeys(picked[SAMPLES::SAMPLES]))

@@ -1,6 +1,7 @@
-"""The x87 long double that INCRBYFLOAT computes with: 64 bits of mantissa, printed as %.17Lf.
+"""Emulates the x87 long double of INCRBYFLOAT: a 64-bit mantissa, printed as %.17Lf.
 
-A number is kept as the exact ratio of two integers; each step rounds half to even, as in C.
+A number is represented as an exact ratio of two integers. Each operation rounds half to even, as in
+C.
 """
 
 import re
@@ -8,11 +9,11 @@ from typing import Final
 
 from respkv.errors import IncrementNotFinite, NotAFloat
 
-TEXT_BYTES_MAX: Final = 5_119
+INPUT_BYTES_MAX: Final = 5_119
 MANTISSA_BITS: Final = 64
-EXPONENT_MAX: Final = 16_384  # 2 ** 16384 and beyond is infinite
-SMALLEST_BITS: Final = 16_445  # 2 ** -16445 is the smallest number above 0
-DECIMAL_EXPONENT_MAX: Final = 12_000  # beyond this, any text of that length is infinite or 0
+EXPONENT_MAX: Final = 16_384  # 2 ** 16384 and above is infinite
+SMALLEST_BITS: Final = 16_445  # 2 ** -16445 is the smallest positive number
+DECIMAL_EXPONENT_MAX: Final = 12_000  # beyond this, any valid input is infinite or 0
 
 _NUMBER: Final = re.compile(
     rb"([+-]?)(?:0x([0-9a-f]*)(?:\.([0-9a-f]*))?(?:p([+-]?[0-9]+))?"
@@ -24,22 +25,22 @@ _INFINITE: Final = re.compile(rb"[+-]?inf(?:inity)?", re.IGNORECASE)
 Ratio = tuple[int, int]
 
 
-def parse(text: bytes | bytearray) -> Ratio | None:
-    """Return the number in a text as strtold reads it, None if it is infinite.
+def parse(raw: bytes | bytearray) -> Ratio | None:
+    """Parse a number as strtold does; return None for infinity.
 
     Raises:
-        NotAFloat: the text is not a number, or the number overflows or becomes 0.
+        NotAFloat: `raw` is not a number, or the number overflows or underflows to 0.
     """
-    if not 0 < len(text) <= TEXT_BYTES_MAX:
+    if not 0 < len(raw) <= INPUT_BYTES_MAX:
         raise NotAFloat
-    if _INFINITE.fullmatch(text):
+    if _INFINITE.fullmatch(raw):
         return None
-    match = _NUMBER.fullmatch(text)
+    match = _NUMBER.fullmatch(raw)
     if match is None:
         raise NotAFloat
     sign, hex_digits, hex_fraction, hex_exponent, digits, fraction, exponent = match.groups()
     if hex_digits is not None:
-        scale, exponent_base, limit = 16, 2, SMALLEST_BITS + 4 * TEXT_BYTES_MAX
+        scale, exponent_base, limit = 16, 2, SMALLEST_BITS + 4 * INPUT_BYTES_MAX
         digits, fraction, exponent = hex_digits, hex_fraction, hex_exponent
     else:
         scale, exponent_base, limit = 10, 10, DECIMAL_EXPONENT_MAX
@@ -81,17 +82,17 @@ def add(one: Ratio | None, other: Ratio | None) -> Ratio:
 
 
 def render(number: Ratio) -> bytes:
-    """Return the number with at most 17 decimals and no trailing zeros."""
+    """Format a number with at most 17 decimals and no trailing zeros."""
     numerator, denominator = number
     scaled = _divide_half_even(abs(numerator) * 10**17, denominator)
     whole, decimals = divmod(scaled, 10**17)
-    text = b"%s.%017d" % (_decimal(whole), decimals)
-    text = text.rstrip(b"0").rstrip(b".")
-    return b"-" + text if numerator < 0 and text != b"0" else text
+    digits = b"%s.%017d" % (_decimal(whole), decimals)
+    digits = digits.rstrip(b"0").rstrip(b".")
+    return b"-" + digits if numerator < 0 and digits != b"0" else digits
 
 
 def _round(numerator: int, denominator: int) -> Ratio | None:
-    """Round a positive ratio to a long double; None if it is too large."""
+    """Round a positive ratio to a long double; return None on overflow."""
     shift = MANTISSA_BITS - (numerator.bit_length() - denominator.bit_length())
     if (numerator << shift if shift >= 0 else numerator >> -shift) >= denominator << MANTISSA_BITS:
         shift -= 1
@@ -112,14 +113,14 @@ def _divide_half_even(numerator: int, denominator: int) -> int:
 
 
 def _integer(digits: bytes, base: int) -> int:
-    """Return the number with these digits; Python alone refuses to read more than 4,300."""
+    """Parse digits, working around Python's limit of 4,300 decimal digits."""
     if len(digits) <= 4_000 or base == 16:
         return int(digits, base)
     return int(digits[:-4_000]) * 10**4_000 + int(digits[-4_000:])
 
 
 def _decimal(number: int) -> bytes:
-    """Return a number's digits; Python alone refuses to print more than 4,300."""
+    """Format an integer, working around Python's limit of 4,300 decimal digits."""
     if number.bit_length() < 13_000 or number < 10**4_000:
         return b"%d" % number
     high, low = divmod(number, 10**4_000)

@@ -1,12 +1,14 @@
-"""The arguments of LMPOP, ZMPOP and the commands that wait like them."""
+"""Argument parsing for LMPOP, ZMPOP, BLMPOP and BZMPOP."""
 
 from respkv.commands.arguments import parse_positive
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax
 
 
-class ManyPop:
-    """`numkeys key... FIRST|LAST [COUNT count]` from argv[at] on, with each type's own two words.
+class MultiPopOptions:
+    """Parses `numkeys key... <first>|<last> [COUNT count]`, starting at argv[at].
+
+    `first` and `last` name the two ends: LEFT and RIGHT, or MIN and MAX.
 
     Raises:
         CommandError: the arguments do not have this form.

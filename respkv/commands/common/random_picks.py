@@ -1,4 +1,4 @@
-"""Random elements of a container, as HRANDFIELD, SRANDMEMBER and ZRANDMEMBER count them."""
+"""Random sampling for HRANDFIELD, SRANDMEMBER, ZRANDMEMBER and SPOP."""
 
 from collections.abc import Sequence
 from typing import Any, Final
@@ -10,17 +10,17 @@ from respkv.steps import Steps
 from respkv.wire.reply import Pairs, Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
-PICKS_MAX: Final = 100_000  # with repetition, in one reply; Redis has no limit but its memory
+PICKS_MAX: Final = 100_000  # per reply, with repetition; Redis is limited only by memory
 STEP_PICKS: Final = 1_000
 
 
 def parse_picks(words: list[bytes], option: bytes) -> tuple[int, bool]:
-    """Return the options after the key: the count, and whether `option` is given.
+    """Parse the arguments after the key; return the count and whether `option` is given.
 
-    A negative count means that an element may be picked more than once.
+    A negative count allows an element to be picked more than once.
 
     Raises:
-        CommandError: the count is not an integer or out of range, or there is another word.
+        CommandError: the count is not an integer or is out of range, or an argument is unknown.
     """
     count = parse_range(words[0], -INT64_MAX, INT64_MAX)
     with_option = len(words) > 1
@@ -33,44 +33,44 @@ def parse_picks(words: list[bytes], option: bytes) -> tuple[int, bool]:
     return count, with_option
 
 
-def pick(chance: Chance, size: int, count: int) -> list[int]:
-    """Return positions below `size`, which is not 0: |count| of them, distinct if count > 0."""
+def pick(rng: Chance, size: int, count: int) -> list[int]:
+    """Sample |count| positions below `size` (> 0): distinct ones, at most `size`, if count > 0."""
     if count < 0:
-        return [chance.below(size) for _ in range(-count)]
+        return [rng.below(size) for _ in range(-count)]
     if count >= size:
         return list(range(size))
-    moved: dict[int, int] = {}  # a Fisher-Yates shuffle that stores only what it has touched
+    moved: dict[int, int] = {}  # a sparse Fisher-Yates shuffle: stores only the moved positions
     picked: list[int] = []
     for first in range(count):
-        other = first + chance.below(size - first)
+        other = first + rng.below(size - first)
         picked.append(moved.get(other, other))
         moved[other] = moved.get(first, first)
     return picked
 
 
 def picks(
-    chance: Chance, count: int, items: list[bytes], values: Sequence[Any] | None = None
+    rng: Chance, count: int, items: list[bytes], values: Sequence[Any] | None = None
 ) -> Reply:
-    """Return |count| items, with their values if there are any; distinct if count > 0."""
+    """Reply with |count| random items, paired with `values` if given; distinct if count > 0."""
     if count >= len(items):
         return items.copy() if values is None else Pairs(items.copy(), values[:])
     if abs(count) >= LONG_ITEMS:
         columns: list[Any] = [items.copy()]
         if values is not None:
             columns.append(values[:])
-        return SteppedReply(_picks_in_steps(chance, count, columns), columns)
-    positions = pick(chance, len(items), count)
+        return SteppedReply(_pick_incrementally(rng, count, columns), columns)
+    positions = pick(rng, len(items), count)
     picked = [items[position] for position in positions]
     return picked if values is None else Pairs(picked, [values[at] for at in positions])
 
 
-def _picks_in_steps(chance: Chance, count: int, columns: list[list[Any]]) -> Steps[Reply]:
-    """Return the items at the positions that `pick` gives; the columns are changed by this."""
+def _pick_incrementally(rng: Chance, count: int, columns: list[list[Any]]) -> Steps[Reply]:
+    """Sample the same positions as `pick`, incrementally. Shuffles `columns` in place."""
     size = len(columns[0])
     picked: list[list[Any]] = [[] for _ in columns]
     for start in range(0, abs(count), STEP_PICKS):
         for first in range(start, min(start + STEP_PICKS, abs(count))):
-            other = chance.below(size) if count < 0 else first + chance.below(size - first)
+            other = rng.below(size) if count < 0 else first + rng.below(size - first)
             for column, found in zip(columns, picked, strict=True):
                 found.append(column[other])
                 if count > 0:

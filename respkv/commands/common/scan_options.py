@@ -1,4 +1,4 @@
-"""What SCAN, SSCAN, HSCAN and ZSCAN have in common: cursor, MATCH and COUNT."""
+"""Cursor, options and replies shared by SCAN, SSCAN, HSCAN and ZSCAN."""
 
 import re
 from collections.abc import Callable, Sequence
@@ -13,27 +13,27 @@ from respkv.steps import Steps, finish
 from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
 
-_CURSOR: Final = re.compile(rb"[+-]?[0-9]{1,40}|")  # what strtoul accepts, the empty text included
+_CURSOR: Final = re.compile(rb"[+-]?[0-9]{1,40}|")  # as strtoul, which also accepts ""
 _CURSOR_END: Final = 1 << 64
 STEP_MEMBERS: Final = 1_000
 
 
-def parse_cursor(text: bytes) -> int:
-    """Return a SCAN cursor as strtoul reads it; a negative one wraps around.
+def parse_cursor(raw: bytes) -> int:
+    """Parse a SCAN cursor as strtoul does; a negative cursor wraps around.
 
     Raises:
-        InvalidCursor: it is not an integer, or has more than 64 bits.
+        InvalidCursor: `raw` is not an integer, or does not fit in 64 bits.
     """
-    if not _CURSOR.fullmatch(text):
+    if not _CURSOR.fullmatch(raw):
         raise InvalidCursor
-    cursor = int(text or b"0")
+    cursor = int(raw or b"0")
     if abs(cursor) >= _CURSOR_END:
         raise InvalidCursor
     return cursor % _CURSOR_END
 
 
 class ScanOptions:
-    """`matches` is None if all elements match; `type_name` is None if any type does."""
+    """The cursor and options of a scan; `matches` and `type_name` are None for no filter."""
 
     def __init__(self, cursor: int) -> None:
         self.cursor = cursor
@@ -41,11 +41,11 @@ class ScanOptions:
         self.matches: Callable[[bytes], object] | None = None
         self.type_name: str | None = None
 
-    def parse(self, argv: Argv, position: int, takes_type: bool = False) -> None:
-        """Read the options from argv[position] on.
+    def parse(self, argv: Argv, position: int, accepts_type: bool = False) -> None:
+        """Parse MATCH, COUNT and, if accepted, TYPE, starting at argv[position].
 
         Raises:
-            CommandError: an option is wrong.
+            CommandError: an option is invalid.
         """
         while position < len(argv):
             option = argv[position].upper()
@@ -58,43 +58,43 @@ class ScanOptions:
             elif option == b"MATCH":
                 pattern = argv[position + 1]
                 self.matches = None if pattern == b"*" else matcher(pattern)
-            elif option == b"TYPE" and takes_type:
+            elif option == b"TYPE" and accepts_type:
                 self.type_name = argv[position + 1].lower().decode(errors="replace")
             else:
                 raise BadSyntax
             position += 2
 
     def reply(self, members: Members) -> Reply:
-        """Return the next cursor and the next members."""
+        """Scan the next page of `members`, and return the reply with the next cursor."""
         cursor, start, end = members.scan(self.cursor, self.count)
-        return self.shown(cursor, members.items[start:end])
+        return self.page_reply(cursor, members.items[start:end])
 
     def reply_with_values(
-        self, members: Members, values: Sequence[Any], text: Callable[[Any], bytes]
+        self, members: Members, values: Sequence[Any], render: Callable[[Any], bytes]
     ) -> Reply:
-        """Do the same for members with values, which `text` turns into bytes."""
+        """Scan the next page of members with their values, which `render` formats."""
         cursor, start, end = members.scan(self.cursor, self.count)
         visited = members.items[start:end]
-        theirs: Any = values[start:end]  # scores stay in an array: a million floats take 40 ms
+        visited_values: Any = values[start:end]  # scores stay an array: 1M floats take 40 ms
         visited.reverse()
-        theirs.reverse()
-        return self.shown_with_values(cursor, visited, theirs, text)
+        visited_values.reverse()
+        return self.page_reply_with_values(cursor, visited, visited_values, render)
 
-    def shown(self, cursor: int, visited: list[bytes]) -> Reply:
-        """Return the reply for these members; for a value in compact encoding, for all members."""
+    def page_reply(self, cursor: int, visited: list[bytes]) -> Reply:
+        """Return the reply for one page, filtered by MATCH. A compact encoding is a single page."""
         if self.matches is None:
             return [b"%d" % cursor, visited]
-        return _in_steps_if_long(_matching(cursor, visited, self.matches), visited)
+        return _stepped_if_long(_matching(cursor, visited, self.matches), visited)
 
-    def shown_with_values(
-        self, cursor: int, visited: list[bytes], values: list[Any], text: Callable[[Any], bytes]
+    def page_reply_with_values(
+        self, cursor: int, visited: list[bytes], values: list[Any], render: Callable[[Any], bytes]
     ) -> Reply:
-        """Do the same for members with values."""
-        steps = _with_values(cursor, visited, values, self.matches, text)
-        return _in_steps_if_long(steps, visited, values)
+        """Return the reply for one page of members with their values, filtered by MATCH."""
+        steps = _with_values(cursor, visited, values, self.matches, render)
+        return _stepped_if_long(steps, visited, values)
 
 
-def _in_steps_if_long(steps: Steps[Reply], *visited: list[Any]) -> Reply:
+def _stepped_if_long(steps: Steps[Reply], *visited: list[Any]) -> Reply:
     return SteppedReply(steps, [*visited]) if len(visited[0]) >= LONG_ITEMS else finish(steps)
 
 
@@ -113,21 +113,22 @@ def _with_values(
     members: list[bytes],
     values: list[Any],
     matches: Callable[[bytes], object] | None,
-    text: Callable[[Any], bytes],
+    render: Callable[[Any], bytes],
 ) -> Steps[Reply]:
     found: list[bytes] = []
     for start in range(0, len(members), STEP_MEMBERS):
         end = start + STEP_MEMBERS
         for member, value in zip(members[start:end], values[start:end], strict=True):
             if matches is None or matches(member):
-                found += (member, text(value))
+                found += (member, render(value))
         yield 0
     return [b"%d" % cursor, found]
 
 
 def scan_options(argv: Argv) -> ScanOptions:
-    """Return the options of `XSCAN key cursor ...`, with only the cursor parsed.
+    """Return the options of SSCAN, HSCAN or ZSCAN with only the cursor parsed.
 
-    Redis looks up the key before it parses the other options, and ignores them if it is missing.
+    Redis looks up the key before it parses the other options, and ignores them if the key is
+    missing.
     """
     return ScanOptions(parse_cursor(argv[2]))

@@ -1,4 +1,4 @@
-"""Scores as C's strtod reads them, and the ranges by score, text and rank of ZRANGE."""
+"""Score parsing compatible with C's strtod, and sorted set ranges by rank, score and lex order."""
 
 import re
 from math import inf, isinf, isnan
@@ -13,74 +13,74 @@ _HEX: Final = re.compile(
     rb"[ \t-\r]*[+-]?0x(?:[0-9a-f]+\.?[0-9a-f]*|\.[0-9a-f]+)(?:p[+-]?[0-9]+)?", re.IGNORECASE
 )
 _ZERO: Final = re.compile(rb"[+-]?(?:0x)?[0.]+(?:[ep].*)?", re.IGNORECASE)
-DIGITS_MAX: Final = 300  # a whole number with fewer digits cannot overflow
+DIGITS_MAX: Final = 300  # an integer with fewer digits cannot overflow
 SPACE: Final = 32  # float() strips no character above this one
 
 
-def parse_score(text: bytes) -> float:
-    """Return a score as Redis' string2d reads it.
+def parse_score(raw: bytes) -> float:
+    """Parse a score as Redis' string2d does.
 
     Raises:
-        NotAFloat: it is not a number, or one that overflows or becomes 0.
+        NotAFloat: `raw` is not a number, or the number overflows or underflows to 0.
     """
-    whole = short_number(text)
-    if whole >= 0:  # true for most scores, and saves 0.3 us of 0.5
+    whole = short_number(raw)
+    if whole >= 0:  # fast path for most scores: saves 0.3 us of 0.5
         return float(whole)
-    number = in_range(text) if text and text[0] > SPACE else None
+    number = in_range(raw) if raw and raw[0] > SPACE else None
     if number is None:
         raise NotAFloat
     return number
 
 
-def parse_scores(texts: list[bytes]) -> list[float]:
-    """Return `parse_score` of each text."""
-    sizes = set(map(len, texts))
-    if 0 not in sizes and max(sizes, default=0) < DIGITS_MAX and b"".join(texts).isdigit():
-        return list(map(float, texts))
-    return list(map(parse_score, texts))
+def parse_scores(arguments: list[bytes]) -> list[float]:
+    """Parse many scores, with a fast path for plain integers."""
+    sizes = set(map(len, arguments))
+    if 0 not in sizes and max(sizes, default=0) < DIGITS_MAX and b"".join(arguments).isdigit():
+        return list(map(float, arguments))
+    return list(map(parse_score, arguments))
 
 
-def in_range(text: bytes) -> float | None:
-    """Return the number as `strtod` does, but None if it overflows or becomes 0."""
-    number = strtod(text)
+def in_range(raw: bytes) -> float | None:
+    """Parse a number as `strtod` does, but return None on overflow or underflow to 0."""
+    number = strtod(raw)
     if number is None:
         return None
     if number == 0.0:
-        return number if text == b"0" or _ZERO.fullmatch(text) else None
-    return None if isinf(number) and b"n" not in text.lower() else number
+        return number if raw == b"0" or _ZERO.fullmatch(raw) else None
+    return None if isinf(number) and b"n" not in raw.lower() else number
 
 
-def strtod(text: bytes) -> float | None:
-    """Return the number if all of `text` is one, else None; also None for NaN."""
+def strtod(raw: bytes) -> float | None:
+    """Parse all of `raw` as a double; return None if it is not a number, or is NaN."""
     try:
-        number = float(text)
+        number = float(raw)
     except ValueError:
-        return _hexadecimal(text)
-    return None if text[-1] <= SPACE or b"_" in text or isnan(number) else number
+        return _hexadecimal(raw)
+    return None if raw[-1] <= SPACE or b"_" in raw or isnan(number) else number
 
 
-def _hexadecimal(text: bytes) -> float | None:
-    if not _HEX.fullmatch(text):
+def _hexadecimal(raw: bytes) -> float | None:
+    if not _HEX.fullmatch(raw):
         return None
     try:
-        return float.fromhex(text.decode())
+        return float.fromhex(raw.decode())
     except OverflowError:
-        return -inf if b"-" in text.partition(b"0")[0] else inf
+        return -inf if b"-" in raw.partition(b"0")[0] else inf
 
 
 class Range:
-    """The range that a command asks for, to be turned into ranks of a sorted set."""
+    """A range argument of a sorted set command, which resolves to an interval of ranks."""
 
     def ranks(self, zset: ZSet) -> tuple[int, int]:
-        """Return start and stop: ranks start <= rank < stop are in the range."""
+        """Return (start, stop) such that the ranks start <= rank < stop are in the range."""
         raise NotImplementedError
 
 
 class RankRange(Range):
-    """From one rank to another, both included; negative ones count from the end.
+    """An inclusive range of ranks; negative ranks count from the end.
 
     Raises:
-        NotAnInteger: one of them is not an integer.
+        NotAnInteger: a bound is not an integer.
     """
 
     def __init__(self, first: bytes, last: bytes, reverse: bool) -> None:
@@ -100,10 +100,10 @@ class RankRange(Range):
 
 
 class ScoreRange(Range):
-    """From one score to another; "(" before a score excludes it.
+    """A range of scores; a bound that starts with "(" is exclusive.
 
     Raises:
-        CommandError: one of them is not a number.
+        CommandError: a bound is not a number.
     """
 
     def __init__(self, low: bytes, high: bytes) -> None:
@@ -118,14 +118,14 @@ class ScoreRange(Range):
 
 
 class LexRange(Range):
-    """From one text to another among equal scores: "[" includes it, "(" does not; or "-" and "+".
+    """A lexicographic range of members: "[" is inclusive, "(" exclusive, "-" and "+" unbounded.
 
-    If scores differ, Redis checks the members of a small set one by one. It starts at the first
-    member in the range and ends before the next one outside; with `reverse` it does so from the
-    end. We do this with sets of any size.
+    The range is well defined only if all scores are equal. If they differ, Redis scans a small
+    sorted set linearly: from the first member in the range up to the next one outside it, backwards
+    with `reverse`. We do the same for sorted sets of any size.
 
     Raises:
-        CommandError: one of them begins with another character.
+        CommandError: a bound starts with another character.
     """
 
     def __init__(self, low: bytes, high: bytes, reverse: bool = False) -> None:
@@ -136,18 +136,18 @@ class LexRange(Range):
     def ranks(self, zset: ZSet) -> tuple[int, int]:
         last = len(zset) - 1
         if zset.order.slice(0, 1)[0][0] != zset.order.slice(last, last + 1)[0][0]:
-            return self._ranks_one_by_one(zset.order.members(0, last + 1))
+            return self._ranks_by_scan(zset.order.members(0, last + 1))
         return self.ranks_of_equal_scores(zset)
 
     def ranks_of_equal_scores(self, zset: ZSet) -> tuple[int, int]:
-        """Return the range if all scores are equal; semantics 3 used this for all sets."""
+        """Return the ranks, assuming equal scores. Up to semantics 3, all sets were treated so."""
         last = len(zset) - 1
         return self._rank(zset, self.low, 0, b"("), self._rank(zset, self.high, last, b"[")
 
-    def _ranks_one_by_one(self, members: list[bytes]) -> tuple[int, int]:
+    def _ranks_by_scan(self, members: list[bytes]) -> tuple[int, int]:
         size = len(members)
         if not (self._is_above(members[-1]) and self._is_below(members[0])):
-            return 0, 0  # Redis checks these two first
+            return 0, 0  # Redis checks both ends first
         ranks = range(size)
         if self.reverse:
             last = next(rank for rank in reversed(ranks) if self._is_below(members[rank]))
@@ -181,19 +181,19 @@ class LexRange(Range):
         return zset.order.rank_of_text(score, bound[1:], kind == past)
 
 
-def _bound(text: bytes) -> float:
-    """Return a score as plain strtod reads it: up to a zero byte; an empty text is 0."""
-    text = text.partition(b"\0")[0]
-    number = strtod(text) if text else 0.0
+def _bound(raw: bytes) -> float:
+    """Parse a score bound as plain strtod does: up to the first NUL byte; "" is 0."""
+    raw = raw.partition(b"\0")[0]
+    number = strtod(raw) if raw else 0.0
     if number is None:
         raise CommandError(b"ERR min or max is not a float")
     return number
 
 
-def _lex_bound(text: bytes) -> bytes:
-    kind = text[:1]
+def _lex_bound(raw: bytes) -> bytes:
+    kind = raw[:1]
     if kind in (b"[", b"("):
-        return text
-    if kind in (b"-", b"+") and text[1:2] in (b"", b"\0"):
+        return raw
+    if kind in (b"-", b"+") and raw[1:2] in (b"", b"\0"):
         return kind
     raise CommandError(b"ERR min or max not valid string range item")

@@ -1,1 +1,1 @@
-"""Commands for keys of any type and for whole databases: DEL, EXPIRE, SCAN, SORT, DUMP."""
+"""Generic commands for keys of any type and for databases: DEL, EXPIRE, SCAN, SORT, DUMP."""

@@ -1,4 +1,4 @@
-"""Commands on whole databases: DBSIZE, FLUSHDB, FLUSHALL, SWAPDB."""
+"""Database commands: DBSIZE, FLUSHDB, FLUSHALL and SWAPDB."""
 
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, int64_or_none
 from respkv.commands.table import FAST, FREES, READONLY, WRITE, Argv, command
@@ -10,14 +10,14 @@ from respkv.wire.reply import OK
 @command(arity=1, flags=READONLY | FAST, group="server", categories=("keyspace",),
          tips=("request_policy:all_shards", "response_policy:agg_sum"))  # fmt: skip
 def dbsize(keyspace: Keyspace, argv: Argv) -> int:
-    """Expired keys count until a write or a sweep finds them."""
+    """Count the keys, including expired keys that no write or sweep has removed yet."""
     return keyspace.size()
 
 
 @command(arity=-1, flags=WRITE | FREES, group="server", categories=("keyspace", "dangerous"),
          tips=("request_policy:all_shards", "response_policy:all_succeeded"))  # fmt: skip
 def flushdb(keyspace: Keyspace, argv: Argv) -> str:
-    """Empty the database at once and free its memory in slices, whatever the option says."""
+    """Empty the database immediately and free its memory lazily, with SYNC as with ASYNC."""
     _check_flush_option(argv)
     keyspace.flush(keyspace.db_index)
     return OK
@@ -26,7 +26,7 @@ def flushdb(keyspace: Keyspace, argv: Argv) -> str:
 @command(arity=-1, flags=WRITE | FREES, group="server", categories=("keyspace", "dangerous"),
          tips=("request_policy:all_shards", "response_policy:all_succeeded"))  # fmt: skip
 def flushall(keyspace: Keyspace, argv: Argv) -> str:
-    """Empty all databases at once and free their memory in slices, whatever the option says."""
+    """Empty all databases immediately and free their memory lazily, with SYNC as with ASYNC."""
     _check_flush_option(argv)
     keyspace.flush_all()
     return OK
@@ -45,8 +45,8 @@ def swapdb(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
-def _database_number(text: bytes, which: bytes) -> int:
-    number = int64_or_none(text)
+def _database_number(raw: bytes, which: bytes) -> int:
+    number = int64_or_none(raw)
     if number is None or not INT32_MIN <= number <= INT32_MAX:
         raise CommandError(b"ERR invalid %b DB index" % which)
     return number

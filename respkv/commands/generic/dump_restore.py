@@ -1,4 +1,4 @@
-"""DUMP and RESTORE: a value as bytes that every Redis understands, and back."""
+"""DUMP and RESTORE: serialize and deserialize a value in Redis' RDB payload format."""
 
 from typing import Final
 
@@ -37,7 +37,7 @@ def restore(keyspace: Keyspace, argv: Argv) -> str:
     value = value_of(shift_times(neutral, -keyspace.clock_offset_ms))
     now_ms = keyspace.to_unix_ms(keyspace.now_ms)
     deadline_ms = ttl_ms if options.absolute else now_ms + ttl_ms
-    if ttl_ms and not now_ms < deadline_ms <= INT64_MAX:  # Redis' clock would wrap around
+    if ttl_ms and not now_ms < deadline_ms <= INT64_MAX:  # already expired, or overflows in Redis
         keyspace.delete(key)
         return OK
     keyspace.store(
@@ -58,7 +58,7 @@ def restore_asking(keyspace: Keyspace, argv: Argv) -> str:
 
 
 class Options:
-    """The options after the payload; -1 if IDLETIME or FREQ is not given."""
+    """The options of RESTORE; `idle_seconds` and `frequency` are -1 if not given."""
 
     def __init__(self, argv: Argv) -> None:
         self.replace = False

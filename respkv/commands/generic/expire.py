@@ -1,4 +1,4 @@
-"""Deadlines of keys: EXPIRE, TTL, PERSIST and their relatives."""
+"""Key expiration: EXPIRE, EXPIREAT, TTL, EXPIRETIME, their millisecond variants, and PERSIST."""
 
 from typing import Final
 
@@ -17,13 +17,13 @@ _CONDITIONS: Final = {b"NX": _NX, b"XX": _XX, b"GT": _GT, b"LT": _LT}
 
 @command(arity=-3, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW update")
 def expire(keyspace: Keyspace, argv: Argv) -> int:
-    """Count from the entry's time."""
+    """Set a TTL in seconds, counted from the log entry's time so that replicas agree."""
     return _expire(keyspace, argv, keyspace.to_unix_ms(keyspace.now_ms), 1000, b"expire")
 
 
 @command(arity=-3, flags=WRITE | FAST, group="generic", keys=(1, 1, 1), access="RW update")
 def pexpire(keyspace: Keyspace, argv: Argv) -> int:
-    """Count from the entry's time."""
+    """Set a TTL in milliseconds, counted from the log entry's time so that replicas agree."""
     return _expire(keyspace, argv, keyspace.to_unix_ms(keyspace.now_ms), 1, b"pexpire")
 
 
@@ -72,7 +72,7 @@ def persist(keyspace: Keyspace, argv: Argv) -> int:
 
 
 def _deadline(keyspace: Keyspace, key: bytes) -> int:
-    """Return the deadline, -1 when there is none, -2 when there is no key."""
+    """Return the key's deadline in log time, -1 if it has none, or -2 if the key is missing."""
     if not keyspace.contains(key):
         return -2
     deadline_ms = keyspace.deadline(key)
@@ -90,7 +90,10 @@ def _left_ms(keyspace: Keyspace, key: bytes) -> int:
 
 
 def _expire(keyspace: Keyspace, argv: Argv, base_ms: int, unit_ms: int, name: bytes) -> int:
-    """Set the deadline to Unix time base + argv[2] units; checks in the order of expireGenericCommand."""
+    """Set a key's deadline to the Unix time `base_ms` + argv[2] * `unit_ms`.
+
+    Errors are checked in the same order as in Redis' expireGenericCommand.
+    """
     conditions = _parse_conditions(argv)
     when = parse_int64(argv[2])
     if unit_ms == 1000 and not INT64_MIN // 1000 < when <= INT64_MAX // 1000:
@@ -128,7 +131,7 @@ def _parse_conditions(argv: Argv) -> int:
 
 
 def _condition_holds(conditions: int, old_ms: int | None, new_ms: int) -> bool:
-    """Check NX, XX, GT and LT; a missing deadline counts as infinitely far away."""
+    """Evaluate NX, XX, GT and LT; a key without a deadline counts as having an infinite TTL."""
     if old_ms is None:
         return not conditions & (_XX | _GT)
     if conditions & _NX:

@@ -1,4 +1,4 @@
-"""Keys of any type: DEL, RENAME, COPY and their relatives."""
+"""Commands for keys of any type: DEL, UNLINK, EXISTS, TOUCH, TYPE, RENAME, COPY and MOVE."""
 
 from typing import Final
 
@@ -17,7 +17,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.values import copy_value, type_name
 from respkv.wire.reply import OK
 
-CLUSTER_COPY_DATABASES: Final = 16  # Redis' `databases`: higher numbers get another error first
+CLUSTER_COPY_DATABASES: Final = 16  # Redis' default `databases`; higher indexes get a range error
 
 
 @command(arity=-2, flags=WRITE | FREES, group="generic", keys=(1, -1, 1), access="RM delete",
@@ -41,7 +41,7 @@ def unlink(keyspace: Keyspace, argv: Argv) -> int:
 @command(arity=-2, flags=READONLY | FAST, group="generic", keys=(1, -1, 1), access="RO",
          tips=("request_policy:multi_shard", "response_policy:agg_sum"))  # fmt: skip
 def exists(keyspace: Keyspace, argv: Argv) -> int:
-    """Count a key as often as it is named."""
+    """Count the keys that exist; a key that is named twice counts twice."""
     found = 0
     for key in argv[1:]:
         if keyspace.contains(key):
@@ -52,7 +52,7 @@ def exists(keyspace: Keyspace, argv: Argv) -> int:
 @command(arity=-2, flags=READONLY | FAST, group="generic", keys=(1, -1, 1), access="RO",
          tips=("request_policy:multi_shard", "response_policy:agg_sum"))  # fmt: skip
 def touch(keyspace: Keyspace, argv: Argv) -> int:
-    """Record an access to each key, see `respkv.keyspace.lru_lfu`."""
+    """Record an access to each key for LRU and LFU; see `respkv.keyspace.lru_lfu`."""
     found = 0
     for key in argv[1:]:
         if keyspace.lookup(key) is not None:
@@ -92,7 +92,7 @@ def copy(keyspace: Keyspace, argv: Argv) -> int:
     if keyspace.contains_in(db, new_key):
         if not replace:
             return 0
-        keyspace.notify(NEW, b"new", new_key, db)  # else `store` tells it
+        keyspace.notify(NEW, b"new", new_key, db)  # `store` notifies only if the key is absent
     keyspace.store(db, new_key, copy_value(value), keyspace.deadline(key))
     keyspace.notify(GENERIC, b"copy_to", new_key, db)
     return 1
@@ -117,7 +117,7 @@ def move(keyspace: Keyspace, argv: Argv) -> int:
 
 
 def in_cluster(keyspace: Keyspace) -> bool:
-    """A cluster has database 0 only (a standalone server has at least 2)."""
+    """Return whether this is cluster mode, which has one database; other modes have at least 2."""
     return len(keyspace.databases) == 1
 
 

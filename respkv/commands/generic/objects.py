@@ -1,4 +1,4 @@
-"""OBJECT: how Redis would store a value."""
+"""OBJECT and MEMORY USAGE: a value's encoding, access statistics and estimated size."""
 
 from typing import Final
 
@@ -43,7 +43,7 @@ def object_freq(keyspace: Keyspace, argv: Argv) -> int | None:
 @command(name="OBJECT|IDLETIME", arity=3, flags=READONLY, group="generic", keys=(2, 2, 1),
          access="RO", tips=VARIES)  # fmt: skip
 def object_idletime(keyspace: Keyspace, argv: Argv) -> int | None:
-    """In seconds. Without an LRU policy, times are recorded from the first call on."""
+    """Return the idle time in seconds. Without an LRU policy, the first call starts tracking."""
     if keyspace.peek(argv[2]) is None:
         return None
     if keyspace.frequency(argv[2]) >= 0:
@@ -72,7 +72,7 @@ declare_help("OBJECT", group="generic")
 
 
 def encoding_of(value: Value, limits: Limits) -> bytes:
-    """Return the name of the encoding Redis would choose."""
+    """Return the name of the encoding that Redis would use for `value`."""
     if isinstance(value, Container):
         return value.encoding(limits)
     if not isinstance(value, bytes):
@@ -82,14 +82,14 @@ def encoding_of(value: Value, limits: Limits) -> bytes:
     return b"embstr" if len(value) <= EMBEDDED_BYTES_MAX else b"raw"
 
 
-# MEMORY USAGE: about how much memory a key takes; the node declares the other subcommands.
+# The node declares the other MEMORY subcommands.
 
 container("MEMORY", group="server")
 
 
 @command(name="MEMORY|USAGE", arity=-3, flags=READONLY, group="server", keys=(2, 2, 1), access="RO")
 def memory_usage(keyspace: Keyspace, argv: Argv) -> int | None:
-    """The size is kept up to date while a value changes, so SAMPLES has no effect."""
+    """Return a key's estimated size. Values track their own size, so SAMPLES is ignored."""
     position = 3
     while position < len(argv):
         if argv[position].upper() != b"SAMPLES" or position + 1 == len(argv):

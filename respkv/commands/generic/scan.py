@@ -1,11 +1,11 @@
-"""Finding keys: KEYS, SCAN, RANDOMKEY."""
+"""Keyspace iteration: KEYS, SCAN and RANDOMKEY."""
 
 from collections.abc import Callable
 from typing import Final
 
 from respkv.commands.common.glob import matcher
 from respkv.commands.common.scan_options import ScanOptions, parse_cursor
-from respkv.commands.generic.sort_lookups import ReadingOn
+from respkv.commands.generic.sort_lookups import ReadContext
 from respkv.commands.table import READONLY, Argv, command
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.values import type_name
@@ -22,7 +22,7 @@ def keys(keyspace: Keyspace, argv: Argv) -> Reply:
     if keyspace.size() >= LONG_ITEMS:
         matches = None if argv[1] == b"*" else matcher(argv[1])
         copied = keyspace.copy_keys()
-        steps = _keys_in_steps(keyspace, keyspace.db_index, copied, matches)
+        steps = _filter_incrementally(keyspace, keyspace.db_index, copied, matches)
         return SteppedReply(steps, [copied], looks_up=True)
     if argv[1] == b"*":
         return keyspace.all_keys()
@@ -30,19 +30,23 @@ def keys(keyspace: Keyspace, argv: Argv) -> Reply:
     return [key for key in keyspace.all_keys() if matches(key)]
 
 
-def _keys_in_steps(
+def _filter_incrementally(
     keyspace: Keyspace,
     db: int,
     copied: list[bytes],
     matches: Callable[[bytes], object] | None,
     type_name: str | None = None,
 ) -> Steps[list[bytes]]:
-    """`db` is given, as others may select another one before the first step."""
+    """Return the copied keys that are still live and pass the filters.
+
+    `db` is passed explicitly because other clients may select another database before the first
+    step.
+    """
     found: list[bytes] = []
     for start in range(0, len(copied), STEP_KEYS):
-        with ReadingOn(keyspace, db):
-            some = keyspace.live(copied[start : start + STEP_KEYS])
-            found += _filtered(keyspace, some, matches, type_name)
+        with ReadContext(keyspace, db):
+            live = keyspace.live(copied[start : start + STEP_KEYS])
+            found += _filtered(keyspace, live, matches, type_name)
         yield 0
     return found
 
@@ -63,21 +67,23 @@ def _filtered(
 @command(arity=-2, flags=READONLY, group="generic",
          tips=("nondeterministic_output", "request_policy:special"))  # fmt: skip
 def scan(keyspace: Keyspace, argv: Argv) -> Reply:
-    """Keys that exist from start to end are all returned; some may be returned twice."""
+    """Return a page of keys. A key that exists throughout the scan is returned at least once."""
     options = ScanOptions(parse_cursor(argv[1]))
-    options.parse(argv, 2, takes_type=True)
+    options.parse(argv, 2, accepts_type=True)
     if min(options.count, keyspace.size()) >= LONG_ITEMS:
         cursor, copied = keyspace.scan_copied(options.cursor, options.count)
-        steps = _scan_in_steps(keyspace, keyspace.db_index, cursor, copied, options)
+        steps = _scan_incrementally(keyspace, keyspace.db_index, cursor, copied, options)
         return SteppedReply(steps, [copied], looks_up=True)
     cursor, keys = keyspace.scan(options.cursor, options.count)
     return [b"%d" % cursor, _filtered(keyspace, keys, options.matches, options.type_name)]
 
 
-def _scan_in_steps(
+def _scan_incrementally(
     keyspace: Keyspace, db: int, cursor: int, copied: list[bytes], options: ScanOptions
 ) -> Steps[Reply]:
-    found = yield from _keys_in_steps(keyspace, db, copied, options.matches, options.type_name)
+    found = yield from _filter_incrementally(
+        keyspace, db, copied, options.matches, options.type_name
+    )
     return [b"%d" % cursor, found]
 
 

@@ -1,4 +1,4 @@
-"""SORT and SORT_RO: the elements of a list, set or sorted set in an order given by options.
+"""SORT and SORT_RO: sort the elements of a list, set or sorted set.
 
 ALPHA compares bytes, as Redis does in the C locale.
 """
@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, parse_range
 from respkv.commands.generic.keys import in_cluster
-from respkv.commands.generic.sort_incremental import long_sort, sort_at_once
-from respkv.commands.generic.sort_keys import Options, as_c, elements_of
+from respkv.commands.generic.sort_incremental import incremental_sort, sort_without_yielding
+from respkv.commands.generic.sort_keys import Options, as_c_string, elements_of
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import (
     DENYOOM,
@@ -33,7 +33,7 @@ _SKIPPED: Final = {b"LIMIT": 2, b"GET": 1, b"BY": 1}
 
 
 def store_position(argv: Argv) -> list[int]:
-    """Return the position of the key after STORE; if there are several, the last one counts."""
+    """Return the position of the STORE destination in a list, if any; the last STORE wins."""
     found: list[int] = []
     position = 2
     while position < len(argv):
@@ -45,7 +45,7 @@ def store_position(argv: Argv) -> list[int]:
 
 
 def is_logged(command: Command, argv: Argv) -> bool:
-    """Return whether a command may change the keyspace, so that it has to be logged."""
+    """Return whether a call may change the keyspace, and so must go through the log."""
     if command.flags & MAY_STORE:
         return bool(store_position(argv))
     return command.flags & WRITE != 0
@@ -96,7 +96,7 @@ def _parse_options(keyspace: Keyspace, argv: Argv, may_store: bool) -> Options:
             position += 1
         elif option == b"BY" and left >= 1:
             options.by = argv[position]
-            if b"*" not in as_c(options.by):
+            if b"*" not in as_c_string(options.by):
                 options.sorts = False
             elif in_cluster(keyspace):
                 raise CommandError(b"ERR BY option of SORT denied in Cluster mode.")
@@ -113,12 +113,12 @@ def _parse_options(keyspace: Keyspace, argv: Argv, may_store: bool) -> Options:
 
 def _sort(keyspace: Keyspace, key: bytes, options: Options) -> Reply:
     value = keyspace.lookup(key)
-    is_kept = options.store is not None or keyspace.in_script
-    if isinstance(value, Set) and not options.sorts and is_kept:
-        options.sorts = options.alpha = True  # stored results must not depend on a set's own order
+    must_be_deterministic = options.store is not None or keyspace.in_script
+    if isinstance(value, Set) and not options.sorts and must_be_deterministic:
+        options.sorts = options.alpha = True  # the result must not depend on the set's order
         options.by = None
     if isinstance(value, Container) and len(value) >= LONG_ITEMS and options.store is None:
         held: list[list[Any]] = []
         looks_up = bool(options.gets) or (options.sorts and options.by is not None)
-        return SteppedReply(long_sort(keyspace, key, value, options, held), held, looks_up)
-    return sort_at_once(keyspace, elements_of(keyspace, value, options), options)
+        return SteppedReply(incremental_sort(keyspace, key, value, options, held), held, looks_up)
+    return sort_without_yielding(keyspace, elements_of(keyspace, value, options), options)

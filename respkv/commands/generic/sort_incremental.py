@@ -1,42 +1,42 @@
-"""The sorting of SORT: at once, or in steps if there are so many elements that others wait."""
+"""Executes SORT: without yielding, or incrementally if the input would stall other clients."""
 
 from collections.abc import Sequence
 from typing import Any, Final
 
-from respkv.commands.common.incremental_sort import STEP_ITEMS, at_places, sort_in_steps
+from respkv.commands.common.incremental_sort import STEP_ITEMS, sort_in_steps, values_at
 from respkv.commands.generic.sort_keys import (
     Options,
     Pattern,
-    elements_in_steps,
+    alpha_keys,
+    copy_incrementally,
     elements_of,
     limits,
     numbers,
-    text_keys,
 )
-from respkv.commands.generic.sort_lookups import Lookups, ReadingOn
+from respkv.commands.generic.sort_lookups import Lookups, ReadContext
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.values import Value
 from respkv.steps import Steps, free_some
 
-ATTEMPTS_MAX: Final = 3  # then elements that others keep changing are sorted at once
+ATTEMPTS_MAX: Final = 3  # after this many restarts, SORT runs without yielding
 
 Found = list[bytes | None]
 
 
-def sort_at_once(keyspace: Keyspace, elements: list[bytes], options: Options) -> Found:
-    """Return the elements, or what GET finds for them, in the order that SORT asks for."""
+def sort_without_yielding(keyspace: Keyspace, elements: list[bytes], options: Options) -> Found:
+    """Return the sorted elements, or the values that the GET patterns find for them."""
     first, end = limits(options, len(elements))
     chosen = elements[first:end]
     by, alpha, descending = options.by, options.alpha, options.descending
     if options.sorts and alpha and by is None and b"\0" not in b"".join(elements):
         chosen = sorted(elements, reverse=descending)[first:end]
     elif options.sorts:
-        weights: Found = list(elements)
+        by_values: Found = list(elements)
         if by is not None:
-            weigh = Pattern(by)
-            weights = [weigh.look_up(keyspace, element) for element in elements]
+            by_pattern = Pattern(by)
+            by_values = [by_pattern.lookup(keyspace, element) for element in elements]
         order = list(range(len(elements)))
-        keys: list[Any] = _keys(weights, options)
+        keys: list[Any] = _keys(by_values, options)
         if not alpha and len(set(keys)) < len(keys):
             order.sort(key=elements.__getitem__, reverse=descending)
         order.sort(key=keys.__getitem__, reverse=descending)
@@ -44,51 +44,54 @@ def sort_at_once(keyspace: Keyspace, elements: list[bytes], options: Options) ->
     if not options.gets:
         return list(chosen)
     patterns = [Pattern(pattern) for pattern in options.gets]
-    return [pattern.look_up(keyspace, element) for element in chosen for pattern in patterns]
+    return [pattern.lookup(keyspace, element) for element in chosen for pattern in patterns]
 
 
-def _keys(weights: Sequence[bytes | None], options: Options) -> list[Any]:
-    return text_keys(weights, options.store is not None) if options.alpha else numbers(weights)
+def _keys(by_values: Sequence[bytes | None], options: Options) -> list[Any]:
+    return alpha_keys(by_values, options.store is not None) if options.alpha else numbers(by_values)
 
 
-def long_sort(
+def incremental_sort(
     keyspace: Keyspace, key: bytes, value: Value, options: Options, held: list[list[Any]]
 ) -> Steps[Found]:
-    """Return steps to what SORT finds, as of one moment; lists to be freed later are added to `held`.
+    """Return the steps of a SORT whose result is consistent as of a single point in time.
 
-    Without patterns this is the moment of this call. With patterns it is the moment of the last
-    lookup; if `key` has changed by then, the work starts again.
+    Without BY or GET patterns, that point is this call. With patterns it is the last lookup, and
+    the sort restarts if `key` has changed by then. Large lists are added to `held`, to be freed
+    lazily.
 
     Raises:
-        WrongType: `value` has no elements.
+        WrongType: `value` is not a list, set or sorted set.
     """
-    db = keyspace.db_index  # others may select and write before the first step
-    copying = elements_in_steps(keyspace, value, options, held)
-    return _attempts(keyspace, db, (key, keyspace.counter(db, key)), copying, options, held)
+    db = keyspace.db_index  # other clients may select and write before the first step
+    copy_steps = copy_incrementally(keyspace, value, options, held)
+    return _attempts(keyspace, db, (key, keyspace.counter(db, key)), copy_steps, options, held)
 
 
 def _attempts(
     keyspace: Keyspace,
     db: int,
     source: tuple[bytes, int],
-    copying: Steps[list[bytes]],
+    copy_steps: Steps[list[bytes]],
     options: Options,
     held: list[list[Any]],
 ) -> Steps[Found]:
     key = source[0]
     for attempt in range(ATTEMPTS_MAX):
         if attempt:
-            with ReadingOn(keyspace, db):
+            with ReadContext(keyspace, db):
                 source = key, keyspace.counter(db, key)
-                copying = elements_in_steps(keyspace, keyspace.lookup(key), options, held)
-        elements = yield from copying
+                copy_steps = copy_incrementally(keyspace, keyspace.lookup(key), options, held)
+        elements = yield from copy_steps
         found = yield from _attempt(keyspace, db, source, elements, options, held)
         if found is not None:
             return found
         while free_some(held):
             yield 0
-    with ReadingOn(keyspace, db):
-        return sort_at_once(keyspace, elements_of(keyspace, keyspace.lookup(key), options), options)
+    with ReadContext(keyspace, db):
+        return sort_without_yielding(
+            keyspace, elements_of(keyspace, keyspace.lookup(key), options), options
+        )
 
 
 def _attempt(
@@ -99,7 +102,7 @@ def _attempt(
     options: Options,
     held: list[list[Any]],
 ) -> Steps[Found | None]:
-    """Return what SORT finds, None if the elements have changed in the meantime."""
+    """Run one attempt of SORT; return None if the source key changed in the meantime."""
     gets = [Pattern(pattern) for pattern in options.gets]
     first, end = limits(options, len(elements))
     columns: list[list[Any]] = []
@@ -110,12 +113,12 @@ def _attempt(
         held += lookups.found
         order = yield from _order(elements, lookups.found[0], options, (first, end), held)
         for column in lookups.found[1:] if gets else [elements]:
-            columns.append((yield from at_places(column, order, first, end)))
+            columns.append((yield from values_at(column, order, first, end)))
     else:
         chosen: list[Any]
         if options.sorts:
             order = yield from _order(elements, elements, options, (first, end), held)
-            chosen = yield from at_places(elements, order, first, end)
+            chosen = yield from values_at(elements, order, first, end)
         else:
             chosen = elements[first:end]
         columns.append(chosen)
@@ -137,17 +140,17 @@ def _attempt(
 
 def _order(
     elements: list[bytes],
-    weights: Sequence[bytes | None],
+    by_values: Sequence[bytes | None],
     options: Options,
     wanted: tuple[int, int],
     held: list[list[Any]],
 ) -> Steps[list[int]]:
-    """Return the positions of the elements in sorted order; only the `wanted` range is sorted."""
+    """Return the elements' positions in sorted order; only the `wanted` range is sorted."""
     keys: list[Any] = []
     order: list[int] = []
     held += [keys, order]
-    for start in range(0, len(weights), STEP_ITEMS):
-        keys += _keys(weights[start : start + STEP_ITEMS], options)
+    for start in range(0, len(by_values), STEP_ITEMS):
+        keys += _keys(by_values[start : start + STEP_ITEMS], options)
         order += range(start, len(keys))
         yield 0
     ties = None if options.alpha else elements

@@ -1,4 +1,4 @@
-"""The values that SORT compares, and the keys that its patterns find."""
+"""Inputs of SORT: its options, elements and sort keys, and the patterns of BY and GET."""
 
 from collections.abc import Sequence
 from typing import Any, Final
@@ -15,12 +15,12 @@ from respkv.keyspace.types.zset import ZSet
 from respkv.steps import Steps
 
 _PLAIN: Final = b"0123456789.-"  # with only these characters, float() and strtod agree
-_NORMAL_MIN: Final = 2.2250738585072014e-308  # strtod reports an underflow for numbers nearer to 0
-_PLAIN_BYTES_MAX: Final = 300  # longer numbers may overflow or become 0
+_NORMAL_MIN: Final = 2.2250738585072014e-308  # strtod reports underflow below this magnitude
+_PLAIN_BYTES_MAX: Final = 300  # longer numbers may overflow or underflow
 
 
 class Options:
-    """The options after the key."""
+    """The parsed options of SORT."""
 
     def __init__(self) -> None:
         self.descending = False
@@ -28,16 +28,16 @@ class Options:
         self.offset: int = 0
         self.count: int = -1
         self.by: bytes | None = None
-        self.sorts = True  # False: the pattern of BY has no star
+        self.sorts = True  # False if the BY pattern has no star
         self.gets: list[bytes] = []
         self.store: bytes | None = None
 
 
 def elements_of(keyspace: Keyspace, value: object, options: Options) -> list[bytes]:
-    """Return the elements in their own order; backwards for DESC if SORT does not sort them.
+    """Return the elements in container order; for an unsorted DESC, lists and zsets are reversed.
 
     Raises:
-        WrongType: `value` has no elements.
+        WrongType: `value` is not a list, set or sorted set.
     """
     if value is None:
         return []
@@ -54,13 +54,13 @@ def elements_of(keyspace: Keyspace, value: object, options: Options) -> list[byt
     return elements
 
 
-def elements_in_steps(
+def copy_incrementally(
     keyspace: Keyspace, value: object, options: Options, held: list[list[Any]]
 ) -> Steps[list[bytes]]:
-    """Return steps to what `elements_of` returns now; that list is added to `held`.
+    """Return steps that produce the current result of `elements_of`, and add that list to `held`.
 
     Raises:
-        WrongType: `value` has no elements.
+        WrongType: `value` is not a list, set or sorted set.
     """
     is_list = isinstance(value, List)
     elements = [] if is_list else elements_of(keyspace, value, options)
@@ -79,77 +79,79 @@ def elements_in_steps(
 
 
 def limits(options: Options, size: int) -> tuple[int, int]:
-    """Return the range of the sorted elements that LIMIT asks for."""
+    """Return the (first, end) range of the sorted elements that LIMIT selects."""
     first = min(max(options.offset, 0), size)
     return first, size if options.count < 0 else min(first + options.count, size)
 
 
-def numbers(texts: Sequence[bytes | None]) -> list[float]:
-    """Return the numbers as strtod reads them; a missing text counts as 0.
+def numbers(strings: Sequence[bytes | None]) -> list[float]:
+    """Parse numeric sort keys as strtod does; a missing value counts as 0.
 
     Raises:
-        CommandError: one of the texts is not a number.
+        CommandError: a value is not a number.
     """
-    known = [b"0" if text is None else text for text in texts]
+    known = [b"0" if raw is None else raw for raw in strings]
     longest = max(map(len, known), default=0)
     if longest < _PLAIN_BYTES_MAX and not b"".join(known).translate(None, _PLAIN):
         try:
             return list(map(float, known))
         except ValueError:
-            pass  # an empty text, or one like "1-2"
+            pass  # an empty string, or one like "1-2"
     return list(map(_number, known))
 
 
-def _number(text: bytes) -> float:
-    text = as_c(text)
-    number = in_range(text) if text else 0.0
+def _number(raw: bytes) -> float:
+    raw = as_c_string(raw)
+    number = in_range(raw) if raw else 0.0
     if number is None or 0.0 < abs(number) < _NORMAL_MIN:
         raise CommandError(b"ERR One or more scores can't be converted into double")
     return number
 
 
-def text_keys(texts: Sequence[bytes | None], whole: bool) -> list[bytes]:
-    """Return keys that compare like C strings: up to a zero byte, unless `whole`.
+def alpha_keys(strings: Sequence[bytes | None], full_length: bool) -> list[bytes]:
+    """Return sort keys for ALPHA, which end at a NUL byte like C strings unless `full_length`.
 
-    Missing texts come first.
+    Missing values sort first.
     """
     return [
-        b"" if text is None else b"\1" + (text if whole or b"\0" not in text else as_c(text))
-        for text in texts
+        b""
+        if raw is None
+        else b"\1" + (raw if full_length or b"\0" not in raw else as_c_string(raw))
+        for raw in strings
     ]
 
 
 class Pattern:
-    """The pattern of BY or GET: the element itself (#), a key, or a hash field (key->field)."""
+    """A BY or GET pattern: the element itself (#), a key, or a hash field (key->field)."""
 
-    def __init__(self, text: bytes) -> None:
-        shown = as_c(text)
-        star = shown.find(b"*")
-        arrow = shown.find(b"->", star + 1)
-        if len(shown) == arrow + 2:
-            arrow = -1  # the name of the field is missing
-        self.is_element: bool = shown == b"#"
+    def __init__(self, raw: bytes) -> None:
+        c_string = as_c_string(raw)
+        star = c_string.find(b"*")
+        arrow = c_string.find(b"->", star + 1)
+        if len(c_string) == arrow + 2:
+            arrow = -1  # no field name follows the arrow
+        self.is_element: bool = c_string == b"#"
         self.is_fixed: bool = star < 0
-        self.before: bytes = text[:star]
-        self.behind: bytes = text[star + 1 :] if arrow < 0 else text[star + 1 : arrow]
-        self.field: bytes | None = None if arrow < 0 else text[arrow + 2 :]
+        self.prefix: bytes = raw[:star]
+        self.suffix: bytes = raw[star + 1 :] if arrow < 0 else raw[star + 1 : arrow]
+        self.field: bytes | None = None if arrow < 0 else raw[arrow + 2 :]
 
     def key_of(self, element: bytes) -> bytes:
-        """Return the key that `look_up` reads, unless the pattern `is_element` or `is_fixed`."""
-        return self.before + element + self.behind
+        """Return the key that `lookup` reads; meaningless if `is_element` or `is_fixed`."""
+        return self.prefix + element + self.suffix
 
-    def look_up(self, keyspace: Keyspace, element: bytes) -> bytes | None:
+    def lookup(self, keyspace: Keyspace, element: bytes) -> bytes | None:
         """Return the value for `element`; a pattern without a star finds nothing, as in Redis."""
         if self.is_element:
             return element
         if self.is_fixed:
             return None
-        value = keyspace.lookup(self.before + element + self.behind)
+        value = keyspace.lookup(self.prefix + element + self.suffix)
         if self.field is not None:
             return value.get(self.field) if isinstance(value, Hash) else None
         return None if value is None or isinstance(value, Container) else bytes(value)
 
 
-def as_c(text: bytes) -> bytes:
-    """Return a text as C functions see it: up to a zero byte."""
-    return text.partition(b"\0")[0]
+def as_c_string(raw: bytes) -> bytes:
+    """Truncate `raw` at its first NUL byte, as C string functions do."""
+    return raw.partition(b"\0")[0]

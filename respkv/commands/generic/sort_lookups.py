@@ -1,7 +1,7 @@
-"""Looks up many keys in steps, as they are at one moment: for BY and GET of SORT.
+"""Incremental key lookups for SORT's BY and GET, consistent as of a single point in time.
 
 Other clients write between the steps. Lookups whose result may have changed are repeated, in rounds
-that get shorter and shorter. The last round is a single step, so all results are as of that moment.
+that normally get shorter. The last round does not yield, so all results are valid as of that round.
 """
 
 from typing import Any, Final
@@ -11,40 +11,42 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.steps import Steps
 
 STEP_LOOKUPS: Final = 500
-LAST_LOOKUPS: Final = 5_000  # in the last round
-ROUNDS_MAX: Final = 10  # then all keys are looked up in a single step, however long that takes
+LAST_LOOKUPS: Final = 5_000  # the most lookups in the last round
+# After this many rounds, all lookups are repeated without yielding, however long that takes.
+ROUNDS_MAX: Final = 10
 
 
-class ReadingOn:
-    """Allows reads for one step, though others use the keyspace too; keys expire by log time.
+class ReadContext:
+    """Sets up the shared keyspace for one step of an incremental read; keys expire by log time.
 
-    It restores the keyspace afterwards, since all steps may run at once within an entry's command.
+    The previous state is restored on exit, because the steps may also run back to back while a log
+    entry is being applied.
     """
 
     def __init__(self, keyspace: Keyspace, db: int) -> None:
         self._keyspace = keyspace
         self._db = db
-        self._before = (False, 0, 0)  # whether it was applying, the leader's clock, the database
+        self._saved = (False, 0, 0)  # applying, leader_ms, db_index
 
     def __enter__(self) -> None:
         keyspace = self._keyspace
-        self._before = keyspace.applying, keyspace.leader_ms, keyspace.db_index
+        self._saved = keyspace.applying, keyspace.leader_ms, keyspace.db_index
         keyspace.applying = False
         keyspace.leader_ms = keyspace.now_ms
         keyspace.select(self._db)
 
     def __exit__(self, *_: object) -> None:
-        applying, leader_ms, db = self._before
+        applying, leader_ms, db = self._saved
         self._keyspace.applying = applying
         self._keyspace.leader_ms = leader_ms
         self._keyspace.select(db)
 
 
 class Lookups:
-    """Results of patterns for each of `elements`; `found` has one list for each pattern.
+    """Resolves `patterns` for each of `elements`; `found` holds one list per pattern.
 
-    `source` is the key that holds the elements, with its modification counter at the time when they
-    were copied. The longest lists used here are added to `held`.
+    `source` is the key that the elements were copied from, with its modification counter at that
+    time. Large lists are added to `held`, to be freed lazily.
     """
 
     def __init__(
@@ -63,13 +65,14 @@ class Lookups:
         self._elements = elements
         self._patterns = patterns
         self._held = held
-        # Lookups by their key's counter. Each is a number: position * len(patterns) + pattern.
+        # Lookup IDs by the index of their key's modification counter. A lookup's ID is
+        # element position * len(patterns) + pattern number.
         self._by_counter: dict[int, list[int]] = {}
-        self._mortal: list[int] = []  # lookups whose keys may expire
-        held.append(self._mortal)
+        self._volatile: list[int] = []  # lookups whose key has a deadline
+        held.append(self._volatile)
 
     def steps(self) -> Steps[bool]:
-        """Fill `found`; return whether `source` still has these elements at the end."""
+        """Fill `found`; return False if the source key changed, which makes the results invalid."""
         keyspace = self._keyspace
         counters = keyspace.counters.copy()
         for number, pattern in enumerate(self._patterns):
@@ -82,7 +85,7 @@ class Lookups:
         for _ in range(ROUNDS_MAX):
             if not self._by_counter:
                 return True
-            if not self._has_source():
+            if not self._is_source_unchanged():
                 return False
             stale = self._changed_since(counters)
             if len(stale) <= LAST_LOOKUPS:
@@ -92,15 +95,15 @@ class Lookups:
             for start in range(0, len(stale), STEP_LOOKUPS):
                 self._repeat(stale[start : start + STEP_LOOKUPS])
                 yield 0
-        for places in self._by_counter.values():
-            self._repeat(places)
-        return self._has_source()
+        for lookup_ids in self._by_counter.values():
+            self._repeat(lookup_ids)
+        return self._is_source_unchanged()
 
-    def _has_source(self) -> bool:
+    def _is_source_unchanged(self) -> bool:
         key, counter = self._source
-        with ReadingOn(self._keyspace, self._db):
-            is_there = self._keyspace.peek(key) is not None  # an expired key counts as changed, too
-        return is_there and self._keyspace.counter(self._db, key) == counter
+        with ReadContext(self._keyspace, self._db):
+            exists = self._keyspace.peek(key) is not None  # expiry is a change too
+        return exists and self._keyspace.counter(self._db, key) == counter
 
     def _first_round(self, number: int, pattern: Pattern) -> Steps[None]:
         keyspace = self._keyspace
@@ -108,36 +111,36 @@ class Lookups:
         found: list[bytes | None] = []
         self.found.append(found)
         for start in range(0, len(self._elements), STEP_LOOKUPS):
-            with ReadingOn(keyspace, self._db):
+            with ReadContext(keyspace, self._db):
                 for element in self._elements[start : start + STEP_LOOKUPS]:
                     key = pattern.key_of(element)
-                    place = len(found) * len(self._patterns) + number
+                    lookup_id = len(found) * len(self._patterns) + number
                     counter = keyspace.counter_number(key)
-                    places = by_counter.get(counter)
-                    if places is None:
-                        places = by_counter[counter] = []
-                        self._held.append(places)
-                    places.append(place)
-                    found.append(self._look_up(pattern, element, place))
+                    lookup_ids = by_counter.get(counter)
+                    if lookup_ids is None:
+                        lookup_ids = by_counter[counter] = []
+                        self._held.append(lookup_ids)
+                    lookup_ids.append(lookup_id)
+                    found.append(self._lookup(pattern, element, lookup_id))
             yield 0
 
     def _changed_since(self, counters: list[int]) -> list[int]:
-        """Return the lookups whose result may have changed since the counters had these values."""
-        stale, self._mortal = self._mortal, []  # the new lookups add them again
-        self._held.append(self._mortal)
+        """Return the lookups that may be stale, given an earlier copy of the counters."""
+        stale, self._volatile = self._volatile, []  # `_lookup` adds them again
+        self._held.append(self._volatile)
         for number, before in enumerate(counters):
             if self._keyspace.counters[number] != before:
                 stale += self._by_counter.get(number, ())
         return stale
 
-    def _repeat(self, places: list[int]) -> None:
-        with ReadingOn(self._keyspace, self._db):
-            for place in places:
-                at, number = divmod(place, len(self._patterns))
+    def _repeat(self, lookup_ids: list[int]) -> None:
+        with ReadContext(self._keyspace, self._db):
+            for lookup_id in lookup_ids:
+                at, number = divmod(lookup_id, len(self._patterns))
                 pattern, element = self._patterns[number], self._elements[at]
-                self.found[number][at] = self._look_up(pattern, element, place)
+                self.found[number][at] = self._lookup(pattern, element, lookup_id)
 
-    def _look_up(self, pattern: Pattern, element: bytes, place: int) -> bytes | None:
+    def _lookup(self, pattern: Pattern, element: bytes, lookup_id: int) -> bytes | None:
         if self._keyspace.deadline(pattern.key_of(element)) is not None:
-            self._mortal.append(place)
-        return pattern.look_up(self._keyspace, element)
+            self._volatile.append(lookup_id)
+        return pattern.lookup(self._keyspace, element)

@@ -1,7 +1,7 @@
-"""The area of a search: which places lie in it, and which cells of the earth cover it.
+"""The area of a geo search: the containment test, and the geohash cells that cover the area.
 
-These are nine cells: the one of the center and its neighbours, without those that cannot matter.
-They are in the order of Redis 7.0, because unsorted replies show that order.
+The cover is the center's cell and its eight neighbours, minus those that the area cannot reach.
+Cells are visited in the same order as in Redis 7.0, because unsorted replies expose that order.
 """
 
 from math import cos, isinf, nan, sqrt
@@ -12,7 +12,7 @@ from respkv.commands.geo.geohash import (
     RADIAN,
     STEPS_MAX,
     Cell,
-    Place,
+    Point,
     cell_of,
     distance,
     interleave,
@@ -24,14 +24,13 @@ MERCATOR_MAX: Final = 20037726.37  # half of the equator, in meters
 
 
 class Area:
-    """What a search asks for: a circle around a center, or a box whose sides run north and east.
+    """A search area: a circle, or an axis-aligned box, around a center.
 
-    `unit_m` is the length in meters of the unit in which `width` and `height` are given. For a
-    circle both are the radius.
+    `width` and `height` are in units of `unit_m` meters. For a circle, both are the radius.
     """
 
     def __init__(
-        self, center: Place, is_box: bool, width: float, height: float, unit_m: float
+        self, center: Point, is_box: bool, width: float, height: float, unit_m: float
     ) -> None:
         self.longitude: float = center[0]
         self.latitude: float = center[1]
@@ -48,7 +47,7 @@ class Area:
             self.reach_east_m = self.reach_north_m = self.reach_m = self.width_m
 
     def distance_to(self, longitude: float, latitude: float) -> float:
-        """Return a place's distance from the center in meters, -1 if it is outside of the area."""
+        """Return a point's distance from the center in meters, or -1 if it is outside the area."""
         if self.is_box:
             if distance(longitude, latitude, longitude, self.latitude) > self.height_m / 2:
                 return -1.0
@@ -66,27 +65,27 @@ class Area:
         east = self.reach_east_m / EARTH_RADIUS_M / _cos(narrow * RADIAN) / RADIAN
         low_longitude, high_longitude = self.longitude - east, self.longitude + east
         steps = steps_for(self.reach_m, self.latitude)
-        nine = Nine(self.longitude, self.latitude, steps)
+        cells = Neighborhood(self.longitude, self.latitude, steps)
         if steps > 1 and not (
-            nine.north_max >= high_latitude
-            and nine.south_min <= low_latitude
-            and nine.east_max >= high_longitude
-            and nine.west_min <= low_longitude
+            cells.north_max >= high_latitude
+            and cells.south_min <= low_latitude
+            and cells.east_max >= high_longitude
+            and cells.west_min <= low_longitude
         ):
-            nine = Nine(self.longitude, self.latitude, steps - 1)
-        return nine.score_ranges(
-            not nine.north_edge > high_latitude,
-            not nine.south_edge < low_latitude,
-            not nine.east_edge > high_longitude,
-            not nine.west_edge < low_longitude,
+            cells = Neighborhood(self.longitude, self.latitude, steps - 1)
+        return cells.score_ranges(
+            not cells.north_edge > high_latitude,
+            not cells.south_edge < low_latitude,
+            not cells.east_edge > high_longitude,
+            not cells.west_edge < low_longitude,
         )
 
 
-class Nine:
-    """A place's cell after `steps` halvings, and its eight neighbours, also across the date line.
+class Neighborhood:
+    """A point's geohash cell at precision `steps`, and its eight neighbours.
 
-    `north_edge` and the like are the edges of the cell in degrees, `north_max` and the like the
-    outer edges of the neighbours.
+    Neighbours wrap around the date line. The `*_edge` fields are the edges of the center cell, in
+    degrees; `*_max` and `*_min` are the outer edges of the neighbours.
     """
 
     def __init__(self, longitude: float, latitude: float, steps: int) -> None:
@@ -111,9 +110,9 @@ class Nine:
     def score_ranges(
         self, north: bool, south: bool, east: bool, west: bool
     ) -> list[tuple[int, int]]:
-        """Return the score ranges of the cell and of its neighbours in these directions.
+        """Return the score ranges of the center cell and its neighbours in the given directions.
 
-        If the world has only four cells, all neighbours count.
+        At precision 1 the world has only four cells, and all neighbours are included.
         """
         if self.steps < 2:
             north = south = east = west = True
@@ -139,14 +138,14 @@ class Nine:
         for column, row in cells:
             bits = interleave(column, row)
             found = (bits << shift, (bits + 1) << shift)
-            # Among few cells one may be a neighbour on both sides: it then comes twice in a row.
+            # At low precision, one cell can be the neighbour on both sides; skip the repeat.
             if len(ranges) < 2 or found != ranges[-1]:
                 ranges.append(found)
         return ranges
 
 
 def steps_for(reach_m: float, latitude: float) -> int:
-    """Return how many halvings give cells so large that nine of them cover a search."""
+    """Return the geohash precision (bits per axis) at which nine cells cover a search."""
     if reach_m == 0.0:
         return STEPS_MAX
     steps = -1

@@ -1,9 +1,9 @@
-"""Places in sorted sets: GEOADD, and commands that turn a member's score back into its place."""
+"""GEOADD, GEODIST, GEOHASH and GEOPOS, and the parsers and replies of all geo commands."""
 
 from typing import Final
 
 from respkv.commands.common.scores import parse_score
-from respkv.commands.geo import geohash as places
+from respkv.commands.geo import geohash as geo
 from respkv.commands.table import DENYOOM, READONLY, WRITE, Argv, command
 from respkv.commands.zsets.basic import lookup_zset, zadd
 from respkv.errors import BadSyntax, CommandError
@@ -16,7 +16,7 @@ _UNITS: Final = {b"M": 1.0, b"KM": 1000.0, b"FT": 0.3048, b"MI": 1609.34}
 
 @command(arity=-5, flags=WRITE | DENYOOM, group="geo", keys=(1, 1, 1), access="RW update")
 def geoadd(keyspace: Keyspace, argv: Argv) -> Reply:
-    """Run a ZADD with the places' scores."""
+    """Encode each point as a geohash score, and run ZADD."""
     first = 2
     while first < len(argv) and argv[first].upper() in _OPTIONS:
         first += 1
@@ -25,8 +25,8 @@ def geoadd(keyspace: Keyspace, argv: Argv) -> Reply:
         raise BadSyntax
     addition = [b"ZADD", argv[1], *options]
     for at in range(first, len(argv), 3):
-        longitude, latitude = parse_place(argv[at], argv[at + 1])
-        addition.append(b"%d" % places.encode(longitude, latitude))
+        longitude, latitude = parse_point(argv[at], argv[at + 1])
+        addition.append(b"%d" % geo.encode(longitude, latitude))
         addition.append(argv[at + 2])
     return zadd(keyspace, addition)
 
@@ -42,20 +42,20 @@ def geodist(keyspace: Keyspace, argv: Argv) -> bytes | None:
     score, other_score = zset.score(argv[2]), zset.score(argv[3])
     if score is None or other_score is None:
         return None
-    longitude, latitude = places.decode(score)
-    longitude2, latitude2 = places.decode(other_score)
-    meters = places.distance(longitude, latitude, longitude2, latitude2)
+    longitude, latitude = geo.decode(score)
+    longitude2, latitude2 = geo.decode(other_score)
+    meters = geo.distance(longitude, latitude, longitude2, latitude2)
     return distance_reply(meters / unit_m)
 
 
 @command(arity=-2, flags=READONLY, group="geo", keys=(1, 1, 1), access="RO access")
 def geohash(keyspace: Keyspace, argv: Argv) -> list[bytes | None]:
     zset = lookup_zset(keyspace, argv[1])
-    texts: list[bytes | None] = []
+    hashes: list[bytes | None] = []
     for member in argv[2:]:
         score = None if zset is None else zset.score(member)
-        texts.append(None if score is None else places.standard_geohash(score))
-    return texts
+        hashes.append(None if score is None else geo.standard_geohash(score))
+    return hashes
 
 
 @command(arity=-2, flags=READONLY, group="geo", keys=(1, 1, 1), access="RO access")
@@ -64,42 +64,42 @@ def geopos(keyspace: Keyspace, argv: Argv) -> Reply:
     found: list[Reply] = []
     for member in argv[2:]:
         score = None if zset is None else zset.score(member)
-        found.append(NULL_ARRAY if score is None else place_reply(places.decode(score)))
+        found.append(NULL_ARRAY if score is None else point_reply(geo.decode(score)))
     return found
 
 
-def parse_place(longitude_text: bytes, latitude_text: bytes) -> places.Place:
-    """Return a place that can have a score.
+def parse_point(raw_longitude: bytes, raw_latitude: bytes) -> geo.Point:
+    """Parse a longitude and a latitude that a geohash score can represent.
 
     Raises:
-        CommandError: these are not numbers, or the place is too near a pole or outside the globe.
+        CommandError: a coordinate is not a number, is out of range, or is too close to a pole.
     """
-    longitude, latitude = parse_score(longitude_text), parse_score(latitude_text)
-    if abs(longitude) > places.LONGITUDE_MAX or abs(latitude) > places.LATITUDE_MAX:
+    longitude, latitude = parse_score(raw_longitude), parse_score(raw_latitude)
+    if abs(longitude) > geo.LONGITUDE_MAX or abs(latitude) > geo.LATITUDE_MAX:
         raise CommandError(b"ERR invalid longitude,latitude pair %f,%f" % (longitude, latitude))
     return longitude, latitude
 
 
-def parse_unit(text: bytes) -> float:
-    """Return how many meters a unit has.
+def parse_unit(raw: bytes) -> float:
+    """Parse a unit and return its length in meters.
 
     Raises:
         CommandError: the unit is unknown.
     """
-    unit_m = _UNITS.get(text.upper())
+    unit_m = _UNITS.get(raw.upper())
     if unit_m is None:
         raise CommandError(b"ERR unsupported unit provided. please use M, KM, FT, MI")
     return unit_m
 
 
 def distance_reply(distance: float) -> bytes:
-    """Return a distance as text, which is the same in both protocols."""
+    """Format a distance, which is a bulk string in both RESP2 and RESP3."""
     return b"%.4f" % distance
 
 
-def place_reply(place: places.Place) -> Reply:
-    """Return longitude and latitude as text."""
-    return [_coordinate(place[0]), _coordinate(place[1])]
+def point_reply(point: geo.Point) -> Reply:
+    """Format a point as [longitude, latitude]."""
+    return [_coordinate(point[0]), _coordinate(point[1])]
 
 
 def _coordinate(degrees: float) -> DoubleText:

@@ -1,44 +1,44 @@
-"""Places on earth as scores of 52 bits, their cells, and distances.
+"""Geohash encoding of points as 52-bit scores, geohash cells, and great-circle distances.
 
-Longitude and latitude are halved 26 times each. Their bits, interleaved with longitude first, are
-the score. The first bits of a score name a larger cell around the place, so a cell is a range of
-scores. Numbers are computed in the order of Redis 7.0, since the last digit is part of the reply.
+Longitude and latitude are each quantized to 26 bits and interleaved, longitude first. A prefix of a
+score identifies a larger cell around the point, so each cell is a range of scores. Floating-point
+operations run in the same order as in Redis 7.0, because replies expose the last digit.
 """
 
 from math import asin, cos, isinf, pi, sin, sqrt
 from typing import Final
 
 LONGITUDE_MAX: Final = 180.0
-LATITUDE_MAX: Final = 85.05112878  # of EPSG:900913, which leaves out the poles
+LATITUDE_MAX: Final = 85.05112878  # the limit of EPSG:900913, which excludes the poles
 STEPS_MAX: Final = 26
 EARTH_RADIUS_M: Final = 6372797.560856
 ALPHABET: Final = b"0123456789bcdefghjkmnpqrstuvwxyz"
 UINT32: Final = (1 << 32) - 1
 RADIAN: Final = pi / 180.0
 
-Cell = tuple[int, int]  # column (longitude) and row (latitude) among 2 ** steps of each
-Place = tuple[float, float]  # longitude and latitude in degrees
+Cell = tuple[int, int]  # column (longitude) and row (latitude), each below 2 ** steps
+Point = tuple[float, float]  # longitude and latitude in degrees
 
 
 def encode(longitude: float, latitude: float) -> int:
-    """Return the score of a place."""
+    """Return the geohash score of a point."""
     column, row = cell_of(longitude, latitude, STEPS_MAX)
     return interleave(column, row)
 
 
-def decode(score: float) -> Place:
-    """Return the middle of the cell that a score names; every score names one, as in Redis."""
+def decode(score: float) -> Point:
+    """Return the center of a score's cell. Any score decodes to some cell, as in Redis."""
     bits = _uint64(score)
-    column, row = _gather(bits >> 1), _gather(bits)
+    column, row = _compact_bits(bits >> 1), _compact_bits(bits)
     longitude = (longitude_of(column, STEPS_MAX) + longitude_of(column + 1, STEPS_MAX)) / 2
     latitude = (latitude_of(row, STEPS_MAX) + latitude_of(row + 1, STEPS_MAX)) / 2
     return min(longitude, LONGITUDE_MAX), min(latitude, LATITUDE_MAX)
 
 
 def standard_geohash(score: float) -> bytes:
-    """Return the usual geohash text of 11 characters, for latitudes up to 90.
+    """Return the standard 11-character geohash string, whose latitudes range up to 90 degrees.
 
-    Ten characters hold 50 bits. Redis makes the last one a zero.
+    Ten characters hold 50 bits. The eleventh is always "0", as in Redis.
     """
     longitude, latitude = decode(score)
     column = int((longitude + 180.0) / 360.0 * (1 << STEPS_MAX))
@@ -48,19 +48,19 @@ def standard_geohash(score: float) -> bytes:
 
 
 def distance(longitude: float, latitude: float, longitude2: float, latitude2: float) -> float:
-    """Return the meters between two places on a sphere (haversine)."""
+    """Return the haversine distance between two points, in meters."""
     from_latitude, to_latitude = latitude * RADIAN, latitude2 * RADIAN
     across = sin((longitude2 * RADIAN - longitude * RADIAN) / 2)
     if across == 0.0:
         return EARTH_RADIUS_M * abs(to_latitude - from_latitude)
     up = sin((to_latitude - from_latitude) / 2)
     root = sqrt(up * up + cos(from_latitude) * cos(to_latitude) * across * across)
-    # Rounding may make it more than 1. Redis then gets NaN, which must not become a score.
+    # Rounding can push `root` above 1. Redis then gets NaN, which must not become a score.
     return 2.0 * EARTH_RADIUS_M * asin(min(root, 1.0))
 
 
 def cell_of(longitude: float, latitude: float, steps: int) -> Cell:
-    """Return a place's cell after `steps` halvings."""
+    """Return the cell that contains a point, at a precision of `steps` bits per axis."""
     column = (longitude + LONGITUDE_MAX) / (2 * LONGITUDE_MAX) * (1 << steps)
     row = (latitude + LATITUDE_MAX) / (2 * LATITUDE_MAX) * (1 << steps)
     return int(column), int(row)
@@ -77,12 +77,12 @@ def latitude_of(row: int, steps: int) -> float:
 
 
 def interleave(column: int, row: int) -> int:
-    """Return the bits of both numbers interleaved, each one of the column before one of the row."""
-    return _spread(row) | _spread(column) << 1
+    """Interleave the bits of `column` and `row` (Morton code); the column's bit is the higher."""
+    return _expand_bits(row) | _expand_bits(column) << 1
 
 
-def _spread(number: int) -> int:
-    """Put a gap before each bit: first the halves move apart, then their halves, and so on."""
+def _expand_bits(number: int) -> int:
+    """Insert a zero bit before each bit, by moving apart halves, then quarters, and so on."""
     number = (number | number << 16) & 0x0000FFFF0000FFFF
     number = (number | number << 8) & 0x00FF00FF00FF00FF
     number = (number | number << 4) & 0x0F0F0F0F0F0F0F0F
@@ -90,8 +90,8 @@ def _spread(number: int) -> int:
     return (number | number << 1) & 0x5555555555555555
 
 
-def _gather(bits: int) -> int:
-    """Return every other bit, starting with the last one."""
+def _compact_bits(bits: int) -> int:
+    """Extract the even bits: the inverse of `_expand_bits`."""
     bits &= 0x5555555555555555
     bits = (bits | bits >> 1) & 0x3333333333333333
     bits = (bits | bits >> 2) & 0x0F0F0F0F0F0F0F0F
@@ -101,7 +101,7 @@ def _gather(bits: int) -> int:
 
 
 def _uint64(score: float) -> int:
-    """Return a score as a 64-bit integer, as processors convert it where C leaves it open."""
+    """Cast a score to uint64, mimicking the hardware where C leaves the result undefined."""
     if isinf(score) or abs(score) >= 18446744073709551616.0:
         return 0 if score > 0 else 1 << 63
     if score < -9223372036854775808.0:

@@ -1,4 +1,4 @@
-"""A search for places: its arguments, the members that it finds, and its reply."""
+"""The geo search engine behind GEOSEARCH and GEORADIUS: parsing, execution and reply."""
 
 from collections.abc import Sequence
 from heapq import merge
@@ -9,8 +9,8 @@ from respkv.commands.arguments import parse_int64
 from respkv.commands.common.effects import run_logged
 from respkv.commands.common.scores import parse_score
 from respkv.commands.geo.area import Area
-from respkv.commands.geo.basic import distance_reply, parse_place, parse_unit, place_reply
-from respkv.commands.geo.geohash import Place, decode
+from respkv.commands.geo.basic import distance_reply, parse_point, parse_unit, point_reply
+from respkv.commands.geo.geohash import Point, decode
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, CommandError, Huge, NotAFloat, quoted
 from respkv.keyspace.keyspace import Keyspace
@@ -24,28 +24,28 @@ ASCENDING: Final = 1
 DESCENDING: Final = 2
 LONG_CANDIDATES: Final = 2_000  # fewer take only a few milliseconds
 STEP_CANDIDATES: Final = 200
-SORTED_AT_ONCE: Final = 5_000
+STEP_SORTED: Final = 5_000
 
 Candidates = tuple[Sequence[float], list[bytes]]  # scores and members
 
 
-class Found:
-    """A member that a search has found."""
+class Match:
+    """A member that lies inside the search area."""
 
-    def __init__(self, member: bytes, score: float, place: Place, distance_m: float) -> None:
+    def __init__(self, member: bytes, score: float, point: Point, distance_m: float) -> None:
         self.member = member
         self.score = score
-        self.place = place
+        self.point = point
         self.distance_m = distance_m
 
 
 class Search:
-    """A search: its arguments, and how it is run. `zset` is None if the key does not exist."""
+    """One geo search: parses its arguments and runs it. `zset` is None for a missing key."""
 
     def __init__(self, zset: ZSet | None, argv: Argv) -> None:
         self.zset = zset
         self.argv = argv
-        self.center: Place = (0.0, 0.0)
+        self.center: Point = (0.0, 0.0)
         self.has_center: bool = False
         self.is_box: bool = False
         self.width: float = -1.0  # -1: not given
@@ -53,20 +53,20 @@ class Search:
         self.unit_m: float = 1.0
         self.with_distance: bool = False
         self.with_hash: bool = False
-        self.with_place: bool = False
+        self.with_coord: bool = False
         self.order: int = UNSORTED
         self.count: int = 0  # 0: all
         self.any: bool = False
         self.target: bytes | None = None
         self.store_distances: bool = False
 
-    def read_place(self, at: int) -> None:
-        """Read the center's longitude and latitude at `at`."""
-        self.center = parse_place(self.argv[at], self.argv[at + 1])
+    def read_point(self, at: int) -> None:
+        """Parse the center's longitude and latitude at argv[at]."""
+        self.center = parse_point(self.argv[at], self.argv[at + 1])
         self.has_center = True
 
     def read_member(self, at: int) -> None:
-        """Read the center from the member named at `at`; any place will do for a missing key."""
+        """Use the member named by argv[at] as the center; with a missing key, any center works."""
         self.has_center = True
         if self.zset is None:
             return
@@ -76,7 +76,7 @@ class Search:
         self.center = decode(score)
 
     def read_radius(self, at: int) -> None:
-        """Read a radius and its unit at `at`."""
+        """Parse a radius and its unit at argv[at]."""
         radius = _parse_length(self.argv[at], b"ERR need numeric radius")
         if radius < 0:
             raise CommandError(b"ERR radius cannot be negative")
@@ -84,7 +84,7 @@ class Search:
         self.width = self.height = radius
 
     def read_box(self, at: int) -> None:
-        """Read width, height and their unit at `at`."""
+        """Parse a width, a height and their unit at argv[at]."""
         width = _parse_length(self.argv[at], b"ERR need numeric width")
         height = _parse_length(self.argv[at + 1], b"ERR need numeric height")
         if width < 0 or height < 0:
@@ -93,7 +93,7 @@ class Search:
         self.width, self.height, self.is_box = width, height, True
 
     def read_options(self, at: int, may_store: bool) -> None:
-        """Read the options of GEORADIUS from `at` on."""
+        """Parse the options of GEORADIUS, starting at argv[at]."""
         while at < len(self.argv):
             name = self.argv[at].upper()
             if may_store and name in (b"STORE", b"STOREDIST") and at + 1 < len(self.argv):
@@ -105,21 +105,21 @@ class Search:
         self._check_options(b"STORE option in GEORADIUS")
 
     def read_clauses(self, at: int, may_store: bool) -> None:
-        """Read the clauses and options of GEOSEARCH from `at` on."""
-        by_member = by_place = False
+        """Parse the clauses and options of GEOSEARCH, starting at argv[at]."""
+        by_member = by_point = False
         while at < len(self.argv):
             name = self.argv[at].upper()
             left = len(self.argv) - at - 1
             if name == b"STOREDIST" and may_store:
                 self.store_distances = True
                 at += 1
-            elif name == b"FROMMEMBER" and left >= 1 and not by_place:
+            elif name == b"FROMMEMBER" and left >= 1 and not by_point:
                 self.read_member(at + 1)
                 by_member = True
                 at += 2
             elif name == b"FROMLONLAT" and left >= 2 and not by_member:
-                self.read_place(at + 1)
-                by_place = True
+                self.read_point(at + 1)
+                by_point = True
                 at += 3
             elif name == b"BYRADIUS" and left >= 2 and not self.is_box:
                 self.read_radius(at + 1)
@@ -134,8 +134,8 @@ class Search:
     def run(self, keyspace: Keyspace) -> Reply:
         """Run the search and return the command's reply.
 
-        Members at the same distance stay in the order in which they were found. Redis may swap them
-        if a COUNT leaves some out, since it then sorts only partly.
+        Members at equal distance stay in the order in which they were found. Redis may swap them
+        when COUNT truncates the result, because it then uses a partial sort.
         """
         if self.count and not self.order and not self.any:
             self.order = ASCENDING
@@ -151,10 +151,10 @@ class Search:
             raise Huge
         found = finish(self._find(area, ranges, []))
         if self.store_distances:
-            scores = [one.distance_m / self.unit_m for one in found]
+            scores = [match.distance_m / self.unit_m for match in found]
         else:
-            scores = [one.score for one in found]
-        self._store(keyspace, self.target, [one.member for one in found], scores)
+            scores = [match.score for match in found]
+        self._store(keyspace, self.target, [match.member for match in found], scores)
         return len(found)
 
     @staticmethod
@@ -163,21 +163,21 @@ class Search:
             run_logged(keyspace, [b"DEL", key])
             if members:
                 pairs = zip(scores, members, strict=True)
-                texts = [text for score, member in pairs for text in (b"%.17g" % score, member)]
-                run_logged(keyspace, [b"ZADD", key, *texts])
-        elif members:  # an entry by an older version, which logged the search itself
+                words = [word for score, member in pairs for word in (b"%.17g" % score, member)]
+                run_logged(keyspace, [b"ZADD", key, *words])
+        elif members:  # an entry from an older release, which logged the search itself
             keyspace.set(key, zset_of(members, scores))
         else:
             keyspace.delete(key)
 
     def _read_option(self, at: int, name: bytes) -> int:
-        """Read an option that all searches have; return the position after it."""
+        """Parse an option common to all searches; return the position after it."""
         if name == b"WITHDIST":
             self.with_distance = True
         elif name == b"WITHHASH":
             self.with_hash = True
         elif name == b"WITHCOORD":
-            self.with_place = True
+            self.with_coord = True
         elif name == b"ANY":
             self.any = True
         elif name == b"ASC":
@@ -193,10 +193,11 @@ class Search:
             raise BadSyntax
         return at + 1
 
-    def _check_options(self, storing: bytes) -> None:
-        if self.target is not None and (self.with_distance or self.with_hash or self.with_place):
+    def _check_options(self, store_name: bytes) -> None:
+        if self.target is not None and (self.with_distance or self.with_hash or self.with_coord):
             raise CommandError(
-                b"ERR %b is not compatible with WITHDIST, WITHHASH and WITHCOORD options" % storing
+                b"ERR %b is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
+                % store_name
             )
         name = quoted(self.argv[0])
         if not self.has_center:
@@ -212,22 +213,22 @@ class Search:
 
     def _find(
         self, area: Area, ranges: list[Candidates], held: list[list[Any]]
-    ) -> Steps[list[Found]]:
-        """Return the members in the area, in order, and at most COUNT of them."""
-        found: list[Found] = []
+    ) -> Steps[list[Match]]:
+        """Return the matches in the requested order, limited to COUNT."""
+        found: list[Match] = []
         held.append(found)
-        yield from self._meet(area, ranges, found)
+        yield from self._collect(area, ranges, found)
         if not self.order:
             return found[: self.count] if self.count else found
         reverse = self.order == DESCENDING
-        runs: list[list[Found]] = []
-        for start in range(0, len(found), SORTED_AT_ONCE):
-            runs.append(found[start : start + SORTED_AT_ONCE])
+        runs: list[list[Match]] = []
+        for start in range(0, len(found), STEP_SORTED):
+            runs.append(found[start : start + STEP_SORTED])
             held.append(runs[-1])
             runs[-1].sort(key=_distance_of, reverse=reverse)
             yield 0
         merged = merge(*runs, key=_distance_of, reverse=reverse)
-        nearest: list[Found] = []
+        nearest: list[Match] = []
         held.append(nearest)
         wanted = min(self.count or len(found), len(found))
         while len(nearest) < wanted:
@@ -235,18 +236,18 @@ class Search:
             yield 0
         return nearest
 
-    def _meet(self, area: Area, ranges: list[Candidates], found: list[Found]) -> Steps[None]:
-        """Append the members in the area; with ANY, at most COUNT of them."""
+    def _collect(self, area: Area, ranges: list[Candidates], found: list[Match]) -> Steps[None]:
+        """Append the candidates that lie in the area to `found`; with ANY, stop at COUNT."""
         limit = self.count if self.any else 0
         for scores, members in ranges:
             for start in range(0, len(members), STEP_CANDIDATES):
                 end = start + STEP_CANDIDATES
                 for score, member in zip(scores[start:end], members[start:end], strict=True):
-                    place = decode(score)
-                    distance_m = area.distance_to(place[0], place[1])
+                    point = decode(score)
+                    distance_m = area.distance_to(point[0], point[1])
                     if distance_m == -1.0:
                         continue
-                    found.append(Found(member, score, place, distance_m))
+                    found.append(Match(member, score, point, distance_m))
                     if len(found) == limit:
                         return
                 yield 0
@@ -255,25 +256,25 @@ class Search:
         found = yield from self._find(area, ranges, held)
         replies: list[Reply] = []
         for start in range(0, len(found), STEP_CANDIDATES):
-            replies += [self._reply(one) for one in found[start : start + STEP_CANDIDATES]]
+            replies += [self._reply(match) for match in found[start : start + STEP_CANDIDATES]]
             yield 0
         return replies
 
-    def _reply(self, one: Found) -> Reply:
-        if not (self.with_distance or self.with_hash or self.with_place):
-            return one.member
-        parts: list[Reply] = [one.member]
+    def _reply(self, match: Match) -> Reply:
+        if not (self.with_distance or self.with_hash or self.with_coord):
+            return match.member
+        parts: list[Reply] = [match.member]
         if self.with_distance:
-            parts.append(distance_reply(one.distance_m / self.unit_m))
+            parts.append(distance_reply(match.distance_m / self.unit_m))
         if self.with_hash:
-            parts.append(int(one.score))
-        if self.with_place:
-            parts.append(place_reply(one.place))
+            parts.append(int(match.score))
+        if self.with_coord:
+            parts.append(point_reply(match.point))
         return parts
 
 
 def _candidates(zset: ZSet, area: Area) -> list[Candidates]:
-    """Return the members in and around the area, range by range."""
+    """Return the scores and members of each cell that covers the area."""
     order = zset.order
     found: list[Candidates] = []
     for low, high in area.score_ranges():
@@ -282,12 +283,12 @@ def _candidates(zset: ZSet, area: Area) -> list[Candidates]:
     return found
 
 
-def _parse_length(text: bytes, error: bytes) -> float:
+def _parse_length(raw: bytes, error: bytes) -> float:
     try:
-        return parse_score(text)
+        return parse_score(raw)
     except NotAFloat:
         raise CommandError(error) from None
 
 
-def _distance_of(one: Found) -> float:
-    return one.distance_m
+def _distance_of(match: Match) -> float:
+    return match.distance_m

@@ -1,4 +1,4 @@
-"""Searches for the members in a circle or a box: GEOSEARCH, and the older GEORADIUS commands."""
+"""Geo search commands: GEOSEARCH, GEOSEARCHSTORE and the older GEORADIUS family."""
 
 from respkv.commands.geo.query import Search
 from respkv.commands.key_specs import KeySpec
@@ -12,12 +12,12 @@ from respkv.wire.reply import Reply
          specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("OW update", (6, 0, 1), keyword="STORE"),
                 KeySpec("OW update", (6, 0, 1), keyword="STOREDIST")))  # fmt: skip
 def georadius(keyspace: Keyspace, argv: Argv) -> Reply:
-    return _around_place(keyspace, argv, True)
+    return _around_point(keyspace, argv, True)
 
 
 @command(arity=-6, flags=READONLY, group="geo", keys=(1, 1, 1), access="RO access")
 def georadius_ro(keyspace: Keyspace, argv: Argv) -> Reply:
-    return _around_place(keyspace, argv, False)
+    return _around_point(keyspace, argv, False)
 
 
 @command(arity=-5, flags=WRITE | DENYOOM | COMPUTED, group="geo",
@@ -48,16 +48,16 @@ def geosearchstore(keyspace: Keyspace, argv: Argv) -> Reply:
     return search.run(keyspace)
 
 
-def _around_place(keyspace: Keyspace, argv: Argv, may_store: bool) -> Reply:
+def _around_point(keyspace: Keyspace, argv: Argv, may_store: bool) -> Reply:
     search = Search(lookup_zset(keyspace, argv[1]), argv)
-    search.read_place(2)
+    search.read_point(2)
     search.read_radius(4)
     search.read_options(6, may_store)
     return search.run(keyspace)
 
 
 def _around_member(keyspace: Keyspace, argv: Argv, may_store: bool) -> Reply:
-    """Run GEORADIUSBYMEMBER, which does not check the radius if the key is missing."""
+    """Run GEORADIUSBYMEMBER, which does not validate the radius if the key is missing."""
     search = Search(lookup_zset(keyspace, argv[1]), argv)
     search.read_member(2)
     if search.zset is None:

@@ -1,4 +1,4 @@
-"""HyperLogLogs: PFADD, PFCOUNT and PFMERGE. They are strings, see `hll_format`."""
+"""PFADD, PFCOUNT, PFMERGE, PFDEBUG and PFSELFTEST; `encoding.py` has the string format."""
 
 from typing import Final
 
@@ -12,14 +12,14 @@ from respkv.commands.hyperloglog.encoding import (
     OUT_OF_DATE,
     REGISTERS,
     SparseWriter,
-    dense_of,
-    larger_of,
     lookup_hll,
     raise_dense,
+    register_maxima,
     registers_of,
     run_at,
+    to_dense,
 )
-from respkv.commands.hyperloglog.estimator import count_of
+from respkv.commands.hyperloglog.estimator import estimate_cardinality
 from respkv.commands.hyperloglog.murmur import murmur64a
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import ADMIN, DENYOOM, FAST, READONLY, WRITE, Argv, command
@@ -31,7 +31,7 @@ from respkv.wire.reply import OK, Reply
 _SEED: Final = 0xADC83B19
 _INDEX_BITS: Final = 14
 _LAST_RANK_BIT: Final = 1 << 50
-UNPACKED_FROM: Final = 1_000  # with this many elements, registers are unpacked first
+UNPACKED_FROM: Final = 1_000  # with this many elements, PFADD unpacks the registers first
 
 
 @command(
@@ -43,7 +43,7 @@ def pfadd(keyspace: Keyspace, argv: Argv) -> int:
     if value is None:
         hll, changed = bytearray(EMPTY), True
     elif isinstance(value, bytearray) and value[4] == DENSE:
-        hll, changed = value, False  # may change in place: a dense one cannot be invalid
+        hll, changed = value, False  # safe in place: a dense value cannot be corrupt
     else:
         hll, changed = bytearray(value), False
     writer = SparseWriter(hll)
@@ -57,7 +57,7 @@ def pfadd(keyspace: Keyspace, argv: Argv) -> int:
             changed = changed or done == CHANGED
             if done != FULL:
                 continue
-            hll = dense_of(hll, registers_of(hll))
+            hll = to_dense(hll, registers_of(hll))
         if raise_dense(hll, index, rank):
             changed = True
     if changed:
@@ -69,17 +69,17 @@ def pfadd(keyspace: Keyspace, argv: Argv) -> int:
 
 @command(arity=-2, flags=READONLY | WRITE, group="hyperloglog", keys=(1, -1, 1), access="RW access")
 def pfcount(keyspace: Keyspace, argv: Argv) -> int:
-    """The count of a single key is cached in its value."""
+    """Estimate the cardinality. For a single key, the result is cached in the value's header."""
     key = argv[1]
     value = lookup_hll(keyspace, key)
     if len(argv) > 2:
         registers, _ = _merged(keyspace, argv[1:])
-        return wrapped_int64(count_of(registers))
+        return wrapped_int64(estimate_cardinality(registers))
     if value is None:
         return 0
     if not value[15] & OUT_OF_DATE:
         return int.from_bytes(value[8:16], "little")
-    count = count_of(registers_of(value))
+    count = estimate_cardinality(registers_of(value))
     hll = value if isinstance(value, bytearray) else bytearray(value)
     hll[8:16] = count.to_bytes(8, "little")
     keyspace.set(key, hll, keeps_deadline=True)
@@ -93,7 +93,7 @@ def pfmerge(keyspace: Keyspace, argv: Argv) -> str:
     registers, is_dense = _merged(keyspace, argv[1:])
     hll = bytearray(lookup_hll(keyspace, key) or EMPTY)
     if is_dense or not _raise_all(hll, registers):
-        hll = dense_of(hll, registers)
+        hll = to_dense(hll, registers)
     hll[15] |= OUT_OF_DATE
     keyspace.set(key, hll, keeps_deadline=True)
     keyspace.notify(STRING, b"pfadd", key)
@@ -101,14 +101,14 @@ def pfmerge(keyspace: Keyspace, argv: Argv) -> str:
 
 
 def index_and_rank(element: bytes) -> tuple[int, int]:
-    """Return an element's register, and the value that it needs at least."""
+    """Hash an element; return its register index and its rank (trailing zeros + 1)."""
     hashed = murmur64a(element, _SEED)
     ranked = hashed >> _INDEX_BITS | _LAST_RANK_BIT
     return hashed & (REGISTERS - 1), (ranked & -ranked).bit_length()
 
 
 def _raise_many(hll: bytearray, elements: list[bytes]) -> bool:
-    """Add elements to a dense one through unpacked registers; return whether it changed."""
+    """Add many elements to a dense HyperLogLog, unpacking it once; return whether it changed."""
     registers = bytearray(registers_of(hll))
     changed = False
     for element in elements:
@@ -116,24 +116,24 @@ def _raise_many(hll: bytearray, elements: list[bytes]) -> bool:
         if registers[index] < rank:
             registers[index] = rank
             changed = True
-    hll[:] = dense_of(hll, bytes(registers))
+    hll[:] = to_dense(hll, bytes(registers))
     return changed
 
 
 def _merged(keyspace: Keyspace, keys: list[bytes]) -> tuple[bytes, bool]:
-    """Return the largest value of each register, and whether any of the HyperLogLogs is dense."""
+    """Return each register's maximum over `keys`, and whether any of the values is dense."""
     registers = bytes(REGISTERS)
     is_dense = False
     for key in keys:
         hll = lookup_hll(keyspace, key)
         if hll is not None:
             is_dense = is_dense or hll[4] == DENSE
-            registers = larger_of(registers, registers_of(hll))
+            registers = register_maxima(registers, registers_of(hll))
     return registers, is_dense
 
 
 def _raise_all(hll: bytearray, registers: bytes) -> bool:
-    """Raise the registers of a sparse one in order; return False if it becomes too large."""
+    """Merge `registers` into a sparse HyperLogLog; return False if it must become dense."""
     writer = SparseWriter(hll)
     for index, value in enumerate(registers):
         if value and writer.raise_register(index, value) == FULL:
@@ -141,7 +141,7 @@ def _raise_all(hll: bytearray, registers: bytes) -> bool:
     return True
 
 
-# PFDEBUG and PFSELFTEST: a look inside HyperLogLogs.
+# Debugging commands
 
 SELF_TEST_ELEMENTS: Final = 500
 SELF_TEST_ERROR_MAX: Final = 0.05  # six standard errors
@@ -167,15 +167,15 @@ def pfdebug(keyspace: Keyspace, argv: Argv) -> Reply:
     registers = registers_of(hll)
     converted = hll[4] != DENSE
     if converted:
-        keyspace.set(key, dense_of(hll, registers), keeps_deadline=True)
+        keyspace.set(key, to_dense(hll, registers), keeps_deadline=True)
     return list(registers) if subcommand == b"GETREG" else int(converted)
 
 
 @command(arity=1, flags=ADMIN, group="hyperloglog")
 def pfselftest(keyspace: Keyspace, argv: Argv) -> str:
-    """Count elements in both encodings: the counts must agree and be about right."""
+    """Check that both encodings give equal registers, and an estimate within tolerance."""
     sparse = bytearray(EMPTY)
-    dense = dense_of(sparse, registers_of(sparse))
+    dense = to_dense(sparse, registers_of(sparse))
     writer = SparseWriter(sparse)
     for number in range(SELF_TEST_ELEMENTS):
         index, rank = index_and_rank(b"%d" % number)
@@ -183,20 +183,20 @@ def pfselftest(keyspace: Keyspace, argv: Argv) -> str:
         raise_dense(dense, index, rank)
     if registers_of(sparse) != registers_of(dense):
         raise CommandError(b"ERR TESTFAILED the sparse and the dense form differ")
-    count = count_of(registers_of(dense))
+    count = estimate_cardinality(registers_of(dense))
     if abs(count - SELF_TEST_ELEMENTS) > SELF_TEST_ELEMENTS * SELF_TEST_ERROR_MAX:
         raise CommandError(b"ERR TESTFAILED counted %d of %d" % (count, SELF_TEST_ELEMENTS))
     return OK
 
 
 def _runs(hll: bytes | bytearray) -> bytes:
-    texts: list[bytes] = []
+    words: list[bytes] = []
     at = HEADER_BYTES
     while at < len(hll):
         size, span, value = run_at(hll, at)
         if value:
-            texts.append(b"v:%d,%d" % (value, span))
+            words.append(b"v:%d,%d" % (value, span))
         else:
-            texts.append(b"%b:%d" % (b"Z" if size == 2 else b"z", span))
+            words.append(b"%b:%d" % (b"Z" if size == 2 else b"z", span))
         at += size
-    return b" ".join(texts)
+    return b" ".join(words)

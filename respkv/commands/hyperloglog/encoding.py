@@ -1,11 +1,11 @@
-"""The bytes of a HyperLogLog in its string, as in Redis: header, dense and sparse encoding.
+"""Redis' HyperLogLog string format: header, dense and sparse encodings, and register updates.
 
-header  "HYLL", encoding u8 (0 dense, 1 sparse), 3 unused, cached count u64 little endian, whose
-        highest bit means that it is out of date
-dense   16,384 registers of 6 bits, the lowest bits first
-sparse  runs: 00llllll         l+1 registers of 0
-              01llllll llllllll the same, up to all of them
-              1vvvvvll         l+1 registers of v+1
+header  "HYLL", encoding u8 (0 dense, 1 sparse), 3 unused bytes, cached count u64 little endian,
+        whose highest bit marks the cache as stale
+dense   16,384 registers of 6 bits, least significant bits first
+sparse  runs: 00llllll          l+1 registers with value 0
+              01llllll llllllll l+1 registers with value 0, up to all 16,384
+              1vvvvvll          l+1 registers with value v+1
 """
 
 import re
@@ -26,10 +26,10 @@ OUT_OF_DATE: Final = 0x80  # in the last byte of the cached count
 
 
 def lookup_hll(keyspace: Keyspace, key: bytes) -> bytes | bytearray | None:
-    """Return the HyperLogLog at `key`, None when there is none.
+    """Return the HyperLogLog at `key`, or None if the key does not exist.
 
-    CommandError: the key holds something else.
-        CommandError: the key holds something else.
+    Raises:
+        CommandError: the key holds another type, or a string that is not a HyperLogLog.
     """
     value = lookup_string(keyspace, key)
     if value is None:
@@ -42,10 +42,10 @@ def lookup_hll(keyspace: Keyspace, key: bytes) -> bytes | bytearray | None:
 
 
 def registers_of(hll: bytes | bytearray) -> bytes:
-    """Return the registers, one byte each.
+    """Decode the registers of either encoding, one byte each.
 
     Raises:
-        CorruptedHyperLogLog: the runs are invalid.
+        CorruptedHyperLogLog: the sparse runs do not cover exactly all registers.
     """
     if hll[4] == DENSE:
         return _unpack(bytes(hll[HEADER_BYTES:]))
@@ -67,24 +67,24 @@ def registers_of(hll: bytes | bytearray) -> bytes:
 
 
 def run_at(hll: bytes | bytearray, at: int) -> tuple[int, int, int]:
-    """Return the size of the run at offset `at`, how many registers it covers and their value."""
+    """Decode the run at offset `at`: (size in bytes, number of registers, their value)."""
     code = hll[at]
     if code & 0x80:
         return 1, (code & 3) + 1, (code >> 2 & 0x1F) + 1
     if code & 0x40:
-        more = hll[at + 1] if at + 1 < len(hll) else 0  # as if a zero byte followed the string
+        more = hll[at + 1] if at + 1 < len(hll) else 0  # as if the string were NUL-terminated
         return 2, ((code & 0x3F) << 8 | more) + 1, 0
     return 1, code + 1, 0
 
 
-# A run of two bytes, or many runs of one byte, which a table expands.
+# Matches one two-byte run, or up to 64 one-byte runs, which `_EXPANDED` decodes.
 RUNS: Final = re.compile(rb"[\x40-\x7f].?|[^\x40-\x7f]{1,64}", re.DOTALL)
 _EXPANDED: Final = [
     bytes((value,)) * span for _, span, value in [run_at(bytes((code,)), 0) for code in range(256)]
 ]
 
 
-def dense_of(hll: bytes | bytearray, registers: bytes) -> bytearray:
+def to_dense(hll: bytes | bytearray, registers: bytes) -> bytearray:
     """Return the dense encoding of these registers, with the header of `hll`."""
     dense = bytearray(hll[:HEADER_BYTES])
     dense[4] = DENSE
@@ -104,15 +104,15 @@ def raise_dense(hll: bytearray, index: int, value: int) -> bool:
     return True
 
 
-# --- 16,384 registers at once: each step below is one pass in C over all of them -----------------
+# Bulk operations: each step is a single pass in C over all 16,384 registers.
 
-_AS_HIGHEST: Final = int.from_bytes(b"\x80" * REGISTERS, "little")
+_HIGH_BITS: Final = int.from_bytes(b"\x80" * REGISTERS, "little")
 
 
-def larger_of(registers: bytes, others: bytes) -> bytes:
-    """Return the larger one of each pair of registers."""
+def register_maxima(registers: bytes, others: bytes) -> bytes:
+    """Return the element-wise maximum of two register arrays."""
     one, other = int.from_bytes(registers, "little"), int.from_bytes(others, "little")
-    not_less = (one | _AS_HIGHEST) - other & _AS_HIGHEST  # 0x80 in each byte where one >= other
+    not_less = (one | _HIGH_BITS) - other & _HIGH_BITS  # 0x80 in each byte where one >= other
     chosen = not_less | not_less - (not_less >> 7)
     return (other ^ (one ^ other) & chosen).to_bytes(REGISTERS, "little")
 
@@ -132,14 +132,14 @@ _LOW_6: Final = bytes([byte & 0x3F for byte in range(256)])
 
 
 def _unpack(packed: bytes) -> bytes:
-    """Return the registers from a packed form, in which three bytes hold four of them."""
+    """Unpack dense registers; three bytes hold four registers."""
     first, second, third = packed[0::3], packed[1::3], packed[2::3]
     registers = bytearray(REGISTERS)
     registers[0::4] = first.translate(_LOW_6)
-    registers[1::4] = _either(first.translate(_RIGHT_6), second.translate(_LEFT_2)).translate(
+    registers[1::4] = _bitwise_or(first.translate(_RIGHT_6), second.translate(_LEFT_2)).translate(
         _LOW_6
     )
-    registers[2::4] = _either(second.translate(_RIGHT_4), third.translate(_LEFT_4)).translate(
+    registers[2::4] = _bitwise_or(second.translate(_RIGHT_4), third.translate(_LEFT_4)).translate(
         _LOW_6
     )
     registers[3::4] = third.translate(_RIGHT_2)
@@ -149,46 +149,46 @@ def _unpack(packed: bytes) -> bytes:
 def _pack(registers: bytes) -> bytes:
     first, second, third, fourth = (registers[start::4] for start in range(4))
     packed = bytearray(DENSE_BYTES - HEADER_BYTES)
-    packed[0::3] = _either(first, second.translate(_LEFT_6))
-    packed[1::3] = _either(second.translate(_RIGHT_2), third.translate(_LEFT_4))
-    packed[2::3] = _either(third.translate(_RIGHT_4), fourth.translate(_LEFT_2))
+    packed[0::3] = _bitwise_or(first, second.translate(_LEFT_6))
+    packed[1::3] = _bitwise_or(second.translate(_RIGHT_2), third.translate(_LEFT_4))
+    packed[2::3] = _bitwise_or(third.translate(_RIGHT_4), fourth.translate(_LEFT_2))
     return bytes(packed)
 
 
-def _either(one: bytes, other: bytes) -> bytes:
+def _bitwise_or(one: bytes, other: bytes) -> bytes:
     both = int.from_bytes(one, "little") | int.from_bytes(other, "little")
     return both.to_bytes(len(one), "little")
 
 
-# Changes a sparse HyperLogLog just as Redis does: its bytes depend on how runs are split.
+# Sparse updates. GET exposes the bytes, so runs are split and merged exactly as in Redis.
 
-SPARSE_BYTES_MAX: Final = 3_000  # hll-sparse-max-bytes; no option, as replicas must agree
+SPARSE_BYTES_MAX: Final = 3_000  # hll-sparse-max-bytes; fixed, because replicas must agree
 SPARSE_VALUE_MAX: Final = 32
 SHORT_ZEROS_MAX: Final = 64
-RUN_MAX: Final = 4  # the most registers in one run with a value
-RUNS_MERGED: Final = 5  # how many runs are checked for equal neighbours after a change
+RUN_MAX: Final = 4  # the most registers in a run with a non-zero value
+RUNS_MERGED: Final = 5  # runs that are checked for equal neighbours after an update
 
-LONG_BYTES: Final = 1_000  # above this size few runs have two bytes
+LONG_BYTES: Final = 1_000  # above this size, two-byte runs are rare
 _SPANS: Final = bytes([run_at(bytes((code,)), 0)[1] & 0xFF for code in range(256)])
 
 UNCHANGED: Final = 0
 CHANGED: Final = 1
-FULL: Final = 2  # nothing changed, because only the dense encoding can hold the value
+FULL: Final = 2  # not updated: the value must be converted to the dense encoding
 
 
 class SparseWriter:
-    """Raises registers of a sparse HyperLogLog in place; ascending ones take few steps each."""
+    """Updates a sparse HyperLogLog in place; a cursor makes ascending updates cheap."""
 
     def __init__(self, hll: bytearray) -> None:
         self._hll = hll
-        self._at = HEADER_BYTES  # offset and first register of the run where the next search begins
+        self._at = HEADER_BYTES  # cursor: offset and first register of the run to search from
         self._first = 0
 
     def raise_register(self, index: int, value: int) -> int:
-        """Raise a register to at least `value`.
+        """Raise a register to at least `value`; return UNCHANGED, CHANGED or FULL.
 
         Raises:
-            CorruptedHyperLogLog: no run has this register.
+            CorruptedHyperLogLog: no run covers this register.
         """
         if value > SPARSE_VALUE_MAX:
             return FULL
@@ -212,7 +212,7 @@ class SparseWriter:
         return CHANGED
 
     def _find(self, index: int) -> tuple[int, int, int, int]:
-        """Return four numbers: offset of the run before, the run's offset, first register, span."""
+        """Find a register's run: (previous run's offset or 0, offset, first register, span)."""
         hll = self._hll
         end = len(hll)
         previous, at, first = 0, self._at, self._first
@@ -248,9 +248,10 @@ class SparseWriter:
 
 
 def _skip(hll: bytearray, index: int) -> tuple[int, int, int]:
-    """Skip to a register's run; return the offsets of the run before it (0: none) and of itself.
+    """Skip ahead to a run at or before a register's run, up to 64 runs at a time.
 
-    This takes a third of the time of going run by run, except if most runs have two bytes.
+    Returns (previous run's offset or 0, offset, first register). This takes a third of the time of
+    a run-by-run search, unless most runs have two bytes.
     """
     previous, first = 0, 0
     for match in RUNS.finditer(hll, HEADER_BYTES):
@@ -265,7 +266,7 @@ def _skip(hll: bytearray, index: int) -> tuple[int, int, int]:
 
 
 def _run(value: int, span: int) -> bytes:
-    """Return the bytes of a run of `span` registers; empty if there are none."""
+    """Encode a run of `span` registers with `value`; an empty run encodes as b""."""
     if span == 0:
         return b""
     if value:
@@ -276,7 +277,7 @@ def _run(value: int, span: int) -> bytes:
 
 
 def _merge(hll: bytearray, at: int) -> None:
-    """From offset `at` on, join neighbouring runs with one value if a single run can hold both."""
+    """Merge adjacent runs of equal value that fit in one run, starting at offset `at`."""
     for _ in range(RUNS_MERGED):
         if at >= len(hll):
             return

@@ -1,8 +1,8 @@
-"""The count of a HyperLogLog, after Otmar Ertl, "New cardinality estimation algorithms" (2017).
+"""HyperLogLog estimator, after Otmar Ertl, "New cardinality estimation algorithms" (2017).
 
-The count becomes part of the state, so it must not differ between machines. Every product that is
-added to something has a power of two as a factor and so is exact. With or without fused operations,
-the sum is therefore rounded only once.
+The estimate is cached in the value and so becomes replicated state: it must not differ between
+machines. Every product that feeds a sum has a power of two as a factor, so that multiplication is
+exact. The sum is therefore rounded only once, with or without fused multiply-add.
 """
 
 from math import sqrt
@@ -10,15 +10,15 @@ from typing import Final
 
 from respkv.commands.hyperloglog.encoding import REGISTERS
 
-RANK_MAX: Final = 51  # of a hash: one more than the 50 bits that remain besides the index
+RANK_MAX: Final = 51  # one more than the 50 hash bits that remain after the index
 _ALPHA: Final = 0.721347520444481703680
 _TOO_LARGE: Final = float(1 << 63)
 
 
-def count_of(registers: bytes) -> int:
-    """Return about how many different elements there are; the standard error is 0.81 %.
+def estimate_cardinality(registers: bytes) -> int:
+    """Estimate the number of distinct elements; the standard error is 0.81 %.
 
-    A count beyond 63 bits becomes 2**63, as the processor converts it in Redis.
+    An estimate beyond 63 bits becomes 2**63, which is what the hardware conversion gives in Redis.
     """
     frequencies = _frequencies(registers)
     size = float(REGISTERS)

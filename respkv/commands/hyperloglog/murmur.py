@@ -1,4 +1,4 @@
-"""MurmurHash64A (Austin Appleby, public domain): the hash under Redis' HyperLogLogs."""
+"""MurmurHash64A (Austin Appleby, public domain), the hash function of Redis' HyperLogLog."""
 
 from struct import iter_unpack
 from typing import Final
@@ -8,7 +8,7 @@ _MASK: Final = (1 << 64) - 1
 
 
 def murmur64a(data: bytes, seed: int) -> int:
-    """Return the hash of `data`, the same on machines of either byte order."""
+    """Return the 64-bit hash of `data`, independent of the machine's byte order."""
     size = len(data)
     whole = size & ~7
     hashed = seed ^ (size * _MULTIPLIER & _MASK)

@@ -1,6 +1,6 @@
-"""What COMMAND replies, derived from the declarations (formats of redis-server 7.0.15).
+"""Replies of COMMAND and its subcommands, in the formats of redis-server 7.0.15.
 
-Pure functions: the node answers COMMAND and its subcommands with them.
+These are pure functions of the command table; the handlers that call them belong to the node.
 """
 
 from typing import TYPE_CHECKING, Final
@@ -17,7 +17,7 @@ from respkv.wire.reply import Reply, SetReply
 if TYPE_CHECKING:
     from respkv.commands.docs.text import Text
 
-FLAG_NAMES: Final = (  # in the order COMMAND INFO replies them
+FLAG_NAMES: Final = (  # in the order in which COMMAND INFO lists them
     (table.WRITE, "write"),
     (table.READONLY, "readonly"),
     (table.DENYOOM, "denyoom"),
@@ -41,7 +41,7 @@ FLAG_NAMES: Final = (  # in the order COMMAND INFO replies them
 
 
 def commands() -> list[Command]:
-    """Return the commands that clients can see, each once, in the order of declaration."""
+    """Return each client-visible command once, in declaration order."""
     return [
         command
         for name, command in TABLE.items()
@@ -50,7 +50,7 @@ def commands() -> list[Command]:
 
 
 def find(name: bytes) -> Command | None:
-    """Return the command or subcommand with a name like b"get" or b"object|freq", in any case."""
+    """Look up a command or subcommand by a name like b"get" or b"object|freq", in any case."""
     parent, _, child = name.partition(b"|")
     command = lookup(parent)
     if command is not None and command.flags & INTERNAL:
@@ -61,7 +61,7 @@ def find(name: bytes) -> Command | None:
 
 
 def find_called(argv: Argv) -> Command | None:
-    """Return the command or subcommand that `argv` names, without a check of its arity."""
+    """Return the command or subcommand that `argv` calls, without checking its arity."""
     command = find(argv[0])
     if command is not None and command.subcommands and len(argv) > 1:
         return command.subcommands.get(argv[1].upper())
@@ -69,8 +69,8 @@ def find_called(argv: Argv) -> Command | None:
 
 
 def text_of(command: Command) -> "Text":
-    """Return the text in `respkv.commands.docs` about a command that clients can see."""
-    from respkv.commands.docs import TEXTS  # takes 10 ms, so it waits until somebody asks
+    """Return the documentation of a client-visible command from `respkv.commands.docs`."""
+    from respkv.commands.docs import TEXTS  # imported lazily: takes 10 ms
 
     return TEXTS[command.group][command.name.decode()]
 
@@ -79,7 +79,7 @@ def text_of(command: Command) -> "Text":
 
 
 def info_reply(names: list[bytes] | None) -> Reply:
-    """Return what COMMAND INFO replies; None means every command, as plain COMMAND does."""
+    """Return the COMMAND INFO reply; without names, describe every command, as COMMAND does."""
     if not names:
         return [info_of(command) for command in commands()]
     found = [find(name) for name in names]
@@ -108,7 +108,7 @@ def info_of(command: Command) -> Reply:
 
 
 def count_reply() -> int:
-    """Return what COMMAND COUNT replies."""
+    """Return the COMMAND COUNT reply."""
     return len(commands())
 
 
@@ -152,7 +152,7 @@ def _describe_range(spec: KeySpec) -> Reply:
 
 
 def docs_reply(names: list[bytes]) -> Reply:
-    """Return what COMMAND DOCS replies; unknown names are left out."""
+    """Return the COMMAND DOCS reply; unknown names are omitted."""
     chosen = [find(name) for name in names] if names else commands()
     return {
         command.display_name.encode(): docs_of(command) for command in chosen if command is not None
@@ -193,7 +193,7 @@ def docs_of(command: Command) -> Reply:
 
 
 def list_reply(category: str | None = None, pattern: bytes | None = None) -> Reply:
-    """Return what COMMAND LIST replies, filtered by ACL category or name pattern."""
+    """Return the COMMAND LIST reply, filtered by ACL category or name pattern."""
     chosen: list[Command] = []
     for command in commands():
         chosen.append(command)
@@ -210,16 +210,16 @@ def list_reply(category: str | None = None, pattern: bytes | None = None) -> Rep
 
 
 def getkeys_reply(argv: Argv) -> Reply:
-    """Return what COMMAND GETKEYS replies to the command `argv`.
+    """Return the COMMAND GETKEYS reply for the call `argv`.
 
     Raises:
-        CommandError: there is no such command, it has no keys, or its arguments are wrong.
+        CommandError: the command does not exist, has no keys, or has invalid arguments.
     """
     return [key for key, _ in _keys_and_access(argv)]
 
 
 def getkeys_and_flags_reply(argv: Argv) -> Reply:
-    """Return what COMMAND GETKEYSANDFLAGS replies to the command `argv`.
+    """Return the COMMAND GETKEYSANDFLAGS reply for the call `argv`.
 
     Raises:
         CommandError: as `getkeys_reply`.

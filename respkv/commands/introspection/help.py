@@ -1,4 +1,4 @@
-"""HELP of a container command: how to call its subcommands, in Redis' words."""
+"""The HELP subcommand of container commands such as OBJECT and XINFO."""
 
 from collections.abc import Callable
 from typing import Any
@@ -17,7 +17,7 @@ def declare_help(
 ) -> None:
     """Declare CONTAINER|HELP; its text is in `respkv.commands.docs.help`.
 
-    `check` is called first, with the session; it raises an error if HELP is not available.
+    `check` is called first with the session, and raises an error if HELP is not available.
     """
 
     def reply(subject: Any, argv: Argv) -> Reply:
@@ -36,7 +36,7 @@ def declare_help(
 
 def help_lines(container: str) -> list[str]:
     """Return the reply of HELP: a heading, the text's lines, and those about HELP itself."""
-    from respkv.commands.docs.help import HELP  # only when somebody asks, as in `text_of`
+    from respkv.commands.docs.help import HELP  # imported lazily, as in `text_of`
 
     return [
         f"{container} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",

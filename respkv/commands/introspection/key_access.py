@@ -1,13 +1,13 @@
-"""What one call of a command does to each of its keys."""
+"""Key access flags of a call (RO, RW, OW, ...), for ACL checks and COMMAND GETKEYSANDFLAGS."""
 
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import Argv, Command
 
 
 def accesses(command: Command, argv: Argv) -> list[tuple[int, str]]:
-    """Return the positions of the keys with what happens to them, in Redis' words.
+    """Return the position and the key-spec flags of each key in `argv`.
 
-    A shard channel stands where a key would, with `not_key`.
+    A shard channel is listed like a key, with the flag `not_key`.
     """
     return [
         (position, _access_of(spec, argv)) for spec in command.specs for position in spec.find(argv)
@@ -15,7 +15,7 @@ def accesses(command: Command, argv: Argv) -> list[tuple[int, str]]:
 
 
 def _access_of(spec: KeySpec, argv: Argv) -> str:
-    """Return what this call does to its keys; for SET and BITFIELD that depends on the options."""
+    """Return a key spec's flags for this call; those of SET and BITFIELD depend on the options."""
     if "variable_flags" not in spec.access:
         return spec.access
     if argv[0].upper() == b"BITFIELD":

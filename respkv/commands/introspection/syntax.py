@@ -1,14 +1,14 @@
-"""The notation of a command's arguments, and what COMMAND DOCS says about them.
+"""Parses the compact notation for command syntax into the argument tree of COMMAND DOCS.
 
-key value                        arguments: type string, but key of type key and pattern pattern
-seconds:integer destination:key#1    a type, and for keys the number of the key specification
-EX seconds:integer               an argument that a word announces
-KEEPTTL    MAXLEN=max            a word alone; its name is the word in lower case, or given
-[GET]                            optional
-key...    GET pattern...!        repeated, and repeated with its word
-condition(NX | XX)               one of these
-key_value(key value)...          a block
-EX seconds@2.6.12 old@<2.8.12    since a version, deprecated since a version
+key value                          arguments of type string; `key` and `pattern` have those types
+seconds:integer destination:key#1  an explicit type; for keys, the index of the key spec
+EX seconds:integer                 an argument preceded by a token
+KEEPTTL    MAXLEN=max              a pure token; its name is the token in lower case, or given
+[GET]                              optional
+key...    GET pattern...!          repeated; with "!", the token is repeated too
+condition(NX | XX)                 one of several alternatives
+key_value(key value)...            a block
+EX seconds@2.6.12 old@<2.8.12      available since a version; deprecated since a version
 """
 
 import re
@@ -25,7 +25,7 @@ _DEFAULT_TYPES: Final = {"key": "key", "pattern": "pattern"}
 
 
 class Argument:
-    """One argument, or a block or choice of several."""
+    """A node of the argument tree: a single argument, a block or a choice."""
 
     def __init__(self, name: str, type_: str, token: str | None) -> None:
         self.name = name
@@ -56,10 +56,10 @@ class Argument:
 
 
 def parse_syntax(syntax: str) -> list[Argument]:
-    """Return the arguments that a declaration's `syntax` describes.
+    """Parse a syntax string into its arguments.
 
     Raises:
-        ValueError: its brackets do not match.
+        ValueError: the brackets do not match.
     """
     syntax = _REPEATED_PAIR.sub(r"\1_\2(\1 \2)...", syntax)
     syntax = _REPEATED.sub(r"\1...", syntax)
@@ -75,7 +75,7 @@ class _Parser:
         self.parts = parts
 
     def choices(self) -> list[list[Argument]]:
-        """Return the alternatives between bars, up to a closing bracket or the end."""
+        """Parse alternatives separated by "|", up to a closing bracket or the end."""
         choices = [self._sequence()]
         while self.parts and self.parts[0] == "|":
             self.parts.pop(0)
@@ -92,7 +92,7 @@ class _Parser:
         opening = self.parts.pop(0)
         choices = self.choices()
         if not self.parts or self.parts.pop(0) != _BRACKETS[opening]:
-            raise ValueError(f"no {_BRACKETS[opening]} to a {opening}")
+            raise ValueError(f"unclosed {opening}: expected {_BRACKETS[opening]}")
         return choices
 
     def _argument(self) -> Argument:
@@ -151,7 +151,7 @@ def _is_name(part: str) -> bool:
 
 
 def _joined(choices: list[list[Argument]], always: bool = False) -> Argument:
-    """Return one argument for a group; a single one stays as it is unless `always` is set."""
+    """Combine a group into one oneof or block; a single argument is wrapped only if `always`."""
     if len(choices) > 1:
         joined = Argument("", "oneof", None)
         joined.arguments = [_joined([choice]) for choice in choices]

@@ -1,17 +1,17 @@
-"""Streams as logs: entries are added at the end, read by ranges of ids, deleted and trimmed."""
+"""Commands on stream entries: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM and XSETID."""
 
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.streams.ids import (
+    format_id,
     lookup_stream,
     parse_end,
     parse_id,
     parse_new_id,
     parse_start,
-    show_id,
 )
-from respkv.commands.streams.incremental import copied_if_long
+from respkv.commands.streams.incremental import snapshot_if_long
 from respkv.commands.table import DENYOOM, FAST, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, NoSuchKey, WrongArity
 from respkv.keyspace.event_classes import STREAM
@@ -20,20 +20,20 @@ from respkv.keyspace.types.stream import MAX_ID, Entry, Stream
 from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX, SEQUENCE_MASK
 from respkv.wire.reply import NULL_ARRAY, OK, Reply
 
-ENTRY_BYTES_MAX: Final = 1 << 30  # of all fields and values
+ENTRY_BYTES_MAX: Final = 1 << 30  # all fields and values of one entry
 ALL: Final = 1 << 62  # a count that no stream reaches
 
 
-# What XADD and XTRIM have in common: the options for removing old entries.
+# Trimming options, shared by XADD and XTRIM
 
 APPROXIMATE_LIMIT: Final = 100 * NODE_ENTRIES_MAX  # the most entries that "~" removes without LIMIT
 AUTOMATIC: Final = -1
 
 
 class TrimOptions:
-    """The options of XADD up to the id, or all those of XTRIM.
+    """The options of XTRIM, or those of XADD up to and including the entry ID.
 
-    `new_id` is AUTOMATIC for "*"; for "ms-*" `sequence_given` is False.
+    `new_id` is AUTOMATIC for "*". `sequence_given` is False for "ms-*".
     """
 
     def __init__(self) -> None:
@@ -48,14 +48,14 @@ class TrimOptions:
         self.sequence_given: bool = True
 
     def trim(self, stream: Stream) -> int:
-        """Remove old entries from the stream, and return how many."""
+        """Trim the stream, and return the number of entries removed."""
         return stream.trim(self.maxlen, self.minid, self.approximate, self.limit)
 
     def parse(self, argv: Argv, adds: bool) -> None:
-        """Read them from argv[2] on; `adds` for XADD.
+        """Parse the options, starting at argv[2]; `adds` is True for XADD.
 
         Raises:
-            CommandError: an option is unknown, malformed or contradicts another.
+            CommandError: an option is unknown, malformed or conflicts with another.
         """
         at = 2
         while at < len(argv):
@@ -141,7 +141,7 @@ def xadd(keyspace: Keyspace, argv: Argv) -> bytes | None:
     if options.trims and options.trim(stream):
         keyspace.notify(STREAM, b"xtrim", key)
     keyspace.modified(key)
-    return show_id(entry_id)
+    return format_id(entry_id)
 
 
 @command(arity=2, flags=READONLY | FAST, group="stream", keys=(1, 1, 1), access="RO")
@@ -159,8 +159,8 @@ def xrange(keyspace: Keyspace, argv: Argv) -> Reply:
         return []
     if count == 0:
         return NULL_ARRAY
-    long = copied_if_long(stream, start, end, count)
-    return show_entries(stream.range(start, end, count)) if long is None else long.reply()
+    long = snapshot_if_long(stream, start, end, count)
+    return format_entries(stream.range(start, end, count)) if long is None else long.reply()
 
 
 @command(arity=-4, flags=READONLY, group="stream", keys=(1, 1, 1), access="RO access")
@@ -172,10 +172,10 @@ def xrevrange(keyspace: Keyspace, argv: Argv) -> Reply:
         return []
     if count == 0:
         return NULL_ARRAY
-    long = copied_if_long(stream, start, end, count, backwards=True)
+    long = snapshot_if_long(stream, start, end, count, backwards=True)
     if long is not None:
         return long.reply()
-    return show_entries(stream.reverse_range(start, end, count))
+    return format_entries(stream.reverse_range(start, end, count))
 
 
 @command(arity=-3, flags=WRITE | FAST, group="stream", keys=(1, 1, 1), access="RW delete")
@@ -183,7 +183,7 @@ def xdel(keyspace: Keyspace, argv: Argv) -> int:
     stream = lookup_stream(keyspace, argv[1])
     if stream is None:
         return 0
-    ids = [parse_id(text) for text in argv[2:]]
+    ids = [parse_id(raw) for raw in argv[2:]]
     deleted = 0
     for entry_id in ids:
         if stream.delete(entry_id):
@@ -249,9 +249,9 @@ def xsetid(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
-def show_entries(entries: list[Entry]) -> list[list[bytes | list[bytes]]]:
-    """Return entries in the form of replies."""
-    return [[show_id(entry_id), items] for entry_id, items in entries]
+def format_entries(entries: list[Entry]) -> list[list[bytes | list[bytes]]]:
+    """Format entries for a reply, each as [ID, fields and values]."""
+    return [[format_id(entry_id), items] for entry_id, items in entries]
 
 
 def _parse_count(argv: Argv) -> int:
@@ -273,7 +273,7 @@ def _new_id(last_id: int, options: TrimOptions, now_ms: int) -> int:
         return max(now_ms << 64, last_id + 1)
     if not options.sequence_given and last_id >> 64 == new_id >> 64:
         if last_id & SEQUENCE_MASK == SEQUENCE_MASK:
-            raise _too_large()  # this is Redis' answer here
+            raise _too_large()  # Redis gives this error for a sequence overflow too
         new_id = last_id + 1
     if new_id <= last_id:
         raise CommandError(

@@ -1,4 +1,4 @@
-"""Groups of clients that read a stream together: XGROUP, and XACK for processed entries."""
+"""Consumer groups: XGROUP and XACK."""
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.introspection.help import declare_help
@@ -94,21 +94,21 @@ def xack(keyspace: Keyspace, argv: Argv) -> int:
     group = None if stream is None else stream.groups.get(argv[2])
     if group is None:
         return 0
-    return sum([group.settle(entry_id) for entry_id in [parse_id(text) for text in argv[3:]]])
+    return sum([group.settle(entry_id) for entry_id in [parse_id(raw) for raw in argv[3:]]])
 
 
 declare_help("XGROUP", group="stream")
 
 
 def consumer_of(keyspace: Keyspace, key: bytes, group: Group, name: bytes) -> Consumer:
-    """Return a consumer of the group, a new one if there is none of this name."""
+    """Return the named consumer of a group, creating it if needed."""
     if name not in group.consumers:
         keyspace.notify(STREAM, b"xgroup-createconsumer", key)
     return group.consumer(name, keyspace.now_ms)
 
 
 def _options(argv: Argv) -> tuple[bool, int]:
-    """Return whether MKSTREAM is given, which only CREATE accepts, and the value of ENTRIESREAD."""
+    """Parse XGROUP options; return MKSTREAM (valid only for CREATE) and ENTRIESREAD."""
     mkstream, entries_read = False, UNKNOWN
     at = 5
     while at < len(argv):

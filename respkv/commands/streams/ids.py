@@ -1,4 +1,7 @@
-"""How ids of stream entries are read and written: "ms-sequence", two unsigned 64-bit numbers."""
+"""Parses and formats stream entry IDs: "ms-sequence", two unsigned 64-bit integers.
+
+In memory an ID is a single integer, `ms << 64 | sequence`.
+"""
 
 from typing import Final
 
@@ -12,56 +15,56 @@ ID_BYTES_MAX: Final = 127
 _C_SPACES: Final = b" \t\n\v\f\r"
 
 
-def parse_id(text: bytes) -> int:
-    """Return an id; a missing sequence is 0.
+def parse_id(raw: bytes) -> int:
+    """Parse an entry ID; a missing sequence number is 0.
 
     Raises:
-        InvalidStreamId: it is not an id.
+        InvalidStreamId: `raw` is not a valid ID.
     """
-    return _parse(text, 0)
+    return _parse(raw, 0)
 
 
-def parse_any_id(text: bytes, missing_sequence: int = 0) -> int:
-    """Return an id as `parse_id` does; "-" is the smallest and "+" the largest."""
-    if text == b"-":
+def parse_any_id(raw: bytes, missing_sequence: int = 0) -> int:
+    """Parse an entry ID, also accepting "-" for the smallest and "+" for the largest."""
+    if raw == b"-":
         return 0
-    return MAX_ID if text == b"+" else _parse(text, missing_sequence)
+    return MAX_ID if raw == b"+" else _parse(raw, missing_sequence)
 
 
-def parse_new_id(text: bytes) -> tuple[int, bool]:
-    """Return an id, and whether its sequence was given: in "ms-*" it was not."""
-    if text[-2:] == b"-*" and len(text) <= ID_BYTES_MAX:
-        return _parse(text[:-2] + b"-0", 0), False
-    return _parse(text, 0), True
+def parse_new_id(raw: bytes) -> tuple[int, bool]:
+    """Parse the ID of XADD; also return whether it has a sequence number ("ms-*" has none)."""
+    if raw[-2:] == b"-*" and len(raw) <= ID_BYTES_MAX:
+        return _parse(raw[:-2] + b"-0", 0), False
+    return _parse(raw, 0), True
 
 
-def parse_start(text: bytes) -> int:
-    """Return the first id of an interval; with "(" before the text, the id itself is excluded."""
-    if len(text) > 1 and text[0] == 40:
-        start = _parse(text[1:], 0)
+def parse_start(raw: bytes) -> int:
+    """Parse the start of an interval and return its first ID; a "(" prefix is exclusive."""
+    if len(raw) > 1 and raw[0] == 40:
+        start = _parse(raw[1:], 0)
         if start == MAX_ID:
             raise CommandError(b"ERR invalid start ID for the interval")
         return start + 1
-    return parse_any_id(text)
+    return parse_any_id(raw)
 
 
-def parse_end(text: bytes) -> int:
-    """Return the last id of an interval; with "(" before the text, the id itself is excluded."""
-    if len(text) > 1 and text[0] == 40:
-        end = _parse(text[1:], SEQUENCE_MASK)
+def parse_end(raw: bytes) -> int:
+    """Parse the end of an interval and return its last ID; a "(" prefix is exclusive."""
+    if len(raw) > 1 and raw[0] == 40:
+        end = _parse(raw[1:], SEQUENCE_MASK)
         if end == 0:
             raise CommandError(b"ERR invalid end ID for the interval")
         return end - 1
-    return parse_any_id(text, SEQUENCE_MASK)
+    return parse_any_id(raw, SEQUENCE_MASK)
 
 
-def show_id(entry_id: int) -> bytes:
-    """Return an id as clients see it."""
+def format_id(entry_id: int) -> bytes:
+    """Format an entry ID as "ms-sequence"."""
     return b"%d-%d" % (entry_id >> 64, entry_id & SEQUENCE_MASK)
 
 
 def lookup_stream(keyspace: Keyspace, key: bytes) -> Stream | None:
-    """Return the stream at `key`, None when there is none.
+    """Return the stream at `key`, or None if the key does not exist.
 
     Raises:
         WrongType: the key holds another type.
@@ -72,19 +75,19 @@ def lookup_stream(keyspace: Keyspace, key: bytes) -> Stream | None:
     raise WrongType
 
 
-def _parse(text: bytes, missing_sequence: int) -> int:
-    if len(text) > ID_BYTES_MAX:
+def _parse(raw: bytes, missing_sequence: int) -> int:
+    if len(raw) > ID_BYTES_MAX:
         raise InvalidStreamId
-    ms, dash, sequence = text.partition(b"\0")[0].partition(b"-")
+    ms, dash, sequence = raw.partition(b"\0")[0].partition(b"-")
     return (_parse_u64(ms) << 64) | (_parse_u64(sequence) if dash else missing_sequence)
 
 
-def _parse_u64(text: bytes) -> int:
-    """Return the number as C's strtoull reads it, but refuse negative ones."""
-    digits, negative = text, False
-    if not text.isdigit():
-        number = int64_or_none(text)
-        digits = text.lstrip(_C_SPACES)
+def _parse_u64(raw: bytes) -> int:
+    """Parse an integer as C's strtoull does, but refuse a well-formed negative int64."""
+    digits, negative = raw, False
+    if not raw.isdigit():
+        number = int64_or_none(raw)
+        digits = raw.lstrip(_C_SPACES)
         negative = digits[:1] == b"-"
         if digits[:1] in (b"-", b"+"):
             digits = digits[1:]

@@ -1,11 +1,11 @@
-"""XINFO: data about a stream, its groups and their consumers."""
+"""XINFO: introspection of a stream, its consumer groups and their consumers."""
 
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.introspection.help import declare_help
-from respkv.commands.streams.entries import ALL, show_entries
-from respkv.commands.streams.ids import lookup_stream, show_id
+from respkv.commands.streams.entries import ALL, format_entries
+from respkv.commands.streams.ids import format_id, lookup_stream
 from respkv.commands.table import READONLY, VARIES, Argv, command, container
 from respkv.errors import BadSubcommand, NoSuchGroupOfKey, NoSuchKey
 from respkv.keyspace.keyspace import Keyspace
@@ -24,7 +24,7 @@ container("XINFO", group="stream")
 def xinfo_stream(keyspace: Keyspace, argv: Argv) -> Reply:
     stream = _stream(keyspace, argv[2])
     if len(argv) == 3:
-        return _about(stream) | {
+        return _summary(stream) | {
             b"groups": len(stream.groups),
             b"first-entry": _edge(stream.range(0, MAX_ID, 1)),
             b"last-entry": _edge(stream.reverse_range(0, MAX_ID, 1)),
@@ -40,8 +40,8 @@ def xinfo_stream(keyspace: Keyspace, argv: Argv) -> Reply:
             count = FULL_COUNT
     count = min(count, ALL) or ALL
     groups = [stream.groups[name] for name in sorted(stream.groups)]
-    return _about(stream) | {
-        b"entries": show_entries(stream.range(0, MAX_ID, count)),
+    return _summary(stream) | {
+        b"entries": format_entries(stream.range(0, MAX_ID, count)),
         b"groups": [_full_group(keyspace, stream, group, count) for group in groups],
     }
 
@@ -90,24 +90,24 @@ def _stream(keyspace: Keyspace, key: bytes) -> Stream:
 
 
 def _edge(entries: list[Entry]) -> Reply:
-    return show_entries(entries)[0] if entries else None
+    return format_entries(entries)[0] if entries else None
 
 
-def _about(stream: Stream) -> dict[bytes, Reply]:
+def _summary(stream: Stream) -> dict[bytes, Reply]:
     return {
         b"length": len(stream),
         b"radix-tree-keys": len(stream.nodes),
         b"radix-tree-nodes": radix_nodes(stream.firsts),
-        b"last-generated-id": show_id(stream.last_id),
-        b"max-deleted-entry-id": show_id(stream.max_deleted_id),
+        b"last-generated-id": format_id(stream.last_id),
+        b"max-deleted-entry-id": format_id(stream.max_deleted_id),
         b"entries-added": stream.entries_added,
-        b"recorded-first-entry-id": show_id(stream.first_id),
+        b"recorded-first-entry-id": format_id(stream.first_id),
     }
 
 
 def _progress(stream: Stream, group: Group) -> dict[bytes, Reply]:
     return {
-        b"last-delivered-id": show_id(group.last_id),
+        b"last-delivered-id": format_id(group.last_id),
         b"entries-read": None if group.entries_read == UNKNOWN else group.entries_read,
         b"lag": stream.lag(group),
     }
@@ -119,14 +119,14 @@ def _full_group(keyspace: Keyspace, stream: Stream, group: Group, count: int) ->
         delivery = group.deliveries[hashed_id(entry_id)]
         name = delivery.consumer.name
         pending.append(
-            [show_id(entry_id), name, keyspace.to_unix_ms(delivery.time_ms), delivery.count]
+            [format_id(entry_id), name, keyspace.to_unix_ms(delivery.time_ms), delivery.count]
         )
     consumers: list[Reply] = []
     for consumer in group.in_order():
         own: list[Reply] = []
         for entry_id in consumer.pending.not_below(0, count):
             delivery = group.deliveries[hashed_id(entry_id)]
-            own.append([show_id(entry_id), keyspace.to_unix_ms(delivery.time_ms), delivery.count])
+            own.append([format_id(entry_id), keyspace.to_unix_ms(delivery.time_ms), delivery.count])
         consumers.append(
             {
                 b"name": consumer.name,
@@ -145,25 +145,25 @@ def _full_group(keyspace: Keyspace, stream: Stream, group: Group, count: int) ->
 
 
 def radix_nodes(ids: list[int]) -> int:
-    """Return how many nodes Redis' radix tree has with these ascending ids as keys of 16 bytes.
+    """Count the nodes that Redis' radix tree would have with these sorted IDs as 16-byte keys.
 
-    It has one node for the end of each key, and one for each place where keys branch. It has
-    another for each run of bytes between two such places, without the byte by which the first one
-    tells its branches apart.
+    The tree has one node for the end of each key, and one for each branching point. It has one more
+    for each run of bytes between two such points, not counting the byte on which the first point
+    branches.
     """
     if not ids:
         return 1
     nodes = len(ids)
-    places = [-1]  # the depths at which keys branch, on the path to the current key
+    depths = [-1]  # the branching depths on the path to the current key
     for position in range(1, len(ids) + 1):
         depth = -1
         if position < len(ids):
             depth = ID_BYTES - ((ids[position] ^ ids[position - 1]).bit_length() + 7) // 8
-        if ID_BYTES - max(places[-1], depth) > 1:
+        if ID_BYTES - max(depths[-1], depth) > 1:
             nodes += 1
-        while places[-1] > depth:
-            place = places.pop()
-            nodes += 2 if place - max(places[-1], depth) > 1 else 1
-        if places[-1] < depth:
-            places.append(depth)
+        while depths[-1] > depth:
+            branch = depths.pop()
+            nodes += 2 if branch - max(depths[-1], depth) > 1 else 1
+        if depths[-1] < depth:
+            depths.append(depth)
     return nodes

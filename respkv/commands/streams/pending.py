@@ -1,10 +1,10 @@
-"""Entries delivered but not acknowledged: listed (XPENDING), or given to another consumer."""
+"""The pending entries list (PEL) of a consumer group: XPENDING, XCLAIM and XAUTOCLAIM."""
 
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, int64_or_none, parse_int64
 from respkv.commands.streams.groups import consumer_of
-from respkv.commands.streams.ids import lookup_stream, parse_end, parse_id, parse_start, show_id
+from respkv.commands.streams.ids import format_id, lookup_stream, parse_end, parse_id, parse_start
 from respkv.commands.table import FAST, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, InvalidStreamId, NoSuchGroup, quoted
 from respkv.keyspace.keyspace import Keyspace
@@ -12,9 +12,9 @@ from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.stream_groups import Delivery, Group, hashed_id
 from respkv.wire.reply import NULL_ARRAY, Reply
 
-LOOKED_AT: Final = 10  # XAUTOCLAIM looks at this many pending entries for each it may claim
+ATTEMPTS_PER_CLAIM: Final = 10  # pending entries that XAUTOCLAIM scans per unit of COUNT
 AUTOCLAIM_MAX: Final = INT64_MAX // 16
-AT_ONCE: Final = 128
+BATCH_IDS: Final = 128
 
 
 @command(arity=-3, flags=READONLY, group="stream", keys=(1, 1, 1), access="RO access", tips=VARIES)
@@ -41,7 +41,7 @@ def xpending(keyspace: Keyspace, argv: Argv) -> Reply:
     found: list[Reply] = []
     now_ms = keyspace.leader_ms
     while len(found) < count and start <= end:
-        ids = pending.not_below(start, AT_ONCE)
+        ids = pending.not_below(start, BATCH_IDS)
         for entry_id in ids:
             if entry_id > end or len(found) == count:
                 return found
@@ -49,7 +49,7 @@ def xpending(keyspace: Keyspace, argv: Argv) -> Reply:
             idle_ms = now_ms - delivery.time_ms
             if not min_idle_ms or idle_ms >= min_idle_ms:
                 name = delivery.consumer.name
-                found.append([show_id(entry_id), name, max(idle_ms, 0), delivery.count])
+                found.append([format_id(entry_id), name, max(idle_ms, 0), delivery.count])
         if not ids:
             break
         start = ids[-1] + 1
@@ -75,9 +75,8 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
             continue
         if delivery is not None and keyspace.now_ms - delivery.time_ms < options.min_idle_ms:
             continue
-        consumer = consumer_of(
-            keyspace, argv[1], group, argv[3]
-        )  # not created without an entry for it
+        # The consumer is created only once it claims an entry.
+        consumer = consumer_of(keyspace, argv[1], group, argv[3])
         if delivery is None:
             delivery = Delivery(consumer, time_ms, 1)
             group.add(entry_id, delivery)
@@ -87,7 +86,7 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
             delivery.count = options.retry_count
         elif not options.just_id:
             delivery.count_one()
-        claimed.append(show_id(entry_id) if options.just_id else [show_id(entry_id), items])
+        claimed.append(format_id(entry_id) if options.just_id else [format_id(entry_id), items])
     return claimed
 
 
@@ -101,17 +100,17 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     stream, group = _stream_and_group(keyspace, argv)
     claimed: list[Reply] = []
     deleted: list[bytes] = []
-    attempts = count * LOOKED_AT
+    attempts = count * ATTEMPTS_PER_CLAIM
     while True:
-        ids = group.pending.not_below(start, AT_ONCE)
+        ids = group.pending.not_below(start, BATCH_IDS)
         for entry_id in ids:
             if attempts == 0 or len(claimed) + len(deleted) == count:
-                return [show_id(entry_id), claimed, deleted]
+                return [format_id(entry_id), claimed, deleted]
             attempts -= 1
             items = stream.entry(entry_id)
             if items is None:
                 group.settle(entry_id)
-                deleted.append(show_id(entry_id))
+                deleted.append(format_id(entry_id))
                 continue
             delivery = group.deliveries[hashed_id(entry_id)]
             if keyspace.now_ms - delivery.time_ms < min_idle_ms:
@@ -120,14 +119,14 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
             delivery.time_ms = keyspace.now_ms
             if not just_id:
                 delivery.count_one()
-            claimed.append(show_id(entry_id) if just_id else [show_id(entry_id), items])
+            claimed.append(format_id(entry_id) if just_id else [format_id(entry_id), items])
         if not ids:
             return [b"0-0", claimed, deleted]
         start = ids[-1] + 1
 
 
 class ClaimOptions:
-    """The ids and options of XCLAIM; `time_ms` is the Unix time of delivery."""
+    """The IDs and options of XCLAIM; `time_ms` is the delivery time to record, in Unix time."""
 
     def __init__(self, argv: Argv, now_ms: int) -> None:
         self.min_idle_ms: int = _parse_ms(argv[4], b"min-idle-time argument for XCLAIM")
@@ -191,10 +190,10 @@ def _autoclaim_options(argv: Argv) -> tuple[int, bool]:
     return count, just_id
 
 
-def _parse_ms(text: bytes, what: bytes) -> int:
-    number = int64_or_none(text)
+def _parse_ms(raw: bytes, description: bytes) -> int:
+    number = int64_or_none(raw)
     if number is None:
-        raise CommandError(b"ERR Invalid %b" % what)
+        raise CommandError(b"ERR Invalid %b" % description)
     return max(number, 0)
 
 
@@ -207,7 +206,7 @@ def _summary(group: Group) -> Reply:
         for consumer in group.in_order()
         if len(consumer.pending)
     ]
-    return [len(pending), show_id(pending.first()), show_id(pending.last()), consumers]
+    return [len(pending), format_id(pending.first()), format_id(pending.last()), consumers]
 
 
 def _stream_and_group(keyspace: Keyspace, argv: Argv) -> tuple[Stream, Group]:

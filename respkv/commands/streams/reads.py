@@ -1,14 +1,14 @@
-"""Streams as queues: XREAD and XREADGROUP return new entries, now or when they arrive."""
+"""XREAD and XREADGROUP: read new stream entries, optionally blocking until they arrive."""
 
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.common.blocking import NOT_SERVED, park, parse_timeout_ms, serves
+from respkv.commands.common.blocking import NOT_SERVED, block, parse_timeout_ms, serves
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.streams.entries import ALL, show_entries
+from respkv.commands.streams.entries import ALL, format_entries
 from respkv.commands.streams.groups import consumer_of
-from respkv.commands.streams.ids import lookup_stream, parse_id, show_id
-from respkv.commands.streams.incremental import Copied, copied_if_long, long_read
+from respkv.commands.streams.ids import format_id, lookup_stream, parse_id
+from respkv.commands.streams.incremental import RangeSnapshot, incremental_read, snapshot_if_long
 from respkv.commands.table import BLOCKING, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, NoSuchGroup
 from respkv.keyspace.keyspace import Keyspace
@@ -16,8 +16,8 @@ from respkv.keyspace.types.stream import MAX_ID, Stream
 from respkv.keyspace.types.stream_groups import Consumer, Group, hashed_id
 from respkv.wire.reply import NULL_ARRAY, PairMap, Reply
 
-WAITERS_COUNT: Final = b"1000"  # the most entries for a call that has waited, unless it has a COUNT
-NEW: Final = MAX_ID  # the id ">": entries that were delivered to nobody yet
+BLOCKED_COUNT: Final = b"1000"  # default COUNT for a call that has blocked
+NEW: Final = MAX_ID  # the ID ">": entries not yet delivered to any consumer of the group
 
 
 class ReadOptions:
@@ -81,9 +81,9 @@ class ReadOptions:
         half = len(streams) // 2
         self.keys, self.ids = streams[:half], streams[half:]
 
-    def parked_argv(self, name: bytes, ids: list[bytes]) -> Argv:
-        """Return the command to run when entries arrive; its ids are resolved now."""
-        argv = [name, b"COUNT", b"%d" % self.count if self.count else WAITERS_COUNT]
+    def blocked_argv(self, name: bytes, ids: list[bytes]) -> Argv:
+        """Return the argv to store with a blocked call; `ids` must already have "$" resolved."""
+        argv = [name, b"COUNT", b"%d" % self.count if self.count else BLOCKED_COUNT]
         if self.has_group:
             argv += [b"GROUP", self.group, self.consumer]
         if self.noack:
@@ -97,46 +97,47 @@ def xread(keyspace: Keyspace, argv: Argv) -> Reply:
     options = ReadOptions(argv, grouped=False)
     streams: list[Stream | None] = []
     after: list[int] = []
-    for key, text in zip(options.keys, options.ids, strict=True):
+    for key, raw_id in zip(options.keys, options.ids, strict=True):
         stream = lookup_stream(keyspace, key)
         streams.append(stream)
-        if text == b"$":
+        if raw_id == b"$":
             after.append(0 if stream is None else stream.last_id)
-        elif text == b">":
+        elif raw_id == b">":
             raise CommandError(
                 b"ERR The > ID can be specified only when calling XREADGROUP using the GROUP "
                 b"<group> <consumer> option."
             )
         else:
-            after.append(parse_id(text))
+            after.append(parse_id(raw_id))
     new = [
         (key, stream, last)
         for key, stream, last in zip(options.keys, streams, after, strict=True)
         if stream is not None and stream.last_entry_id() > last
     ]
     if new:
-        return _show_new(new, options.count or ALL)
+        return _new_entries_reply(new, options.count or ALL)
     if options.timeout_ms < 0:
         return NULL_ARRAY
-    parked = options.parked_argv(b"XREAD", [show_id(last) for last in after])
-    return park(keyspace, parked, options.keys, options.timeout_ms)
+    blocked = options.blocked_argv(b"XREAD", [format_id(last) for last in after])
+    return block(keyspace, blocked, options.keys, options.timeout_ms)
 
 
-def _show_new(new: list[tuple[bytes, Stream, int]], count: int) -> Reply:
-    """Return the entries of each stream after an id."""
+def _new_entries_reply(new: list[tuple[bytes, Stream, int]], count: int) -> Reply:
+    """Return the XREAD reply for (key, stream, last ID already seen) triples."""
     ranges = {(id(stream), last): stream for _, stream, last in new}  # a key may be named twice
     if any(
-        [copied_if_long(stream, last + 1, MAX_ID, count) for (_, last), stream in ranges.items()]
+        [snapshot_if_long(stream, last + 1, MAX_ID, count) for (_, last), stream in ranges.items()]
     ):
-        copies = {
-            what: Copied(stream, what[1] + 1, MAX_ID, count) for what, stream in ranges.items()
+        snapshots = {
+            range_key: RangeSnapshot(stream, range_key[1] + 1, MAX_ID, count)
+            for range_key, stream in ranges.items()
         }
-        return long_read([(key, copies[id(stream), last]) for key, stream, last in new])
-    shown = {
-        what: show_entries(stream.range(what[1] + 1, MAX_ID, count))
-        for what, stream in ranges.items()
+        return incremental_read([(key, snapshots[id(stream), last]) for key, stream, last in new])
+    replies = {
+        range_key: format_entries(stream.range(range_key[1] + 1, MAX_ID, count))
+        for range_key, stream in ranges.items()
     }
-    return PairMap([(key, shown[id(stream), last]) for key, stream, last in new])
+    return PairMap([(key, replies[id(stream), last]) for key, stream, last in new])
 
 
 @command(arity=-7, flags=WRITE | BLOCKING, group="stream",
@@ -146,13 +147,13 @@ def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
     streams: list[Stream] = []
     groups: list[Group] = []
     after: list[int] = []
-    for key, text in zip(options.keys, options.ids, strict=True):
+    for key, raw_id in zip(options.keys, options.ids, strict=True):
         stream = lookup_stream(keyspace, key)
         group = None if stream is None else stream.groups.get(options.group)
         if stream is None or group is None:
             where = b" in XREADGROUP with GROUP option"
             raise NoSuchGroup(key, options.group, where)
-        if text == b"$":
+        if raw_id == b"$":
             raise CommandError(
                 b"ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the "
                 b"history of this consumer by specifying a proper ID, or use the > ID to get new "
@@ -160,7 +161,7 @@ def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
             )
         streams.append(stream)
         groups.append(group)
-        after.append(NEW if text == b">" else parse_id(text))
+        after.append(NEW if raw_id == b">" else parse_id(raw_id))
     found: list[tuple[bytes, Reply]] = []
     for number, key in enumerate(options.keys):
         stream, group = streams[number], groups[number]
@@ -174,8 +175,8 @@ def xreadgroup(keyspace: Keyspace, argv: Argv) -> Reply:
         return PairMap(found)
     if options.timeout_ms < 0:
         return NULL_ARRAY
-    parked = options.parked_argv(b"XREADGROUP", options.ids)
-    return park(keyspace, parked, options.keys, options.timeout_ms, bound=True)
+    blocked = options.blocked_argv(b"XREADGROUP", options.ids)
+    return block(keyspace, blocked, options.keys, options.timeout_ms, bound=True)
 
 
 @serves("XREAD", type_name="stream")
@@ -185,7 +186,7 @@ def _serve_read(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
     last = parse_id(options.ids[options.keys.index(key)])
     if stream is None or stream.last_id <= last:
         return NOT_SERVED
-    return PairMap([(key, show_entries(stream.range(last + 1, MAX_ID, options.count)))])
+    return PairMap([(key, format_entries(stream.range(last + 1, MAX_ID, options.count)))])
 
 
 @serves("XREADGROUP", type_name="stream")
@@ -207,28 +208,28 @@ def _serve_group_read(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
 def _read_new(
     keyspace: Keyspace, key: bytes, stream: Stream, group: Group, options: ReadOptions
 ) -> Reply:
-    """Deliver entries to the consumer that the group has not read yet."""
+    """Deliver the group's undelivered entries to the consumer."""
     consumer = consumer_of(keyspace, key, group, options.consumer)
     entries = stream.range(group.last_id + 1, MAX_ID, options.count or ALL)
     entry_ids = [entry_id for entry_id, _ in entries]
     stream.advance(group, entry_ids)
     if not options.noack:
         group.deliver(entry_ids, consumer, keyspace.now_ms)
-    return show_entries(entries)
+    return format_entries(entries)
 
 
 def _history(
     keyspace: Keyspace, stream: Stream, group: Group, consumer: Consumer, after: int, count: int
 ) -> Reply:
-    """Deliver the consumer's pending entries again; NULL_ARRAY for deleted ones."""
+    """Redeliver the consumer's pending entries; deleted entries have a null body."""
     found: list[Reply] = []
     for entry_id in consumer.pending.not_below(after + 1, count or ALL):
         items = stream.entry(entry_id)
         if items is None:
-            found.append([show_id(entry_id), NULL_ARRAY])
+            found.append([format_id(entry_id), NULL_ARRAY])
         else:
             delivery = group.deliveries[hashed_id(entry_id)]
             delivery.time_ms = keyspace.now_ms
             delivery.count_one()
-            found.append([show_id(entry_id), items])
+            found.append([format_id(entry_id), items])
     return found

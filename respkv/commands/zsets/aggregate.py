@@ -1,4 +1,4 @@
-"""Computes ZUNION, ZINTER, ZDIFF and their relatives, and reads their arguments."""
+"""Argument parsing and score aggregation for ZUNION, ZINTER, ZDIFF and their variants."""
 
 from array import array
 from collections.abc import Callable
@@ -15,11 +15,11 @@ from respkv.keyspace.types.set import Set
 from respkv.keyspace.types.values import Value
 from respkv.keyspace.types.zset import ZSet
 
-EXACT_MAX: Final = float(1 << 53)  # whole numbers up to this one are added without rounding
+EXACT_MAX: Final = float(1 << 53)  # integers up to this magnitude add without rounding
 
 
 class Operation:
-    """`numkeys key... [option...]` from argv[position] on; the options depend on the command.
+    """A union, intersection or difference: parses `numkeys key... [option...]` at argv[position].
 
     Raises:
         CommandError: the arguments are malformed, or a key holds neither a sorted set nor a set.
@@ -43,7 +43,7 @@ class Operation:
         self._parse(argv, options)
 
     def union(self) -> dict[bytes, float]:
-        """Return the members of all sources together."""
+        """Return the union of all sources, as member -> aggregated score."""
         aggregate = self.aggregate
         result: dict[bytes, float] = {}
         for source in self.smallest_first():
@@ -66,7 +66,7 @@ class Operation:
         return result
 
     def intersection(self) -> dict[bytes, float]:
-        """Return the members that all sources have; with a limit, at most so many."""
+        """Return the intersection of all sources, stopping at `limit` members if that is set."""
         aggregate = self.aggregate
         smallest, *others = self.smallest_first()
         result: dict[bytes, float] = {}
@@ -91,7 +91,7 @@ class Operation:
         return result
 
     def difference(self) -> dict[bytes, float]:
-        """Return the members of the first source that no other source has."""
+        """Return the members of the first source that are in no other source."""
         first, *others = self.first_and_others()
         result: dict[bytes, float] = {}
         for position, member in enumerate(first.members.items):
@@ -103,30 +103,30 @@ class Operation:
         return result
 
     def sizes(self) -> list[int]:
-        """Return how many members each source has."""
+        """Return the cardinality of each source."""
         return list(map(_size, self.sources))
 
     def smallest_first(self, together: bool = False) -> list["Source"]:
-        """Return the sources in the order in which Redis adds their scores.
+        """Return the sources in the order in which Redis aggregates their scores.
 
-        A source that is named several times appears once, and `times` says how often its scores are
-        added. Other sources added in between may change a sum's last digit, so only adjacent ones
-        are merged. With `together`, as for replies, all of them are.
+        Repeats of a source are merged, and `times` counts how often its scores are added.
+        Floating-point addition is not associative, so for SUM only adjacent repeats are merged.
+        With `together`, which incremental replies use, all repeats are.
         """
         merged: list[Source] = []
         known: dict[tuple[int, float, float], Source] = {}
         for source in sorted(self.sources, key=_size):
-            what = (id(source.members), source.weight, copysign(1.0, source.weight))
-            same = known.get(what)
+            identity = (id(source.members), source.weight, copysign(1.0, source.weight))
+            same = known.get(identity)
             if same is None or (self.adds and not together and merged[-1] is not same):
-                known[what] = source
+                known[identity] = source
                 merged.append(source)
             elif self.adds:
                 same.times += 1
         return merged
 
     def first_and_others(self) -> list["Source"]:
-        """Return the first source, and each other source once."""
+        """Return the first source, followed by the other sources without repeats."""
         others = {id(source.members): source for source in self.sources[1:]}
         return [self.sources[0], *others.values()]
 
@@ -134,16 +134,16 @@ class Operation:
         name = argv[0].upper()
         keys_count = len(self.sources)
         counts = name == b"ZINTERCARD"
-        weighs = name in (b"ZUNION", b"ZINTER", b"ZUNIONSTORE", b"ZINTERSTORE")
+        accepts_weights = name in (b"ZUNION", b"ZINTER", b"ZUNIONSTORE", b"ZINTERSTORE")
         replies = name in (b"ZUNION", b"ZINTER", b"ZDIFF")
         while position < len(argv):
             option = argv[position].upper()
             following = len(argv) - position - 1
-            if option == b"WEIGHTS" and weighs and following >= keys_count:
+            if option == b"WEIGHTS" and accepts_weights and following >= keys_count:
                 for source in self.sources:
                     position += 1
                     source.weight = _parse_weight(argv[position])
-            elif option == b"AGGREGATE" and weighs and following:
+            elif option == b"AGGREGATE" and accepts_weights and following:
                 position += 1
                 aggregate = AGGREGATES.get(argv[position].upper())
                 if aggregate is None:
@@ -161,7 +161,7 @@ class Operation:
 
 
 class Source:
-    """One source: `scores[i]` is that of `members.items[i]`; members of a plain set have 1."""
+    """One input: `scores[i]` is the score of `members.items[i]`; plain set members score 1."""
 
     def __init__(self, members: Members, scores: "array[float] | None") -> None:
         self.members = members
@@ -170,7 +170,7 @@ class Source:
         self.times: int = 1
 
     def weighted_all(self) -> list[float]:
-        """Return the scores of all members, times the weight; 0 in place of NaN."""
+        """Return the weighted scores of all members, with NaN replaced by 0."""
         if self.scores is None:
             return [self.weight] * len(self.members)
         if self.weight == 1.0:
@@ -179,12 +179,12 @@ class Source:
         return [0.0 if isnan(weight * score) else weight * score for score in self.scores]
 
     def weighted(self, position: int) -> float:
-        """Return the score of the member at a position, times the weight; may be NaN."""
+        """Return the weighted score of the member at `position`; may be NaN."""
         return self.weight if self.scores is None else self.weight * self.scores[position]
 
 
 def source_of(value: Value | None) -> Source:
-    """Return the source for a key's value.
+    """Wrap a key's value as a source; a missing key is an empty source.
 
     Raises:
         WrongType: the value is neither a sorted set nor a set.
@@ -208,7 +208,7 @@ def _sum(one: float, other: float) -> float:
 
 
 def add_times(total: float, score: float, times: int) -> float:
-    """Return the result of adding a score `times` times, one after the other."""
+    """Add `score` to `total` `times` times, rounding as repeated addition does."""
     if total.is_integer() and score.is_integer() and abs(total) + times * abs(score) <= EXACT_MAX:
         return total + times * score
     for _ in range(times):
@@ -230,8 +230,8 @@ def _max(one: float, other: float) -> float:
 AGGREGATES: Final = {b"SUM": _sum, b"MIN": _min, b"MAX": _max}
 
 
-def _parse_weight(text: bytes) -> float:
+def _parse_weight(raw: bytes) -> float:
     try:
-        return parse_score(text)
+        return parse_score(raw)
     except NotAFloat:
         raise CommandError(b"ERR weight value is not a float") from None

@@ -1,13 +1,13 @@
-"""Unions, intersections and differences of sorted sets and sets."""
+"""ZUNION, ZINTER, ZDIFF, their STORE variants, and ZINTERCARD."""
 
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import DENYOOM, READONLY, WEIGHED, WRITE, Argv, command
 from respkv.commands.zsets.aggregate import Operation
 from respkv.commands.zsets.algebra_incremental import (
-    long_count,
-    long_difference,
-    long_intersection,
-    long_union,
+    incremental_count,
+    incremental_difference,
+    incremental_intersection,
+    incremental_union,
 )
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
 from respkv.keyspace.keyspace import Keyspace
@@ -19,21 +19,21 @@ from respkv.wire.reply import Pairs, Reply
          specs=(KeySpec("RO access", (1, 0, 1), counted=True),))  # fmt: skip
 def zunion(keyspace: Keyspace, argv: Argv) -> Reply:
     operation = Operation(keyspace, argv, 1)
-    return long_union(operation) or _reply(operation, operation.union())
+    return incremental_union(operation) or _reply(operation, operation.union())
 
 
 @command(arity=-3, flags=READONLY, group="sorted-set",
          specs=(KeySpec("RO access", (1, 0, 1), counted=True),))  # fmt: skip
 def zinter(keyspace: Keyspace, argv: Argv) -> Reply:
     operation = Operation(keyspace, argv, 1)
-    return long_intersection(operation) or _reply(operation, operation.intersection())
+    return incremental_intersection(operation) or _reply(operation, operation.intersection())
 
 
 @command(arity=-3, flags=READONLY, group="sorted-set",
          specs=(KeySpec("RO access", (1, 0, 1), counted=True),))  # fmt: skip
 def zdiff(keyspace: Keyspace, argv: Argv) -> Reply:
     operation = Operation(keyspace, argv, 1)
-    return long_difference(operation) or _reply(operation, operation.difference())
+    return incremental_difference(operation) or _reply(operation, operation.difference())
 
 
 @command(arity=-4, flags=WRITE | DENYOOM | WEIGHED, group="sorted-set",
@@ -58,7 +58,7 @@ def zdiffstore(keyspace: Keyspace, argv: Argv) -> int:
          specs=(KeySpec("RO access", (1, 0, 1), counted=True),))  # fmt: skip
 def zintercard(keyspace: Keyspace, argv: Argv) -> Reply:
     operation = Operation(keyspace, argv, 1)
-    return long_count(operation) or len(operation.intersection())
+    return incremental_count(operation) or len(operation.intersection())
 
 
 def _reply(operation: Operation, result: dict[bytes, float]) -> Reply:

@@ -1,11 +1,11 @@
-"""Unions, intersections and differences of large sorted sets, in steps, from copied members."""
+"""Incremental ZUNION, ZINTER, ZINTERCARD and ZDIFF of large inputs, on copies of their members."""
 
 from collections.abc import Callable, Sequence
 from math import isnan
 from typing import Any
 
-from respkv.commands.common.incremental_algebra import PART_MEMBERS, STEP_MEMBERS
-from respkv.commands.common.incremental_sort import at_places, sort_in_steps
+from respkv.commands.common.incremental_algebra import SHARD_MEMBERS, STEP_MEMBERS
+from respkv.commands.common.incremental_sort import sort_in_steps, values_at
 from respkv.commands.zsets.aggregate import Operation, Source, add_times
 from respkv.steps import Steps
 from respkv.wire.reply import Pairs, Reply, SteppedReply
@@ -14,11 +14,11 @@ from respkv.wire.streamed_reply import LONG_ITEMS
 Aggregate = Callable[[float, float], float]
 
 
-class LongOperation:
-    """The sources of an operation, copied when this is created, and its result."""
+class IncrementalOperation:
+    """Copies the sources when created, then builds the result in `members` and `scores`."""
 
     def __init__(self, sources: list[Source], aggregate: Aggregate) -> None:
-        self.sources: list[Copy] = [Copy(source) for source in sources]
+        self.sources: list[SourceCopy] = [SourceCopy(source) for source in sources]
         self.aggregate = aggregate
         self.members: list[bytes] = []
         self.scores: list[float] = []
@@ -26,38 +26,38 @@ class LongOperation:
         self.held += [source.members for source in self.sources]
 
     def union(self) -> Steps[None]:
-        """Find the members of all sources together."""
+        """Compute the union of all sources."""
         aggregate = self.aggregate
-        known = Scores(sum([len(source.members) for source in self.sources]), self.held)
-        parts = known.parts
+        known = ShardedScores(sum([len(source.members) for source in self.sources]), self.held)
+        shards = known.shards
         for source in self.sources:
             for start in range(0, len(source.members), STEP_MEMBERS):
-                for member, score in source.some(start, zero_for_nan=True):
-                    part = parts[hash(member) % len(parts)]
-                    other = part.get(member)
+                for member, score in source.chunk(start, zero_for_nan=True):
+                    shard = shards[hash(member) % len(shards)]
+                    other = shard.get(member)
                     if source.times > 1:
                         added = (
                             (score, source.times - 1) if other is None else (other, source.times)
                         )
-                        part[member] = add_times(added[0], score, added[1])
+                        shard[member] = add_times(added[0], score, added[1])
                     else:
-                        part[member] = score if other is None else aggregate(other, score)
+                        shard[member] = score if other is None else aggregate(other, score)
                 yield 0
-        for part in parts:
-            self.members.extend(part)
-            self.scores.extend(part.values())
+        for shard in shards:
+            self.members.extend(shard)
+            self.scores.extend(shard.values())
             yield 0
 
     def intersection(self) -> Steps[None]:
-        """Find the members that all sources have."""
+        """Compute the intersection of all sources."""
         yield from self._begin()
         aggregate = self.aggregate
         for source in self.sources[1:]:
-            known = Scores(len(source.members), self.held)
+            known = ShardedScores(len(source.members), self.held)
             yield from known.fill(source)
-            kept = self._take()
-            for start in range(0, len(kept.members), STEP_MEMBERS):
-                for member, score in kept.some(start, zero_for_nan=False):
+            previous = self._pop_result()
+            for start in range(0, len(previous.members), STEP_MEMBERS):
+                for member, score in previous.chunk(start, zero_for_nan=False):
                     other = known.get(member)
                     if other is not None:
                         self.members.append(member)
@@ -68,21 +68,21 @@ class LongOperation:
                 yield 0
 
     def difference(self) -> Steps[None]:
-        """Find the members of the first source that no other source has."""
+        """Compute the members of the first source that are in no other source."""
         yield from self._begin()
         for source in self.sources[1:]:
-            known = Scores(len(source.members), self.held)
+            known = ShardedScores(len(source.members), self.held)
             yield from known.fill(source)
-            kept = self._take()
-            for start in range(0, len(kept.members), STEP_MEMBERS):
-                for member, score in kept.some(start, zero_for_nan=False):
+            previous = self._pop_result()
+            for start in range(0, len(previous.members), STEP_MEMBERS):
+                for member, score in previous.chunk(start, zero_for_nan=False):
                     if known.get(member) is None:
                         self.members.append(member)
                         self.scores.append(score)
                 yield 0
 
     def in_order(self, with_scores: bool) -> Steps[Reply]:
-        """Return the members found, by score."""
+        """Sort the result by score, then by member, and return the reply."""
         count = len(self.members)
         order: list[int] = []
         self.held.append(order)
@@ -90,32 +90,32 @@ class LongOperation:
             order += range(start, min(start + STEP_MEMBERS, count))
             yield 0
         order = yield from sort_in_steps(order, self.scores, self.members, False, (0, count))
-        members = yield from at_places(self.members, order, 0, count)
+        members = yield from values_at(self.members, order, 0, count)
         if not with_scores:
             return members
-        return Pairs(members, (yield from at_places(self.scores, order, 0, count)))
+        return Pairs(members, (yield from values_at(self.scores, order, 0, count)))
 
     def _begin(self) -> Steps[None]:
         first = self.sources[0]
         for start in range(0, len(first.members), STEP_MEMBERS):
-            for member, score in first.some(start, zero_for_nan=True):
+            for member, score in first.chunk(start, zero_for_nan=True):
                 self.members.append(member)
                 if first.times > 1:
                     score = add_times(score, score, first.times - 1)
                 self.scores.append(score)
             yield 0
 
-    def _take(self) -> "Copy":
-        """Return the members found so far, and start again with none."""
-        kept = Copy(None)
-        kept.members, kept.scores = self.members, self.scores
+    def _pop_result(self) -> "SourceCopy":
+        """Return the intermediate result, and reset it to empty."""
+        previous = SourceCopy(None)
+        previous.members, previous.scores = self.members, self.scores
         self.members, self.scores = [], []
         self.held += [self.members, self.scores]
-        return kept
+        return previous
 
 
-class Copy:
-    """Members of a source and their scores; without scores each has 1."""
+class SourceCopy:
+    """A copy of a source's members and scores; if `scores` is empty, each member scores 1."""
 
     def __init__(self, source: Source | None) -> None:
         self.members: list[bytes] = []
@@ -128,8 +128,8 @@ class Copy:
             self.scores = [] if source.scores is None else source.scores[:]
             self.weight = source.weight
 
-    def some(self, start: int, zero_for_nan: bool) -> list[tuple[bytes, float]]:
-        """Return some members from position `start` on, with their weighted scores."""
+    def chunk(self, start: int, zero_for_nan: bool) -> list[tuple[bytes, float]]:
+        """Return up to STEP_MEMBERS (member, weighted score) pairs from position `start`."""
         members = self.members[start : start + STEP_MEMBERS]
         weight = self.weight
         scores = [weight] * len(members)
@@ -142,64 +142,64 @@ class Copy:
         return list(zip(members, scores, strict=True))
 
 
-class Scores:
-    """Scores by member in many small dicts: a single large one takes 200 ms to grow."""
+class ShardedScores:
+    """Scores by member, sharded by hash: resizing a single large dict takes 200 ms."""
 
     def __init__(self, count: int, held: list[list[Any]]) -> None:
-        self.parts: list[dict[bytes, float]] = [{} for _ in range(count // PART_MEMBERS + 1)]
-        held.append(self.parts)
+        self.shards: list[dict[bytes, float]] = [{} for _ in range(count // SHARD_MEMBERS + 1)]
+        held.append(self.shards)
 
-    def fill(self, source: Copy) -> Steps[None]:
-        """Add the members of a source, which are distinct."""
-        parts = self.parts
+    def fill(self, source: SourceCopy) -> Steps[None]:
+        """Add all members of a source with their weighted scores."""
+        shards = self.shards
         for start in range(0, len(source.members), STEP_MEMBERS):
-            for member, score in source.some(start, zero_for_nan=False):
-                parts[hash(member) % len(parts)][member] = score
+            for member, score in source.chunk(start, zero_for_nan=False):
+                shards[hash(member) % len(shards)][member] = score
             yield 0
 
     def get(self, member: bytes) -> float | None:
-        """Return the score of a member, None when it is not there."""
-        return self.parts[hash(member) % len(self.parts)].get(member)
+        """Return a member's score, or None if it is absent."""
+        return self.shards[hash(member) % len(self.shards)].get(member)
 
 
-def long_union(operation: Operation) -> SteppedReply | None:
-    """Return the union, by score, if it takes long, else None."""
+def incremental_union(operation: Operation) -> SteppedReply | None:
+    """Return an incremental ZUNION reply, or None if the inputs are small."""
     if sum(operation.sizes()) < LONG_ITEMS:
         return None
-    work = LongOperation(operation.smallest_first(together=True), operation.aggregate)
+    work = IncrementalOperation(operation.smallest_first(together=True), operation.aggregate)
     return SteppedReply(_reply(work, work.union(), operation.with_scores), work.held)
 
 
-def long_intersection(operation: Operation) -> SteppedReply | None:
-    """Return the intersection, by score, if it takes long, else None."""
+def incremental_intersection(operation: Operation) -> SteppedReply | None:
+    """Return an incremental ZINTER reply, or None if any input is small."""
     if min(operation.sizes()) < LONG_ITEMS:
         return None
-    work = LongOperation(operation.smallest_first(together=True), operation.aggregate)
+    work = IncrementalOperation(operation.smallest_first(together=True), operation.aggregate)
     return SteppedReply(_reply(work, work.intersection(), operation.with_scores), work.held)
 
 
-def long_count(operation: Operation) -> SteppedReply | None:
-    """Return how many members the intersection has, if counting takes long, else None."""
+def incremental_count(operation: Operation) -> SteppedReply | None:
+    """Return an incremental ZINTERCARD reply, or None if any input or the limit is small."""
     limit = operation.limit
     if min(*operation.sizes(), limit or LONG_ITEMS) < LONG_ITEMS:
         return None
-    work = LongOperation(operation.smallest_first(together=True), operation.aggregate)
+    work = IncrementalOperation(operation.smallest_first(together=True), operation.aggregate)
     return SteppedReply(_count(work, limit), work.held)
 
 
-def long_difference(operation: Operation) -> SteppedReply | None:
-    """Return the difference, by score, if it takes long, else None."""
+def incremental_difference(operation: Operation) -> SteppedReply | None:
+    """Return an incremental ZDIFF reply, or None if the first input is small."""
     if operation.sizes()[0] < LONG_ITEMS:
         return None
-    work = LongOperation(operation.first_and_others(), operation.aggregate)
+    work = IncrementalOperation(operation.first_and_others(), operation.aggregate)
     return SteppedReply(_reply(work, work.difference(), operation.with_scores), work.held)
 
 
-def _reply(work: LongOperation, steps: Steps[None], with_scores: bool) -> Steps[Reply]:
+def _reply(work: IncrementalOperation, steps: Steps[None], with_scores: bool) -> Steps[Reply]:
     yield from steps
     return (yield from work.in_order(with_scores))
 
 
-def _count(work: LongOperation, limit: int) -> Steps[int]:
+def _count(work: IncrementalOperation, limit: int) -> Steps[int]:
     yield from work.intersection()
     return min(len(work.members), limit or len(work.members))

@@ -1,4 +1,4 @@
-"""Sorted sets: members of a key with their scores and ranks."""
+"""Basic sorted set commands: ZADD, ZINCRBY, ZREM, scores, ranks, counts, ZRANDMEMBER, ZSCAN."""
 
 from math import isnan
 from typing import Final
@@ -6,6 +6,7 @@ from typing import Final
 from respkv.commands.common.random_picks import parse_picks, picks
 from respkv.commands.common.scan_options import scan_options
 from respkv.commands.common.scores import LexRange, Range, ScoreRange, parse_score, parse_scores
+from respkv.commands.common.semantics import BULK_REMOVAL_SEMANTICS
 from respkv.commands.table import DENYOOM, FAST, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, WrongType
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
@@ -101,7 +102,7 @@ def zrevrank(keyspace: Keyspace, argv: Argv) -> int | None:
 
 
 def lookup_zset(keyspace: Keyspace, key: bytes) -> ZSet | None:
-    """Return the sorted set at `key`, None when there is none.
+    """Return the sorted set at `key`, or None if the key does not exist.
 
     Raises:
         WrongType: the key holds another type.
@@ -115,24 +116,27 @@ def lookup_zset(keyspace: Keyspace, key: bytes) -> ZSet | None:
 def remove_ranks(
     keyspace: Keyspace, key: bytes, zset: ZSet, start: int, stop: int, event: bytes
 ) -> None:
-    """Remove the members of ranks start <= rank < stop; there must be some."""
+    """Remove the members with start <= rank < stop; the range must not be empty."""
     removed = stop - start
     left = len(zset) - removed
     keyspace.notify(SORTED_SET, event, key)
     if left == 0:
         keyspace.delete(key)
         keyspace.notify(GENERIC, b"del", key)
-    elif removed > REMOVED_SINGLY and left < 2 * removed and keyspace.semantics >= 2:
-        keyspace.set(
-            key, zset.without(start, stop), keeps_deadline=True
-        )  # the old one is freed in slices
+    elif (
+        removed > REMOVED_SINGLY
+        and left < 2 * removed
+        and keyspace.semantics >= BULK_REMOVAL_SEMANTICS
+    ):
+        # Copy the remaining members, and free the old sorted set lazily.
+        keyspace.set(key, zset.without(start, stop), keeps_deadline=True)
     else:
         zset.remove_slice(start, stop)
         keyspace.modified(key)
 
 
 def _add_one(keyspace: Keyspace, key: bytes, score: float, member: bytes) -> int:
-    """Run a ZADD of one member without options, which is the usual case."""
+    """Fast path for the common ZADD: one member and no options."""
     zset = lookup_zset(keyspace, key)
     if zset is None:
         zset = ZSet()
@@ -149,7 +153,7 @@ def _add_one(keyspace: Keyspace, key: bytes, score: float, member: bytes) -> int
 
 
 def _add(keyspace: Keyspace, argv: Argv, flags: int) -> float | int | None:
-    """Run a ZADD; with INCR in `flags` a ZINCRBY."""
+    """Run ZADD, or ZINCRBY if `flags` has INCR."""
     first = 2
     while first < len(argv):
         flag = _OPTIONS.get(argv[first].upper(), 0)
@@ -201,14 +205,14 @@ def _check_options(flags: int, rest: int) -> None:
 
 
 def _allowed(score: float, old: float, flags: int) -> bool:
-    """Return whether the options allow a new score for an existing member."""
+    """Return whether NX, GT and LT allow an existing member's score to be updated."""
     return not (flags & NX or (flags & GT and score <= old) or (flags & LT and score >= old))
 
 
 def _increment(
     keyspace: Keyspace, key: bytes, zset: ZSet | None, member: bytes, score: float, flags: int
 ) -> float | None:
-    """Add `score` to a member's score; return the sum, None if the options forbid it."""
+    """Add `score` to a member's score; return the sum, or None if the options forbid it."""
     old = None if zset is None else zset.score(member)
     if old is None:
         if flags & XX:
@@ -240,7 +244,7 @@ def _count(keyspace: Keyspace, key: bytes, wanted: Range) -> int:
     return max(stop - start, 0)
 
 
-# Commands that return members of a sorted set without naming them: ZRANDMEMBER and ZSCAN.
+# Random members and iteration
 
 
 @command(
@@ -257,7 +261,7 @@ def zrandmember(keyspace: Keyspace, argv: Argv) -> Reply:
     zset = lookup_zset(keyspace, key)
     if zset is None or count == 0:
         return []
-    if count >= len(zset):  # all of them, from the highest score down
+    if count >= len(zset):  # all members, by descending score
         picked = zset.order.members(0, len(zset), reverse=True)
         if not with_scores:
             return picked
@@ -276,12 +280,12 @@ def zscan(keyspace: Keyspace, argv: Argv) -> Reply:
     options.parse(argv, 3)
     if zset.encoding(keyspace.limits) == b"listpack":
         members, scores = zset.order.members(0, len(zset)), zset.order.scores(0, len(zset))
-        return options.shown_with_values(0, members, list(scores), _listpack_score)
+        return options.page_reply_with_values(0, members, list(scores), _listpack_score)
     return options.reply_with_values(zset.members, zset.scores, format_double)
 
 
 def _listpack_score(score: float) -> bytes:
-    """Return a score as ZSCAN shows it for a listpack: whole numbers with all their digits."""
+    """Format a score as ZSCAN does for a listpack, which prints integers without an exponent."""
     if abs(score) < 1 << 62 and score.is_integer():
         return b"%d" % int(score)
     return format_double(score)

@@ -1,14 +1,15 @@
-"""Commands that remove the members with the lowest or highest scores, now or when there are any."""
+"""Sorted set pops: ZPOPMIN, ZPOPMAX, ZMPOP and their blocking variants."""
 
 from respkv.commands.arguments import parse_natural
 from respkv.commands.common.blocking import (
     NOT_SERVED,
     first_served,
     parse_timeout,
-    serve_or_park,
+    serve_or_block,
     serves,
 )
-from respkv.commands.common.mpop import ManyPop
+from respkv.commands.common.mpop import MultiPopOptions
+from respkv.commands.common.semantics import BULK_REMOVAL_SEMANTICS
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import BLOCKING, FAST, NOSCRIPT, WRITE, Argv, command
 from respkv.commands.zsets.basic import lookup_zset, remove_ranks
@@ -37,7 +38,7 @@ def zpopmax(keyspace: Keyspace, argv: Argv) -> Reply:
 @command(arity=-4, flags=WRITE, group="sorted-set",
          specs=(KeySpec("RW access delete", (1, 0, 1), counted=True),))  # fmt: skip
 def zmpop(keyspace: Keyspace, argv: Argv) -> Reply:
-    wanted = ManyPop(argv, 1, b"MIN", b"MAX")
+    wanted = MultiPopOptions(argv, 1, b"MIN", b"MAX")
     reply = first_served(wanted.keys, lambda key: _pop_many(keyspace, wanted, key))
     return NULL_ARRAY if reply is NOT_SERVED else reply
 
@@ -45,21 +46,21 @@ def zmpop(keyspace: Keyspace, argv: Argv) -> Reply:
 @command(arity=-3, flags=WRITE | NOSCRIPT | BLOCKING | FAST, group="sorted-set", keys=(1, -2, 1),
          access="RW access delete")  # fmt: skip
 def bzpopmin(keyspace: Keyspace, argv: Argv) -> Reply:
-    return _pop_or_wait(keyspace, argv)
+    return _pop_or_block(keyspace, argv)
 
 
 @command(arity=-3, flags=WRITE | NOSCRIPT | BLOCKING | FAST, group="sorted-set", keys=(1, -2, 1),
          access="RW access delete")  # fmt: skip
 def bzpopmax(keyspace: Keyspace, argv: Argv) -> Reply:
-    return _pop_or_wait(keyspace, argv)
+    return _pop_or_block(keyspace, argv)
 
 
 @command(arity=-5, flags=WRITE | BLOCKING, group="sorted-set",
          specs=(KeySpec("RW access delete", (2, 0, 1), counted=True),))  # fmt: skip
 def bzmpop(keyspace: Keyspace, argv: Argv) -> Reply:
-    wanted = ManyPop(argv, 2, b"MIN", b"MAX")
+    wanted = MultiPopOptions(argv, 2, b"MIN", b"MAX")
     timeout_ms = parse_timeout(argv[1])
-    return serve_or_park(
+    return serve_or_block(
         keyspace, argv, wanted.keys, timeout_ms, lambda key: _pop_many(keyspace, wanted, key)
     )
 
@@ -76,18 +77,18 @@ def _serve_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
 
 
 @serves("BZMPOP", type_name="zset")
-def _serve_many_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
-    return _pop_many(keyspace, ManyPop(argv, 2, b"MIN", b"MAX"), key)
+def _serve_multi_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
+    return _pop_many(keyspace, MultiPopOptions(argv, 2, b"MIN", b"MAX"), key)
 
 
-def _pop_or_wait(keyspace: Keyspace, argv: Argv) -> Reply:
+def _pop_or_block(keyspace: Keyspace, argv: Argv) -> Reply:
     timeout_ms = parse_timeout(argv[-1])
-    return serve_or_park(
+    return serve_or_block(
         keyspace, argv, argv[1:-1], timeout_ms, lambda key: _serve_pop(keyspace, argv, key)
     )
 
 
-def _pop_many(keyspace: Keyspace, wanted: ManyPop, key: bytes) -> Reply:
+def _pop_many(keyspace: Keyspace, wanted: MultiPopOptions, key: bytes) -> Reply:
     zset = lookup_zset(keyspace, key)
     if zset is None:
         return NOT_SERVED
@@ -100,8 +101,8 @@ def _event(lowest: bool) -> bytes:
 
 
 def _pop_some(keyspace: Keyspace, key: bytes, zset: ZSet, count: int, lowest: bool) -> Pairs:
-    """Remove at most `count` members at one end; return them with scores, outermost first."""
-    if count <= REMOVED_SINGLY or keyspace.semantics < 2:
+    """Pop at most `count` members from one end; return them with their scores, in pop order."""
+    if count <= REMOVED_SINGLY or keyspace.semantics < BULK_REMOVAL_SEMANTICS:
         popped = zset.pop_some(count, lowest)
         keyspace.shrunk(key, zset, SORTED_SET, _event(lowest))
         return Pairs([member for _, member in popped], [score for score, _ in popped])

@@ -1,9 +1,10 @@
-"""Ranges of sorted sets, by rank, score or text: read, stored and removed."""
+"""Sorted set ranges by rank, score or lex order: the ZRANGE and ZREMRANGEBY families."""
 
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.scores import LexRange, Range, RankRange, ScoreRange
+from respkv.commands.common.semantics import LEX_SCAN_SEMANTICS
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import DENYOOM, READONLY, WEIGHED, WRITE, Argv, command
 from respkv.commands.zsets.basic import lookup_zset, remove_ranks
@@ -14,7 +15,7 @@ from respkv.keyspace.types.zset import ZSet, zset_of
 from respkv.keyspace.types.zset_index import Entry
 from respkv.wire.reply import Pairs, Reply
 
-# How a range is given; for ZRANGE it is ANY, and options decide.
+# Kinds of range. ZRANGE and ZRANGESTORE start as ANY, and their options decide.
 ANY: Final = 0
 RANK: Final = 1
 SCORE: Final = 2
@@ -83,12 +84,12 @@ def zremrangebylex(keyspace: Keyspace, argv: Argv) -> int:
 
 
 class RangeOptions:
-    """The arguments after the source key, argv[source]: both ends of the range, then options.
+    """Parses the arguments after the source key argv[source]: both bounds, then the options.
 
-    Most commands fix `kind` and direction (`backwards`); ZRANGE (ANY) has options for them.
+    Most commands fix `kind` and the direction (`backwards`); ZRANGE (ANY) has options for both.
 
     Raises:
-        CommandError: an option or an end of the range is wrong.
+        CommandError: an option or a bound is invalid.
     """
 
     def __init__(
@@ -115,7 +116,7 @@ class RangeOptions:
         self.range: Range = self._range(first, last)
 
     def entries(self, keyspace: Keyspace, key: bytes) -> list[Entry]:
-        """Return the members of the sorted set at `key` that are in the range, as ordered."""
+        """Return the (score, member) pairs in the range, in the requested direction."""
         zset = lookup_zset(keyspace, key)
         if zset is None:
             return []
@@ -123,7 +124,7 @@ class RangeOptions:
         return zset.order.slice(start, stop, self.reverse) if start < stop else []
 
     def reply(self, keyspace: Keyspace, key: bytes) -> Reply:
-        """Return these members as the command's reply."""
+        """Return the members in the range as a reply, with their scores if requested."""
         zset = lookup_zset(keyspace, key)
         if zset is None:
             return []
@@ -191,6 +192,6 @@ def _remove(keyspace: Keyspace, key: bytes, wanted: Range, event: bytes) -> int:
 
 
 def _ranks(keyspace: Keyspace, zset: ZSet, wanted: Range) -> tuple[int, int]:
-    if keyspace.semantics < 4 and isinstance(wanted, LexRange):
+    if keyspace.semantics < LEX_SCAN_SEMANTICS and isinstance(wanted, LexRange):
         return wanted.ranks_of_equal_scores(zset)
     return wanted.ranks(zset)
