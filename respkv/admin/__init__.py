@@ -1,1 +1,1 @@
-"""What tells a server or a cluster from outside what to do: for the command line and for HTTP."""
+"""Client side of cluster administration, shared by the command line and the HTTP API."""

@@ -1,74 +1,72 @@
-"""What is wrong with a cluster, in words, and what to do."""
+"""Diagnosis for `respkv cluster check`: a cluster's problems, each with a remedy."""
 
 from typing import Any
 
 from respkv.admin.client import Refused
+from respkv.admin.formatting import plural
 from respkv.admin.health import Problem
 from respkv.admin.target import Target
 
 
-def problems(target: Target, seen: dict[str, Any], reported: list[Problem]) -> list[Problem]:
-    """Return what is wrong, worst first, each with what to do.
+def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]) -> list[Problem]:
+    """Return the cluster's problems, most severe first.
 
-    `seen` is the reply to RESPKV.MEMBERS; `reported` are the problems that a `survey` has found.
+    `membership` is the reply to RESPKV.MEMBERS; `reported` comes from `collect_health`.
 
     Raises:
-        Unreachable: nobody answers.
+        Unreachable: `target` does not respond.
     """
-    found: list[Problem] = []
+    problems: list[Problem] = []
 
-    def note(what: str, do: str) -> None:
-        found.append({"what": what, "do": do})
+    def report(what: str, do: str) -> None:
+        problems.append({"what": what, "do": do})
 
-    members = seen["members"]
-    down = [each for each in members if not each["up"]]
-    without = seen["without_majority"]
-    if without:
-        note(
-            f"{_count(without, 'partition')} cannot take writes: most nodes with a copy are down",
-            "start these nodes again",
+    members = membership["members"]
+    down = [node for node in members if not node["up"]]
+    without_quorum = membership["without_majority"]
+    if without_quorum:
+        report(
+            f"{plural(without_quorum, 'partition')} cannot accept writes: quorum is lost",
+            "start the nodes that are down",
         )
-    for each in down:
-        note(
-            f"node {each['id']} at {each['address']} is not reached",
-            "start it again, or restart it if it hangs. If its data is lost for ever, start a node "
-            f"with an empty directory and run respkv cluster replace {each['id']}, or run "
-            f"respkv cluster remove {each['id']}",
+    for node in down:
+        report(
+            f"node {node['id']} at {node['address']} is unreachable",
+            "start the node, or restart it if it is hung. If its data is permanently lost, start a "
+            f"node with an empty directory and run respkv cluster replace {node['id']}, or run "
+            f"respkv cluster remove {node['id']}",
         )
-    found += reported
-    holding = [each for each in members if each["duty"] == "holding"]
-    if len(holding) < seen["copies"]:
-        note(
-            f"there are {len(holding)} nodes for {seen['copies']} copies of everything",
-            "add a node, or run respkv cluster copies with a lower number",
+    problems += reported
+    active = [node for node in members if node["duty"] == "holding"]
+    if len(active) < membership["copies"]:
+        report(
+            f"the cluster has {plural(len(active), 'active node')} for a replication factor of "
+            f"{membership['copies']}",
+            "add a node, or lower the factor with respkv cluster replication-factor",
         )
-    if seen["crowded"]:
-        note(
-            f"{_count(seen['crowded'], 'partition')} have copies in one zone although there are "
-            "more zones",
+    if membership["crowded"]:
+        report(
+            f"replicas of {plural(membership['crowded'], 'partition')} share a zone although "
+            "more zones are available",
             "run respkv cluster rebalance",
         )
-    for each in seen["waiting"]:
-        note(
-            f"node {each['id']} at {each['address']} waits to join",
-            f"run respkv cluster add {each['id']}",
+    for node in membership["waiting"]:
+        report(
+            f"node {node['id']} at {node['address']} waits to join",
+            f"run respkv cluster add {node['id']}",
         )
-    if not seen["version"]:
-        note("what is new in this release is not switched on", "run respkv cluster upgrade")
-    elif not (seen["moving"] or down) and _moves_wanted(target):
-        note(
-            "copies are not where the ring would place them",
-            "see respkv cluster rebalance --dry-run",
+    if not membership["version"]:
+        report("the new features of this release are not enabled", "run respkv cluster upgrade")
+    elif not (membership["moving"] or down) and _planned_moves(target):
+        report(
+            "replica placement differs from the hash ring",
+            "preview the moves with respkv cluster rebalance --dry-run",
         )
-    return found
+    return problems
 
 
-def _moves_wanted(target: Target) -> int:
+def _planned_moves(target: Target) -> int:
     try:
         return len(target.ask("RESPKV.MEMBERS", "PLAN")["moves"])
     except Refused:
         return 0
-
-
-def _count(number: int, what: str) -> str:
-    return f"{number} {what}{'' if number == 1 else 's'}"

@@ -1,4 +1,4 @@
-"""The client that the small verbs share: one socket, one RESP2 call at a time, no imports to wait for."""
+"""A minimal blocking RESP2 client for the admin tools; it imports much faster than redis-py."""
 
 import os
 import socket
@@ -8,28 +8,28 @@ from hiredis import ReplyError
 
 from respkv.network.replies import CHUNK_BYTES, UNFINISHED, ReplyReader
 
-if TYPE_CHECKING:  # only those who use TLS wait for it
+if TYPE_CHECKING:  # slow to import, and needed only with TLS
     import ssl
 
-Answer: TypeAlias = "str | int | list[Answer] | None"
+Reply: TypeAlias = "str | int | list[Reply] | None"
 
 REPLY_BYTES_MAX = 16 << 20
 
 
 class Refused(Exception):
-    """The server answered with an error; the text is its own."""
+    """The server replied with an error; the message is the server's."""
 
 
 class Unreachable(Exception):
-    """Nobody answers there, or not in this protocol."""
+    """The server did not respond, or did not speak RESP."""
 
 
 class RespClient:
-    """A connection to one server, by TLS if there is a context for it; a context manager.
+    """A connection to one server, over TLS if `tls` is given. Use it as a context manager.
 
     Raises:
-        Unreachable: nobody answers within `timeout` seconds.
-        Refused: the password is not taken.
+        Unreachable: the server does not respond within `timeout` seconds.
+        Refused: authentication failed.
     """
 
     def __init__(
@@ -43,7 +43,7 @@ class RespClient:
     ) -> None:
         self.address = f"{host}:{port}"
         self._has_tls = tls is not None
-        self._was_heard = False
+        self._has_received = False
         try:
             self._socket = socket.create_connection((host, port), timeout)
             if tls is not None:
@@ -53,17 +53,17 @@ class RespClient:
         self._replies = ReplyReader(REPLY_BYTES_MAX, "utf-8")
         if password or user:
             try:
-                self.ask("AUTH", *filter(None, [user]), password)
+                self.call("AUTH", *filter(None, [user]), password)
             except BaseException:
                 self.close()
                 raise
 
-    def ask(self, *argv: str) -> Answer:
-        """Send one command and return its reply, bytes decoded.
+    def call(self, *argv: str) -> Reply:
+        """Send one command and return its reply, with strings decoded.
 
         Raises:
             Refused: the reply is an error.
-            Unreachable: the connection broke, or what answers speaks no RESP.
+            Unreachable: the connection failed, or the reply is not valid RESP.
         """
         request = b"*%d\r\n" % len(argv)
         for argument in argv:
@@ -73,15 +73,15 @@ class RespClient:
             self._socket.sendall(request)
             while (reply := self._replies.take()) is UNFINISHED:
                 self._replies.feed(self._socket.recv(CHUNK_BYTES))
-                self._was_heard = True
+                self._has_received = True
         except (OSError, EOFError) as error:
             raise self._unreachable(error) from None
         except ValueError:
-            raise Unreachable(f"what answers at {self.address} is no Redis server") from None
+            raise Unreachable(f"the service at {self.address} is not a Redis server") from None
         if isinstance(reply, ReplyError):
             raise Refused(str(reply))
-        answer: Answer = reply
-        return answer
+        decoded: Reply = reply
+        return decoded
 
     def _unreachable(self, error: OSError | EOFError) -> Unreachable:
         if self._has_tls:
@@ -90,34 +90,34 @@ class RespClient:
             from respkv.network.tls_client import failure_of
 
             if isinstance(error, SSLError):
-                return Unreachable(f"no TLS with {self.address}: {failure_of(error)}")
+                return Unreachable(f"TLS connection to {self.address} failed: {failure_of(error)}")
         hint = ""
-        if isinstance(error, EOFError) and not (self._has_tls or self._was_heard):
-            hint = "; if it wants TLS, add --tls"
-        return Unreachable(f"no answer from {self.address}: {error}{hint}")
+        if isinstance(error, EOFError) and not (self._has_tls or self._has_received):
+            hint = "; if the server requires TLS, add --tls"
+        return Unreachable(f"no response from {self.address}: {error}{hint}")
 
-    def text(self, *argv: str) -> str:
-        """Return the reply of a command that answers with text."""
-        answer = self.ask(*argv)
-        if not isinstance(answer, str):
-            raise Unreachable(f"{self.address} answers {argv[0]} in another way than Redis does")
-        return answer
+    def call_text(self, *argv: str) -> str:
+        """Send a command and return its reply, which must be a string."""
+        reply = self.call(*argv)
+        if not isinstance(reply, str):
+            raise Unreachable(f"unexpected reply to {argv[0]} from {self.address}")
+        return reply
 
-    def cluster(self, *argv: str) -> Answer:
-        """Return what CLUSTER says, also where the nodes look like one server to clients.
+    def cluster(self, *argv: str) -> Reply:
+        """Run a CLUSTER subcommand; in replicated mode, fall back to RESPKV.CLUSTER.
 
         Raises:
-            Refused: the server is alone.
+            Refused: the server is standalone.
         """
         try:
-            return self.ask("CLUSTER", *argv)
+            return self.call("CLUSTER", *argv)
         except Refused as refusal:
             if "cluster support disabled" not in str(refusal):
                 raise
-        return self.ask("RESPKV.CLUSTER", *argv)
+        return self.call("RESPKV.CLUSTER", *argv)
 
     def close(self) -> None:
-        """Hang up."""
+        """Close the connection."""
         self._socket.close()
 
     def __enter__(self) -> "RespClient":

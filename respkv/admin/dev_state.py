@@ -1,8 +1,8 @@
-"""What `respkv dev-cluster` leaves for other terminals: a state file, and a socket to ask through.
+"""The state file and control socket through which other processes find a dev-cluster.
 
-The file `dev-cluster.json` in the cluster's directory says which processes there are. Orders go to
-the process that started them, through a unix socket named after the first port: so a recycled pid is
-never signalled, and children keep their parent.
+`dev-cluster.json` in the cluster's directory lists the node processes. Requests go to the
+supervisor over a Unix socket named after the first port, so a reused process id is never signalled
+and restarted nodes remain children of the supervisor.
 """
 
 import functools
@@ -19,39 +19,42 @@ if TYPE_CHECKING:
 
 HOST = "127.0.0.1"
 _FILE = "dev-cluster.json"
-_ANSWER_SECONDS = 30.0
-_SOCKET_PATH_BYTES_MAX = 103  # of the systems that take the fewest
+_RESPONSE_TIMEOUT_SECONDS = 30.0
+_SOCKET_PATH_BYTES_MAX = 103  # the lowest limit among the supported systems
 
 
 class DevError(Exception):
-    """What is wrong, and what to do next."""
+    """A dev-cluster operation failed; the message gives the cause and the next step."""
 
 
 def control_path(port: int) -> str:
-    """Return where the cluster with this first port is asked; the directory is this user's alone.
+    """Return the control socket of the cluster with this first port, in a private directory.
 
     Raises:
-        DevError: it cannot be there.
+        DevError: the path is too long, or its directory is unusable or not private.
     """
     directory = os.path.join(os.environ.get("TMPDIR", "/tmp"), f"respkv-dev-{os.getuid()}")
     path = os.path.join(directory, f"{port}.sock")
     if len(os.fsencode(path)) > _SOCKET_PATH_BYTES_MAX:
-        raise DevError(f"{path} is too long for a socket: set TMPDIR to a shorter place")
+        raise DevError(f"{path} is too long for a Unix socket; set TMPDIR to a shorter path")
     try:
         os.makedirs(directory, mode=0o700, exist_ok=True)
-        found = os.lstat(directory)
+        status = os.lstat(directory)
     except OSError as error:
-        raise DevError(f"{directory}: {error.strerror}; set TMPDIR to another place") from None
-    if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.getuid() or found.st_mode & 0o077:
-        raise DevError(f"{directory} is not yours alone: remove it, or set TMPDIR to another place")
+        raise DevError(f"{directory}: {error.strerror}; set TMPDIR to another directory") from None
+    if not stat.S_ISDIR(status.st_mode) or status.st_uid != os.getuid() or status.st_mode & 0o077:
+        raise DevError(
+            f"{directory} is not a private directory of this user; remove it, "
+            "or set TMPDIR to another directory"
+        )
     return path
 
 
 def read_state(directory: str) -> dict[str, Any] | None:
-    """Return what the state file says, None when there is none.
+    """Return the contents of the state file, or None if the file does not exist.
 
     Raises:
-        DevError: it is not one.
+        DevError: the file is unreadable or malformed.
     """
     path = os.path.join(directory, _FILE)
     try:
@@ -65,12 +68,12 @@ def read_state(directory: str) -> dict[str, Any] | None:
     except OSError as error:
         raise DevError(f"{directory}: {error.strerror}; choose another --dir") from None
     except (ValueError, KeyError, TypeError):
-        raise DevError(f"{path} cannot be read: remove it, or choose another --dir") from None
+        raise DevError(f"{path} is malformed; remove it, or choose another --dir") from None
     return state
 
 
 def write_state(directory: str, state: dict[str, Any]) -> None:
-    """Replace the state file; readers see the old one or the new one."""
+    """Replace the state file atomically."""
     path = os.path.join(directory, _FILE)
     with open(path + ".new", "w", encoding="utf-8") as file:
         json.dump(state, file, indent=1)
@@ -79,42 +82,42 @@ def write_state(directory: str, state: dict[str, Any]) -> None:
 
 
 def connect(node: dict[str, Any], timeout: float = 2.0) -> RespClient:
-    """Return a connection to a node, as the state file describes it.
+    """Connect to a node, given its entry in the state file.
 
     Raises:
-        Refused, Unreachable: it does not let us in.
+        Refused, Unreachable: the connection or the authentication failed.
     """
-    tls = _tls(node["cacert"]) if "cacert" in node else None
+    tls = _tls_context(node["cacert"]) if "cacert" in node else None
     password = os.environ.get("RESPKV_REQUIREPASS", "")
     return RespClient(HOST, node["port"], password, timeout, tls)
 
 
 @functools.cache
-def _tls(authority: str) -> "ssl.SSLContext":
+def _tls_context(ca_file: str) -> "ssl.SSLContext":
     from respkv.network.tls_client import client_context
 
     try:
-        return client_context(authority, "", "", "")
+        return client_context(ca_file, "", "", "")
     except OSError as error:
         raise Unreachable(str(error)) from None
 
 
-def order(control: str, verb: str, node: str = "") -> dict[str, Any]:
-    """Ask the running dev-cluster to do something and return its answer.
+def order(control: str, action: str, node: str = "") -> dict[str, Any]:
+    """Send a request to the supervisor of a running dev-cluster, and return the response.
 
     Raises:
-        DevError: it refuses.
-        FileNotFoundError, ConnectionError: nobody is there.
+        DevError: the supervisor refused the request.
+        FileNotFoundError, ConnectionError: no supervisor is running.
     """
     with socket.socket(socket.AF_UNIX) as connection:
-        connection.settimeout(_ANSWER_SECONDS)
+        connection.settimeout(_RESPONSE_TIMEOUT_SECONDS)
         connection.connect(control)
-        connection.sendall(json.dumps({"verb": verb, "node": node}).encode() + b"\n")
-        with connection.makefile("rb") as answers:
-            line = answers.readline()
+        connection.sendall(json.dumps({"verb": action, "node": node}).encode() + b"\n")
+        with connection.makefile("rb") as stream:
+            line = stream.readline()
     if not line:
-        raise ConnectionResetError("it ended before it answered")
-    answer: dict[str, Any] = json.loads(line)
-    if "error" in answer:
-        raise DevError(answer["error"])
-    return answer
+        raise ConnectionResetError("the supervisor exited before it responded")
+    response: dict[str, Any] = json.loads(line)
+    if "error" in response:
+        raise DevError(response["error"])
+    return response

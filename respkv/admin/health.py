@@ -1,83 +1,90 @@
-"""Judges nodes by their INFO, in the same way for the probes, `respkv cluster` and HTTP.
+"""Evaluates node health from INFO, for the probes, `respkv cluster` and the HTTP API.
 
-Nodes of earlier releases lack most of these fields, and are judged by those that they have.
+Nodes of earlier releases lack most of these fields, and are evaluated on the fields they have.
 """
 
 from typing import Final, TypeAlias
 
 from respkv.cluster.told import parts_of
 
-Fields: TypeAlias = dict[str, str]  # of INFO
-Problem: TypeAlias = dict[str, str]  # "what" is wrong, and what to "do"
+Fields: TypeAlias = dict[str, str]  # INFO fields by name
+Problem: TypeAlias = dict[str, str]  # "what": the description; "do": the remedy
 
-SECTIONS: Final = ("persistence", "respkv", "partitions")  # of INFO, which hold the fields
+SECTIONS: Final = ("persistence", "respkv", "partitions")  # the INFO sections read here
 
 _ALARM: Final = "alarm_"
 _NOT_READY: Final = {
-    "loading": "it is still loading its data",
-    "replaying": "it is still loading its data",
-    "no_leader": "it knows no leader yet",
-    "catching_up": "it is catching up with its leader",
+    "loading": "the node is still loading its data",
+    "replaying": "the node is still loading its data",
+    "no_leader": "no leader is known yet",
+    "catching_up": "the node is catching up with its leader",
 }
 
 
 def not_ready_reason(fields: Fields) -> str:
-    """Return why a node is not ready, as a clause that begins with "it"; empty if it is ready."""
+    """Return why a node is not ready, as a lower-case clause; empty if the node is ready."""
     code = fields.get("not_ready", "loading" if fields.get("loading") == "1" else "")
     return fields.get(_ALARM + code) or _NOT_READY.get(code, code)
 
 
 def alarms_of(fields: Fields) -> dict[str, str]:
-    """Return the texts of a node's alarms by their names."""
+    """Return the messages of a node's active alarms, by alarm name."""
     return {
         name.removeprefix(_ALARM): text for name, text in fields.items() if name.startswith(_ALARM)
     }
 
 
 def node_problems(address: str, fields: Fields) -> list[Problem]:
-    """Return what a node that answers reports about itself."""
-    found = []
+    """Return the problems that a node reports about itself in INFO."""
+    problems = []
     alarms = alarms_of(fields)
     for name, text in alarms.items():
-        what = f"{address} has the alarm {name}: {text}"
-        found.append({"what": what, "do": "see that node's log"})
+        description = f"{address} raised alarm {name}: {text}"
+        problems.append({"what": description, "do": "check that node's log"})
     if fields.get("aof_last_write_status") == "err":
-        what = f"{address} takes no writes: its log cannot be written"
-        found.append({"what": what, "do": "free space on its disk, and see its log"})
+        description = f"{address} refuses writes: it cannot write to its WAL"
+        problems.append({"what": description, "do": "free space on its disk, and check its log"})
     if fields.get("rdb_last_bgsave_status") == "err":
-        what = f"the last snapshot of {address} has failed"
-        found.append({"what": what, "do": "see the cause in its log, then run BGSAVE there"})
+        description = f"the last snapshot of {address} failed"
+        problems.append(
+            {"what": description, "do": "find the cause in that node's log, then run BGSAVE"}
+        )
     reason = not_ready_reason(fields)
     if reason and reason not in alarms.values():
-        what = f"{address} is not ready: {reason}"
-        found.append({"what": what, "do": "wait; if this lasts, see that node's log"})
-    return found
+        description = f"{address} is not ready: {reason}"
+        problems.append(
+            {"what": description, "do": "wait; if this persists, check that node's log"}
+        )
+    return problems
 
 
 def cluster_problems(infos: dict[str, Fields], addresses: dict[str, str]) -> list[Problem]:
-    """Return the problems of the nodes that answer, and the broken links between them.
+    """Return the problems of the responding nodes, including broken links between them.
 
-    Both arguments are by node id.
+    Both arguments are keyed by node id.
     """
-    found = []
+    problems = []
     for node_id, fields in infos.items():
-        found += node_problems(addresses[node_id], fields)
+        problems += node_problems(addresses[node_id], fields)
     for node_id, fields in infos.items():
         peers = _node_ids(fields, fields.get("unreachable_nodes", ""))
         # A node that is loading has no links yet, and is reported above.
         running = [peer for peer in peers if peer in infos and infos[peer].get("loading") != "1"]
         if running and fields.get("loading") != "1":
             names = ", ".join(addresses[peer] for peer in running)
-            what = f"{addresses[node_id]} does not reach {names}"
-            found.append({"what": what, "do": "check the network between them, and their logs"})
-    return found
+            description = f"{addresses[node_id]} cannot reach {names}"
+            problems.append(
+                {"what": description, "do": "check the network between them, and their logs"}
+            )
+    return problems
 
 
 def failures_tolerated(infos: dict[str, Fields]) -> int | None:
-    """Return how many more nodes may fail, whichever they are, before a partition loses its quorum.
+    """Return how many more arbitrary nodes may fail before some partition loses its quorum.
 
-    `infos` holds the nodes that answer, by node id. One that is not ready, or cannot write its log,
-    counts as failed. None: no node reports the voters, as none of release 0.2.0 or earlier does.
+    `infos` holds the INFO fields of the responding nodes, by node id. A node that is not ready, or
+    cannot write to its WAL, counts as failed. The result is None if no node reports the voter sets;
+    releases up to 0.2.0 do not.
     """
     healthy = {
         node_id
@@ -87,20 +94,20 @@ def failures_tolerated(infos: dict[str, Fields]) -> int | None:
     reporting = [node_id for node_id, fields in infos.items() if fields.get("voter_sets")]
     if not reporting:
         return None
-    fields = infos[max(reporting, key=healthy.__contains__)]  # the others may be out of date
-    spare = [
+    fields = infos[max(reporting, key=healthy.__contains__)]  # unhealthy nodes may be stale
+    margins = [
         len(healthy.intersection(_node_ids(fields, voters))) - (len(voters.split("/")) // 2 + 1)
         for voters in fields["voter_sets"].split(",")
     ]
-    return max(0, min(spare))
+    return max(0, min(margins))
 
 
 def tolerance_text(failures: int) -> str:
-    """Return the result of `failures_tolerated` as the object of "tolerates"."""
+    """Format the result of `failures_tolerated` to follow the word "tolerates"."""
     return f"{failures or 'no'} more node failure{'' if failures == 1 else 's'}"
 
 
 def _node_ids(fields: Fields, numbers: str) -> list[str]:
-    """Return the ids of the members among node numbers such as `1/3`."""
+    """Map a list of node numbers, such as `1/3`, to node ids; skip numbers of non-members."""
     names = [f"node{number}" for number in numbers.split("/")]
     return [parts_of(fields[name])["id"] for name in names if name in fields]

@@ -1,99 +1,95 @@
-"""Orders that change who the members are and where copies lie: any node takes them, then they run."""
+"""Submits membership and placement changes to any node, and monitors their progress."""
 
 import time
 from collections.abc import Callable
 from typing import Any
 
 from respkv.admin.client import Refused, Unreachable
-from respkv.admin.replace import ORDER_SECONDS, wait
+from respkv.admin.formatting import megabytes, plural
+from respkv.admin.replace import REQUEST_TIMEOUT_SECONDS, sleep_before_retry
 from respkv.admin.target import Target
 
-RETRIED = "TRYAGAIN "  # the metadata group is electing a leader
+RETRYABLE_PREFIX = "TRYAGAIN "  # the metadata group is electing a leader
 
 
 def members_seen(target: Target) -> dict[str, Any]:
-    """Return what the nodes say of the members and of copies on their way.
+    """Return the member list, with move progress and partition sizes merged from all nodes.
 
-    Each node knows how far the moves are that it leads, and how large the partitions are.
+    Only a partition's leader knows the progress of its move, so every node is queried.
 
     Raises:
-        Refused, Unreachable: the first node does not say.
+        Refused, Unreachable: the query to `target` failed.
     """
-    seen = target.ask("RESPKV.MEMBERS")
-    for node in target.all_nodes():
+    membership = target.ask("RESPKV.MEMBERS")
+    for node in target.live_nodes():
         try:
-            told = node.ask("RESPKV.MEMBERS")
+            report = node.ask("RESPKV.MEMBERS")
         except (Refused, Unreachable):
-            continue  # whoever leads its partitions now will say
-        seen["moves"].update(told["moves"])
-        seen["bytes"].update(told["bytes"])
-    return seen
+            continue  # the new leaders of its partitions report them
+        membership["moves"].update(report["moves"])
+        membership["bytes"].update(report["bytes"])
+    return membership
 
 
-def give(target: Target, deadline: float, *order: str) -> dict[str, Any]:
-    """Have an order decided, and return what will be done.
+def give(target: Target, deadline: float, *request: str) -> dict[str, Any]:
+    """Submit a RESPKV.MEMBERS request, and return the planned moves once it is committed.
 
     Raises:
-        Refused, Unreachable: the cluster says why not, or nobody answers.
-        NotDone: nothing is decided by the deadline, a time of the monotonic clock.
+        Refused, Unreachable: the cluster refused the request, or `target` does not respond.
+        NotDone: the request was not committed by `deadline`, a `time.monotonic` value.
     """
-    target = target.patient(ORDER_SECONDS)
+    target = target.with_timeout(REQUEST_TIMEOUT_SECONDS)
     while True:
         try:
-            return target.ask("RESPKV.MEMBERS", *order)
+            return target.ask("RESPKV.MEMBERS", *request)
         except Refused as refusal:
-            if not str(refusal).startswith(RETRIED):
+            if not str(refusal).startswith(RETRYABLE_PREFIX):
                 raise
-            why = str(refusal)
-        wait(deadline, f"nothing was decided: {why}")
+            reason = str(refusal)
+        sleep_before_retry(deadline, f"the change was not committed: {reason}")
 
 
 def watch(target: Target, deadline: float, show: Callable[[str], None]) -> dict[str, Any]:
-    """Return the members once all copies are where they are wanted, and who leaves has left.
+    """Wait until all moves have finished and leaving nodes are removed; return the member list.
 
     Raises:
-        NotDone: it is not over in time; it goes on by itself.
-        Unreachable: nobody answers.
+        NotDone: `deadline` has passed; the moves continue in the background.
+        Unreachable: `target` does not respond.
     """
-    shown, progress = "", Progress()
+    last_line, progress = "", MoveProgress()
     while True:
-        seen = members_seen(target)
-        leaving = [each for each in seen["members"] if each["duty"] == "leaving"]
-        if not (seen["moving"] or leaving):
-            return seen
-        line = progress.line(seen)
-        if line != shown:
-            shown = line
+        membership = members_seen(target)
+        leaving = [each for each in membership["members"] if each["duty"] == "leaving"]
+        if not (membership["moving"] or leaving):
+            return membership
+        line = progress.line(membership)
+        if line != last_line:
+            last_line = line
             show(line)
-        down = ", ".join(each["address"] for each in seen["members"] if not each["up"])
-        advice = f". Not reached: {down}; respkv cluster check says what to do" if down else ""
-        wait(deadline, f"{line}; it goes on by itself{advice}")
+        down = ", ".join(each["address"] for each in membership["members"] if not each["up"])
+        advice = f". Unreachable: {down}; run respkv cluster check for advice" if down else ""
+        sleep_before_retry(deadline, f"{line}; the operation continues in the background{advice}")
 
 
-class Progress:
-    """How far moves are; those that have ended go on counting for the rate."""
+class MoveProgress:
+    """Tracks the progress of replica moves. Finished moves still count towards the rate."""
 
     def __init__(self) -> None:
-        self._began = time.monotonic()
-        self._sent: dict[str, int] = {}  # bytes of each partition, the most that were seen
+        self._started_at = time.monotonic()
+        self._sent: dict[str, int] = {}  # the highest byte count seen, by partition
 
-    def line(self, seen: dict[str, Any]) -> str:
-        """Return how many partitions still move, what has arrived, how fast, and the time left."""
-        moves = seen["moves"]
+    def line(self, membership: dict[str, Any]) -> str:
+        """Return a progress line: partitions left, bytes transferred, rate and remaining time."""
+        moves = membership["moves"]
         for partition, move in moves.items():
             self._sent[partition] = max(move["sent_bytes"], self._sent.get(partition, 0))
-        line = f"{seen['moving']} partitions to move"
+        line = f"{plural(membership['moving'], 'partition')} to move"
         size = sum(move["bytes"] for move in moves.values())
         sent = sum(move["sent_bytes"] for move in moves.values())
         if size:
-            line += f", {megabytes(sent)} of {megabytes(size)} under way have arrived"
-        seconds = time.monotonic() - self._began
+            line += f", {megabytes(sent)} of {megabytes(size)} in flight transferred"
+        seconds = time.monotonic() - self._started_at
         if sent and seconds > 1:
             rate = sum(self._sent.values()) / seconds
             line += f", {megabytes(int(rate))}/s, about {(size - sent) / rate:.0f} s left"
         return line
-
-
-def megabytes(size: int) -> str:
-    """Return a number of bytes as people read it."""
-    return f"{size / 1e6:,.1f} MB"

@@ -1,4 +1,4 @@
-"""Replacing a node: has the leader of partition 0 decide, then watches until all is done."""
+"""Replaces a node that lost its data: submits the request, then monitors the new replicas."""
 
 import time
 from collections.abc import Callable
@@ -8,92 +8,94 @@ from respkv.admin.client import Refused, Unreachable
 from respkv.admin.target import Target
 
 POLL_SECONDS = 0.1
-ORDER_SECONDS = 10.0  # a node answers sooner, with what is decided or TRYAGAIN
-RETRIED = ("MOVED ", "TRYAGAIN ", "CLUSTERDOWN ")
+REQUEST_TIMEOUT_SECONDS = 10.0  # a node replies sooner, with the result or TRYAGAIN
+RETRYABLE_PREFIXES = ("MOVED ", "TRYAGAIN ", "CLUSTERDOWN ")
 
 
 class NotDone(Exception):
-    """Time is over before the newcomer votes everywhere."""
+    """An admin operation did not finish before its deadline."""
 
 
 def replace_node(
     target: Target, old_id: str, new_id: str, timeout_seconds: float, show: Callable[[str], None]
 ) -> dict[str, Any]:
-    """Return what was done, once the newcomer votes in all partitions of the old node.
+    """Replace a node, and return a summary once the new node votes in all its partitions.
 
     Raises:
-        Refused: the cluster says why not.
-        NotDone: it is not over in time; once decided, it goes on by itself.
+        Refused: the cluster refused the replacement.
+        NotDone: the timeout expired; a committed replacement continues in the background.
     """
     deadline = time.monotonic() + timeout_seconds
-    newcomer = decide(target, old_id, new_id, deadline)
-    show(f"node {newcomer} takes the place of node {old_id}")
-    shown = ""
+    replacement_id = decide(target, old_id, new_id, deadline)
+    show(f"node {replacement_id} replaces node {old_id}")
+    last_line = ""
     while True:
         phases, partitions = progress(target, old_id)
         done = sum(phase == "done" for phase in phases.values())
         line = f"partitions: {done} of {partitions} done"
         learning = sum(phase == "learning" for phase in phases.values())
         if learning:
-            line += f", {learning} being copied"
-        if line != shown:
-            shown = line
+            line += f", {learning} catching up"
+        if line != last_line:
+            last_line = line
             show(line)
         if partitions and done == partitions:
-            return {"old": old_id, "new": newcomer, "partitions": partitions, "done": done}
-        wait(deadline, f"{line}; it goes on by itself")
+            return {"old": old_id, "new": replacement_id, "partitions": partitions, "done": done}
+        sleep_before_retry(deadline, f"{line}; the operation continues in the background")
 
 
 def decide(target: Target, old_id: str, new_id: str, deadline: float) -> str:
-    """Return who comes in the old node's place, once that is decided; repeated, it says the same.
+    """Submit a replacement, and return the new node's id once it is committed. Idempotent.
 
     Raises:
-        Refused, Unreachable: the cluster says why not, or nobody answers.
-        NotDone: nothing is decided by the deadline, a time of the monotonic clock.
+        Refused, Unreachable: the cluster refused the request, or `target` does not respond.
+        NotDone: the request was not committed by `deadline`, a `time.monotonic` value.
     """
-    asked = target
+    recipient = target
     while True:
         try:
-            found = asked.patient(ORDER_SECONDS).ask("RESPKV.REPLACE", old_id, new_id)
-            if found["state"] == "decided":
-                return str(found["new"])
-            new_id = str(found["new"])
-            why = "it is not decided yet"
+            reply = recipient.with_timeout(REQUEST_TIMEOUT_SECONDS).ask(
+                "RESPKV.REPLACE", old_id, new_id
+            )
+            if reply["state"] == "decided":
+                return str(reply["new"])
+            new_id = str(reply["new"])
+            reason = "the request is still pending"
         except Refused as error:
-            why = str(error)
-            if not why.startswith(RETRIED):
+            reason = str(error)
+            if not reason.startswith(RETRYABLE_PREFIXES):
                 raise
-            asked = target
-            if why.startswith("MOVED "):
-                host, _, port = why.split(" ")[2].rpartition(":")
-                asked = target.another(host or target.host, int(port))
+            recipient = target
+            if reason.startswith("MOVED "):
+                host, _, port = reason.split(" ")[2].rpartition(":")
+                recipient = target.peer(host or target.host, int(port))
         except Unreachable as error:
-            if asked is target:
+            if recipient is target:
                 raise
-            asked, why = target, str(error)
-        wait(deadline, f"nothing was decided: {why}")
+            recipient, reason = target, str(error)
+        sleep_before_retry(deadline, f"the change was not committed: {reason}")
 
 
 def progress(target: Target, old_id: str) -> tuple[dict[str, str], int]:
-    """Return the phase of each partition whose leader answers, and how many there are."""
+    """Return the phase of each partition whose leader responds, and the total number to replace."""
     phases: dict[str, str] = {}
     partitions = 0
-    for node in target.all_nodes():
+    for node in target.live_nodes():
         try:
-            found = node.ask("RESPKV.REPLACEMENT", old_id)
+            reply = node.ask("RESPKV.REPLACEMENT", old_id)
         except (Refused, Unreachable):
-            continue  # it may be loading, or gone; whoever leads will answer
-        phases.update(found["led"])
-        partitions = max(partitions, int(found["partitions"]))
+            continue  # loading or down; the current leaders report its partitions
+        phases.update(reply["led"])
+        partitions = max(partitions, int(reply["partitions"]))
     return phases, partitions
 
 
-def wait(deadline: float, why: str) -> None:
-    """Wait until it is time to look again.
+def sleep_before_retry(deadline: float, reason: str) -> None:
+    """Sleep for one polling interval.
 
     Raises:
-        NotDone: the deadline, a time of the monotonic clock, has passed.
+        NotDone: `deadline`, a `time.monotonic` value, has passed; the message includes `reason`.
     """
     if time.monotonic() > deadline:
-        raise NotDone(f"not over in time: {why}")
+        raise NotDone(f"timed out; {reason}")
     time.sleep(POLL_SECONDS)

@@ -1,4 +1,4 @@
-"""Where to ask, and as whom; the other nodes of a cluster are asked in the same way."""
+"""The address, credentials and TLS settings that admin tools use to reach a node."""
 
 import json
 from typing import TYPE_CHECKING, Any
@@ -10,52 +10,52 @@ if TYPE_CHECKING:
 
 
 class Target:
-    """A node to ask."""
+    """Connection settings for one node."""
 
     def __init__(
         self,
         host: str,
         port: int,
         password: str,
-        seconds: float = 2.0,
+        timeout: float = 2.0,
         tls: "ssl.SSLContext | None" = None,
         user: str = "",
     ) -> None:
         self.host = host
         self.port = port
-        self.user = user  # empty: default
+        self.user = user  # empty for the default user
         self.password = password
-        self.seconds = seconds  # that an answer may take
-        self.tls = tls  # None: it is reached without
+        self.timeout = timeout  # in seconds, for connecting and for each reply
+        self.tls = tls  # None for plain TCP
 
     def connect(self) -> RespClient:
-        """Return a connection, to be closed.
+        """Open a connection, which the caller must close.
 
         Raises:
-            Refused, Unreachable: the server does not let us in.
+            Refused, Unreachable: the connection or the authentication failed.
         """
-        return RespClient(self.host, self.port, self.password, self.seconds, self.tls, self.user)
+        return RespClient(self.host, self.port, self.password, self.timeout, self.tls, self.user)
 
-    def another(self, host: str, port: int) -> "Target":
-        """Return another node of the same cluster."""
+    def peer(self, host: str, port: int) -> "Target":
+        """Return a target for another node of the cluster, with the same credentials."""
         return Target(host, port, self.password, tls=self.tls, user=self.user)
 
-    def patient(self, seconds: float) -> "Target":
-        """Return the same node, whose answers may take so long."""
-        return Target(self.host, self.port, self.password, seconds, self.tls, self.user)
+    def with_timeout(self, timeout: float) -> "Target":
+        """Return a target for this node with a different timeout, in seconds."""
+        return Target(self.host, self.port, self.password, timeout, self.tls, self.user)
 
     def ask(self, *argv: str) -> dict[str, Any]:
-        """Return the JSON that a command answers with.
+        """Send a command on a new connection, and return its reply parsed as JSON.
 
         Raises:
-            Refused, Unreachable: the server does not say.
+            Refused, Unreachable: the command failed, or the node does not respond.
         """
         with self.connect() as client:
-            answer: dict[str, Any] = json.loads(client.text(*argv))
-            return answer
+            reply: dict[str, Any] = json.loads(client.call_text(*argv))
+            return reply
 
-    def all_nodes(self) -> list["Target"]:
-        """Return every node of the cluster that is up, as this one sees it."""
+    def live_nodes(self) -> list["Target"]:
+        """Return a target for each node that this node reports as up."""
         with self.connect() as client:
             nodes = str(client.cluster("NODES"))
         targets = []
@@ -63,5 +63,5 @@ class Target:
             _, address, flags, *_ = line.split(" ")
             host, _, ports = address.partition(",")[0].rpartition(":")
             if "fail" not in flags:
-                targets.append(self.another(host, int(ports.partition("@")[0])))
+                targets.append(self.peer(host, int(ports.partition("@")[0])))
         return targets

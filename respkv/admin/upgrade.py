@@ -1,50 +1,58 @@
-"""Switching on what is new in a release: one node decides, then all nodes have to know of it."""
+"""Finalizes a rolling upgrade: raises the semantics version, and waits for all nodes to use it."""
 
 import time
 from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.admin.client import Refused, Unreachable
+from respkv.admin.formatting import plural
 from respkv.admin.replace import POLL_SECONDS, NotDone
 from respkv.admin.target import Target
 
 COMMAND: Final = "respkv cluster upgrade"
 
 
-def switch_on(
+def finalize_upgrade(
     target: Target, timeout_seconds: float, show: Callable[[str], None]
 ) -> dict[str, Any]:
-    """Return what the cluster uses, once all of its nodes know.
+    """Enable the newest semantics version, and return a summary once every node uses it.
 
     Raises:
-        Refused: some nodes run a release that does not know what is new, or are not reached.
-        Unreachable: nobody answers.
-        NotDone: some nodes have not heard of it in time; they will.
+        Refused: a node runs an older release, or is unreachable.
+        Unreachable: `target` does not respond.
+        NotDone: some nodes have not applied the change in time; they will apply it later.
     """
     try:
         before = target.ask("RESPKV.SEMANTICS")["semantics"]
     except Refused as error:
         if "unknown command" not in str(error):
             raise
-        where = f"{target.host}:{target.port}"
-        raise Refused(f"{where} runs an older release: install this one on all nodes") from None
-    found = target.ask("RESPKV.UPGRADE")
-    semantics, nodes = found["semantics"], len(found["nodes"])
+        address = f"{target.host}:{target.port}"
+        raise Refused(
+            f"{address} runs an older release; install this release on all nodes"
+        ) from None
+    reply = target.ask("RESPKV.UPGRADE")
+    semantics, nodes = reply["semantics"], len(reply["nodes"])
     if semantics == before:
-        show(f"nothing to switch on: the cluster uses semantics {semantics}")
+        show(f"nothing to upgrade: the cluster already uses semantics version {semantics}")
     else:
-        show(f"the cluster uses semantics {semantics} from now on, {before} until now")
-        show("no node can go back to a release that does not know them")
+        show(f"upgraded the cluster from semantics version {before} to {semantics}")
+        show("nodes can no longer be downgraded to a release without this version")
     deadline = time.monotonic() + timeout_seconds
-    while (told := sum(_uses(node, semantics) for node in target.all_nodes())) < nodes:
+    while (
+        upgraded := sum(_uses_semantics(node, semantics) for node in target.live_nodes())
+    ) < nodes:
         if time.monotonic() > deadline:
-            raise NotDone(f"{told} of {nodes} nodes say that they use them; the others will hear")
+            raise NotDone(
+                f"timed out; the new version is in use on {upgraded} of {plural(nodes, 'node')}, "
+                "and the others will apply it when they catch up"
+            )
         time.sleep(POLL_SECONDS)
-    show(f"{nodes} of {nodes} nodes use them")
+    show(f"version {semantics} is in use on {nodes} of {plural(nodes, 'node')}")
     return {"semantics": semantics, "before": before, "nodes": nodes}
 
 
-def _uses(node: Target, semantics: int) -> bool:
+def _uses_semantics(node: Target, semantics: int) -> bool:
     try:
         return bool(node.ask("RESPKV.SEMANTICS")["semantics"] >= semantics)
     except (Refused, Unreachable):

@@ -1,4 +1,4 @@
-"""The `respkv` command: the server and small tools around it."""
+"""Entry point of the `respkv` command: the server and its administration tools."""
 
 import gc
 import signal
@@ -7,86 +7,137 @@ import sys
 USAGE = """\
 respkv: a Redis Cluster you can pip install, that never loses a write it acknowledged
 
+Run a server:
   respkv server [FILE.conf] [--port 6379] [--dir DIR] [--json] [--DIRECTIVE VALUE ...]
-  respkv ping | wait-ready [--timeout S] | healthcheck [--live | --ready]
-                                      [--host H] [--port P] [--password P]
-  respkv dev-cluster [--nodes 3] [--port 6379] [--dir DIR | --ephemeral] [--tls]
-  respkv dev-cluster status | kill NODE | kill-leader KEY | pause NODE | resume NODE | start NODE
-                     | stop           [--port P | --dir DIR]
-  respkv cluster status | check | nodes | owner KEY   [--host H] [--port P] [--password P] [--json]
-  respkv cluster replace OLD_NODE_ID [--with NEW_NODE_ID]   for a node whose data is lost for ever
-  respkv cluster upgrade              switch on what is new, once all nodes run this release
   respkv http [--port 8080] [--bind ADDRESS] [--node HOST:PORT] [--password P]
-  respkv wal dump FILE|DIR            print a log as text
-  respkv wal salvage DIR [--accept-loss]
-  respkv doctor [--dir DIR] [--port P] [--json]
 
-Verbs that ask a server also take --tls --cacert FILE [--cert FILE --key FILE].
-respkv server --help lists the directives.
+Probe a server:
+  respkv ping                           check that the server has loaded its data and responds
+  respkv wait-ready [--timeout S]       wait until the server is ready to serve
+  respkv healthcheck [--live | --ready] print the server's state; for container probes
+
+Run a development cluster on this machine:
+  respkv dev-cluster [--nodes 3] [--port 6379] [--dir DIR | --ephemeral] [--http-port P] [--tls]
+                     [--replicated | --one-server]   replicated mode instead of cluster mode
+  respkv dev-cluster status | kill NODE | kill-leader KEY | pause NODE | resume NODE | start NODE
+                     | stop [--port P | --dir DIR]
+
+Administer a cluster (all subcommands accept --json):
+  respkv cluster status                 show availability, health and versions
+  respkv cluster check                  diagnose problems and suggest remedies
+  respkv cluster nodes                  list the nodes
+  respkv cluster owner KEY              show a key's slot and leader
+  respkv cluster grow                   convert a standalone server to replicated mode
+  respkv cluster add NODE               add a joining or drained node
+  respkv cluster remove NODE            remove a node permanently
+  respkv cluster drain NODE             move all replicas off a node
+  respkv cluster replace OLD_NODE_ID [--with NEW_NODE_ID]
+                                        replace a node whose data is permanently lost
+  respkv cluster replication-factor | copies NUMBER
+                                        set the number of replicas of each partition
+  respkv cluster move PARTITION --to NODE
+                                        move one replica of a partition
+  respkv cluster rebalance [--dry-run]  move replicas to their positions on the hash ring
+  respkv cluster cancel                 cancel pending replica moves
+  respkv cluster upgrade                enable new features once all nodes run this release
+
+Inspect and repair:
+  respkv wal dump FILE|DIR              print the write-ahead log (WAL) as text
+  respkv wal salvage DIR [--accept-loss]
+                                        preview or perform a lossy repair of the WAL
+  respkv doctor [--dir DIR] [--port P] [--json]
+                                        check the disk, limits, clock and port
+  respkv version                        print the version
+
+The probes and respkv cluster connect with:
+  [--host H] [--port P] [--user U] [--password P] [--tls --cacert FILE [--cert FILE --key FILE]]
+
+Run respkv COMMAND --help for details; respkv server --help lists the directives.
 """
+
+_PROBES = ("ping", "wait-ready", "healthcheck")
+COMMANDS = (
+    "server",
+    "http",
+    *_PROBES,
+    "dev-cluster",
+    "cluster",
+    "wal",
+    "doctor",
+    "version",
+    "help",
+)
 
 
 def main() -> int:
-    """Run one of the verbs; Ctrl-C, or a reader like `head` that leaves, ends it without a word."""
+    """Run a command. Ctrl-C, or a closed pipe as after `| head`, terminates it silently."""
     try:
         try:
-            return _obey(sys.argv[1:])
+            return _dispatch(sys.argv[1:])
         finally:
             if sys.stdout is not None:
-                sys.stdout.flush()  # errors at the interpreter's end could not be caught
+                sys.stdout.flush()  # an error during interpreter shutdown could not be caught
     except KeyboardInterrupt:
-        return _end_by(signal.SIGINT)
+        return _die_from_signal(signal.SIGINT)
     except BrokenPipeError:
-        return _end_by(getattr(signal, "SIGPIPE", signal.SIGTERM))
+        return _die_from_signal(getattr(signal, "SIGPIPE", signal.SIGTERM))
 
 
-def _end_by(number: int) -> int:
-    """End as if the signal had not been caught: a shell's loop stops, and `pipefail` sees it."""
+def _die_from_signal(number: int) -> int:
+    """Die from the signal as if it were uncaught, so that shell loops and `pipefail` notice."""
     signal.signal(number, signal.SIG_DFL)
     signal.raise_signal(number)
     return 128 + number  # only if the signal is blocked
 
 
-def _obey(arguments: list[str]) -> int:
-    """Run a verb; import nothing that it does not need."""
-    verb = arguments[0] if arguments else "--help"
-    if verb in ("--version", "-V", "version"):
-        from respkv import __version__, is_compiled
+def print_version() -> None:
+    """Print the release, and whether this is the compiled build."""
+    from respkv import __version__, is_compiled
 
-        print(f"respkv {__version__} ({'compiled' if is_compiled else 'interpreted'})")
+    print(f"respkv {__version__} ({'compiled' if is_compiled else 'interpreted'})")
+
+
+def _dispatch(arguments: list[str]) -> int:
+    """Run the command that `arguments` names, importing only the modules it needs."""
+    command = arguments[0] if arguments else "--help"
+    if command in ("--version", "-V", "-v", "version"):
+        print_version()
         return 0
-    if verb in ("--help", "-h", "help"):
+    if command in ("--help", "-h", "help"):
         sys.stdout.write(USAGE)
         return 0
-    has_no_verb = verb.startswith("--") or verb.endswith(".conf")  # as Redis' image is started
-    if has_no_verb or verb in ("server", "redis-server"):
-        gc.disable()  # the server collects on purpose, and loads faster without
+    # Redis' container image starts the server with options only.
+    implies_server = command.startswith("-") or command.endswith(".conf")
+    if implies_server or command in ("server", "redis-server"):
+        gc.disable()  # the server schedules its own collections, and loads faster this way
         from respkv.cli.server import server
 
-        return server(arguments if has_no_verb else arguments[1:])
-    if verb in ("ping", "wait-ready", "healthcheck"):
+        return server(arguments if implies_server else arguments[1:])
+    if command in _PROBES:
         from respkv.cli.probe import probe
 
-        return probe(verb, arguments[1:])
-    if verb == "dev-cluster":
+        return probe(command, arguments[1:])
+    if command == "dev-cluster":
         from respkv.cli.dev_cluster import dev_cluster
 
         return dev_cluster(arguments[1:])
-    if verb == "cluster":
+    if command == "cluster":
         from respkv.cli.cluster import cluster
 
         return cluster(arguments[1:])
-    if verb == "wal":
+    if command == "wal":
         from respkv.cli.wal import wal
 
         return wal(arguments[1:])
-    if verb == "http":
+    if command == "http":
         from respkv.cli.http import http
 
         return http(arguments[1:])
-    if verb == "doctor":
+    if command == "doctor":
         from respkv.cli.doctor import doctor
 
         return doctor(arguments[1:])
-    print(f"respkv: '{verb}' is none of its verbs:\n\n{USAGE}", end="", file=sys.stderr)
+    from respkv.cli.suggestions import unknown_command
+
+    print(f"respkv: {unknown_command(command, COMMANDS, 'respkv')}", file=sys.stderr)
     return 2

@@ -1,4 +1,4 @@
-"""`respkv cluster`: the cluster as one of its nodes sees it, and orders to all of it."""
+"""`respkv cluster`: inspects and administers a cluster through any of its nodes."""
 
 import argparse
 import json
@@ -6,54 +6,53 @@ import sys
 from typing import Any
 
 from respkv.admin.client import Refused, RespClient, Unreachable
+from respkv.admin.cluster_health import collect_health
 from respkv.admin.health import tolerance_text
 from respkv.admin.replace import NotDone, replace_node
-from respkv.admin.survey import survey
 from respkv.admin.target import Target
-from respkv.admin.upgrade import COMMAND, switch_on
+from respkv.admin.upgrade import COMMAND, finalize_upgrade
 from respkv.cli import members
-from respkv.cli.access import add_options, tls_of
-from respkv.cli.environment import forget_services
+from respkv.cli.connection_options import add_options, tls_context
+from respkv.cli.environment import drop_service_variables
+from respkv.cli.suggestions import parse_options
 from respkv.cluster.told import fields_told, nodes_told, partitions_told
 
 SLOTS = 16384
 
 
-def nodes_seen(client: RespClient) -> list[dict[str, Any]]:
-    """Return what CLUSTER NODES says of each node, by address.
+def fetch_nodes(client: RespClient) -> list[dict[str, Any]]:
+    """Return the parsed CLUSTER NODES reply, sorted by address.
 
     Raises:
-        Refused, Unreachable: the server does not say.
+        Refused, Unreachable: the query failed.
     """
     return nodes_told(str(client.cluster("NODES")))
 
 
-def owner_seen(client: RespClient, key: str) -> dict[str, Any]:
-    """Return a key's slot and the node that leads it (None while no leader is known).
+def fetch_owner(client: RespClient, key: str) -> dict[str, Any]:
+    """Return a key's slot and its leader; the leader is None while unknown.
 
     Raises:
-        Refused, Unreachable: the server does not say.
+        Refused, Unreachable: the query failed.
     """
     slot = client.cluster("KEYSLOT", key)
     if not isinstance(slot, int):
-        raise Unreachable(
-            f"{client.address} answers CLUSTER KEYSLOT in another way than Redis does"
-        )
-    for node in nodes_seen(client):
+        raise Unreachable(f"unexpected reply to CLUSTER KEYSLOT from {client.address}")
+    for node in fetch_nodes(client):
         if any(first <= slot <= last for first, last in node["ranges"]):
             owner = {name: node[name] for name in ("id", "host", "port", "up", "term")}
             return {"key": key, "slot": slot, "owner": owner}
     return {"key": key, "slot": slot, "owner": None}
 
 
-def status_seen(client: RespClient) -> dict[str, Any]:
-    """Return whether the cluster is whole.
+def fetch_status(client: RespClient) -> dict[str, Any]:
+    """Return node and slot availability, as the queried node sees it.
 
     Raises:
-        Refused, Unreachable: the server does not say.
+        Refused, Unreachable: the query failed.
     """
     fields = fields_told(str(client.cluster("INFO")))
-    nodes = nodes_seen(client)
+    nodes = fetch_nodes(client)
     up = sum(node["up"] for node in nodes)
     led = sum(node["slots"] for node in nodes if node["up"])
     state = "ok" if fields["cluster_state"] == "ok" and led == SLOTS else "fail"
@@ -66,75 +65,77 @@ def status_seen(client: RespClient) -> dict[str, Any]:
         "slots_led": led,
         "term": int(fields["cluster_current_epoch"]),
         "down": [f"{node['host']}:{node['port']}" for node in nodes if not node["up"]],
-        "partitions": partitions_seen(client),
+        "partitions": fetch_partitions(client),
     }
 
 
-def health_seen(target: Target, status: dict[str, Any]) -> dict[str, Any]:
-    """Return the verdict of all reachable nodes, in the words of HTTP's `/status`.
+def fetch_health(target: Target, status: dict[str, Any]) -> dict[str, Any]:
+    """Return the health that all reachable nodes report, with the states of HTTP's `/status`.
 
     Raises:
-        Refused, Unreachable: the server does not say.
+        Refused, Unreachable: the query failed.
     """
-    found = survey(target)
-    health = "degraded" if found.problems or status["down"] else "ok"
+    report = collect_health(target)
+    health = "degraded" if report.problems or status["down"] else "ok"
     return {
         "health": health if status["state"] == "ok" else "down",
-        "problems": found.problems,
-        "failures_tolerated": found.failures_tolerated,
+        "problems": report.problems,
+        "failures_tolerated": report.failures_tolerated,
     }
 
 
-def partitions_seen(client: RespClient) -> list[dict[str, Any]]:
-    """Return what the node that is asked knows of each partition it votes in.
+def fetch_partitions(client: RespClient) -> list[dict[str, Any]]:
+    """Return the state of each partition in which the queried node is a voter.
 
     Raises:
-        Refused, Unreachable: the server does not say.
+        Refused, Unreachable: the query failed.
     """
-    return partitions_told(client.text("INFO", "partitions"))
+    return partitions_told(client.call_text("INFO", "partitions"))
 
 
-def semantics_seen(client: RespClient) -> dict[str, Any]:
-    """Return what each node runs and the semantics in use; None for those if the node is too old.
+def fetch_semantics(client: RespClient) -> dict[str, Any]:
+    """Return each node's release and the semantics version, which older releases do not report.
 
     Raises:
-        Unreachable: the server does not say.
+        Unreachable: the node does not respond.
     """
     try:
-        found = json.loads(client.text("RESPKV.SEMANTICS"))
+        report = json.loads(client.call_text("RESPKV.SEMANTICS"))
     except Refused:
         return {"releases": {}, "semantics": None, "upgrade": None}
-    in_use, newest = found["semantics"], found["newest"]
+    in_use, newest = report["semantics"], report["newest"]
     return {
-        "releases": {node["address"]: node["release"] for node in found["nodes"]},
+        "releases": {node["address"]: node["release"] for node in report["nodes"]},
         "semantics": in_use,
         "upgrade": COMMAND if in_use < newest else None,
     }
 
 
-def _show_semantics(found: dict[str, Any]) -> str:
-    """Return the lines for the releases that run and the semantics in use."""
-    if found["semantics"] is None:
-        return "runs   a release that does not say which"
+def _format_semantics(report: dict[str, Any]) -> str:
+    """Format the status lines for node releases and the semantics version."""
+    if report["semantics"] is None:
+        return "runs   an older release that does not report its version"
     nodes_of: dict[str, list[str]] = {}
-    for address, release in sorted(found["releases"].items()):
+    for address, release in sorted(report["releases"].items()):
         nodes_of.setdefault(release, []).append(address)
     if len(nodes_of) == 1:
         runs = f"{next(iter(nodes_of))} on all nodes"
     else:
-        runs = "; ".join(f"{release} on {', '.join(on)}" for release, on in nodes_of.items())
-    uses = f"semantics {found['semantics']}"
-    if found["upgrade"] is not None:
-        once = "" if len(nodes_of) == 1 else "once all nodes run the newest release, "
-        uses += f"; {once}switch on what is new, for good, with: {found['upgrade']}"
+        runs = "; ".join(
+            f"{release} on {', '.join(addresses)}" for release, addresses in nodes_of.items()
+        )
+    uses = f"semantics version {report['semantics']}"
+    if report["upgrade"] is not None:
+        condition = "" if len(nodes_of) == 1 else "once all nodes run the newest release, "
+        uses += f"; {condition}enable the new features (irreversible) with: {report['upgrade']}"
     return f"runs   {runs}\nuses   {uses}"
 
 
-def _show_status(status: dict[str, Any]) -> str:
+def _format_status(status: dict[str, Any]) -> str:
     lines = [
-        f"state  {status['state']}, as {status['asked']} sees it",
+        f"state  {status['state']}, as seen by {status['asked']}",
         f"nodes  {status['nodes_up']} of {status['nodes']} up",
-        f"slots  {status['slots_led']} of {status['slots']} with a leader that is up",
+        f"slots  {status['slots_led']} of {status['slots']} with a live leader",
         f"term   {status['term']}",
     ]
     lines += [f"down   {address}" for address in status["down"]]
@@ -142,10 +143,10 @@ def _show_status(status: dict[str, Any]) -> str:
     if status["failures_tolerated"] is not None:
         health += f", tolerates {tolerance_text(status['failures_tolerated'])}"
     lines += [health, *[f"       {problem['what']}" for problem in status["problems"]]]
-    return "\n".join([*lines, _show_semantics(status)])
+    return "\n".join([*lines, _format_semantics(status)])
 
 
-def _show_nodes(nodes: list[dict[str, Any]]) -> str:
+def _format_nodes(nodes: list[dict[str, Any]]) -> str:
     rows = [["address", "state", "slots", "ranges", "term", "id"]]
     for node in nodes:
         rows.append(
@@ -158,23 +159,23 @@ def _show_nodes(nodes: list[dict[str, Any]]) -> str:
                 node["id"],
             ]
         )
-    return table(rows) + "\n* the node that was asked"
+    return format_table(rows) + "\n* the queried node"
 
 
-def _show_waiting(client: RespClient) -> str:
-    """Return a line for each node that waits to join."""
+def _format_joining(client: RespClient) -> str:
+    """Format one line for each node that is waiting to join."""
     try:
-        waiting = json.loads(client.text("RESPKV.MEMBERS"))["waiting"]
+        waiting = json.loads(client.call_text("RESPKV.MEMBERS"))["waiting"]
     except Refused:
-        return ""  # an older release, or no cluster
+        return ""  # an older release, or a standalone server
     lines = [
         f"\n{each['address']} waits to join: respkv cluster add {each['id']}" for each in waiting
     ]
     return "".join(lines)
 
 
-def table(rows: list[list[str]]) -> str:
-    """Return rows under each other, each column as wide as its longest cell."""
+def format_table(rows: list[list[str]]) -> str:
+    """Format rows as left-aligned columns."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     return "\n".join(
         "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
@@ -182,87 +183,103 @@ def table(rows: list[list[str]]) -> str:
     )
 
 
-def _show_owner(found: dict[str, Any]) -> str:
-    owner = found["owner"]
+def _format_owner(report: dict[str, Any]) -> str:
+    owner = report["owner"]
     if owner is None:
-        return f"slot {found['slot']}: no leader is known (an election is under way?)"
+        return f"slot {report['slot']}: no leader is known (an election may be in progress)"
     address = f"{owner['host']}:{owner['port']}"
     down = "" if owner["up"] else ", which is down"
-    return f"slot {found['slot']}: led by {address}{down}, term {owner['term']}, id {owner['id']}"
+    return f"slot {report['slot']}: led by {address}{down}, term {owner['term']}, id {owner['id']}"
 
 
 def cluster(arguments: list[str]) -> int:
-    """Print what was asked for; return 1 if a slot, or the key's, has no leader that is up."""
-    forget_services()
+    """Run a subcommand; return 1 if it fails, or finds a slot without a live leader."""
+    drop_service_variables()
     shared = argparse.ArgumentParser(add_help=False)
     add_options(shared)
-    shared.add_argument("--json", action="store_true", help="the same facts as one JSON value")
+    shared.add_argument("--json", action="store_true", help="print the result as JSON")
     parser = argparse.ArgumentParser(
-        prog="respkv cluster", description="A cluster as one of its nodes sees it."
+        prog="respkv cluster", description="Inspect and administer a cluster through any node."
     )
-    verbs = parser.add_subparsers(dest="verb", required=True)
-    verbs.add_parser("status", parents=[shared], help="is every slot served?")
-    verbs.add_parser("nodes", parents=[shared], help="a row for each node")
-    verbs.add_parser("owner", parents=[shared], help="who leads a key").add_argument("key")
-    replace = verbs.add_parser(
-        "replace", parents=[shared], help="give the place of a node whose data is lost to a new one"
+    subcommands = parser.add_subparsers(dest="subcommand", required=True, metavar="SUBCOMMAND")
+    subcommands.add_parser(
+        "status", parents=[shared], help="show availability, health and versions"
     )
-    replace.add_argument("old", metavar="OLD_NODE_ID")
-    replace.add_argument("--with", dest="new", default="", metavar="NEW_NODE_ID")
-    replace.add_argument("--timeout", type=float, default=600.0, metavar="SECONDS")
-    upgrade = verbs.add_parser(
-        "upgrade", parents=[shared], help="switch on what is new in this release, for good"
+    subcommands.add_parser("nodes", parents=[shared], help="list the nodes")
+    owner = subcommands.add_parser("owner", parents=[shared], help="show a key's slot and leader")
+    owner.add_argument("key", metavar="KEY")
+    replace = subcommands.add_parser(
+        "replace", parents=[shared], help="replace a node whose data is permanently lost"
     )
-    upgrade.add_argument("--timeout", type=float, default=10.0, metavar="SECONDS")
-    members.add_verbs(verbs, shared)
-    options = parser.parse_args(arguments)
+    replace.add_argument("old", metavar="OLD_NODE_ID", help="id of the lost node")
+    replace.add_argument(
+        "--with",
+        dest="new",
+        default="",
+        metavar="NEW_NODE_ID",
+        help="id of the replacement (default: the node waiting at the old address)",
+    )
+    members.add_timeout_option(replace, 600)
+    upgrade = subcommands.add_parser(
+        "upgrade", parents=[shared], help="enable the new features of this release (irreversible)"
+    )
+    members.add_timeout_option(upgrade, 10)
+    members.add_subcommands(subcommands, shared)
+    options = parse_options(parser, arguments)
     try:
         target = Target(
-            options.host, options.port, options.password, tls=tls_of(options), user=options.user
+            options.host,
+            options.port,
+            options.password,
+            tls=tls_context(options),
+            user=options.user,
         )
     except ValueError as error:
         parser.error(str(error))
-    if options.verb in ("replace", "upgrade", *members.VERBS):
-        return _order(options, target)
-    facts: Any
+    if options.subcommand in ("replace", "upgrade", *members.SUBCOMMANDS):
+        return _run_operation(options, target)
+    result: Any
     try:
         with target.connect() as client:
-            if options.verb == "status":
-                facts = {**status_seen(client), **semantics_seen(client)}
-                facts.update(health_seen(target, facts))
-                shown, fine = _show_status(facts), facts["state"] == "ok"
-            elif options.verb == "nodes":
-                facts = nodes_seen(client)
-                shown, fine = _show_nodes(facts) + _show_waiting(client), True
+            if options.subcommand == "status":
+                result = {**fetch_status(client), **fetch_semantics(client)}
+                result.update(fetch_health(target, result))
+                output, is_ok = _format_status(result), result["state"] == "ok"
+            elif options.subcommand == "nodes":
+                result = fetch_nodes(client)
+                output, is_ok = _format_nodes(result) + _format_joining(client), True
             else:
-                facts = owner_seen(client, options.key)
-                shown, fine = _show_owner(facts), bool(facts["owner"] and facts["owner"]["up"])
+                result = fetch_owner(client, options.key)
+                output, is_ok = (
+                    _format_owner(result),
+                    bool(result["owner"] and result["owner"]["up"]),
+                )
     except (Refused, Unreachable) as error:
         print(f"respkv cluster: {error}", file=sys.stderr)
         if isinstance(error, Unreachable):
-            print("Name a node that runs with --host and --port.", file=sys.stderr)
+            print("Specify a running node with --host and --port.", file=sys.stderr)
         return 1
-    print(json.dumps(facts) if options.json else shown)
-    return 0 if fine else 1
+    print(json.dumps(result) if options.json else output)
+    return 0 if is_ok else 1
 
 
-def _order(options: argparse.Namespace, target: Target) -> int:
-    """Change the members, or switch on what is new; 0 once all of it is done, or all is well."""
+def _run_operation(options: argparse.Namespace, target: Target) -> int:
+    """Run a subcommand that reports progress; return 0 if it succeeds and finds no problems."""
 
     def show(line: str) -> None:
         if not options.json:
             print(line, flush=True)
 
     try:
-        if options.verb == "upgrade":
-            facts = switch_on(target, options.timeout, show)
-        elif options.verb in members.VERBS:
-            facts = members.obey(options, target, show)
+        if options.subcommand == "upgrade":
+            result = finalize_upgrade(target, options.timeout, show)
+        elif options.subcommand in members.SUBCOMMANDS:
+            result = members.run_subcommand(options, target, show)
         else:
-            facts = replace_node(target, options.old, options.new, options.timeout, show)
+            result = replace_node(target, options.old, options.new, options.timeout, show)
     except (Refused, Unreachable, NotDone) as error:
-        print(f"respkv cluster {options.verb}: {error}", file=sys.stderr)
+        print(f"respkv cluster {options.subcommand}: {error}", file=sys.stderr)
         return 1
     if options.json:
-        print(json.dumps(facts))
-    return 0 if facts.get("ok", True) else 1
+        print(json.dumps(result))
+    return 0 if result.get("ok", True) else 1

@@ -1,4 +1,4 @@
-"""`respkv dev-cluster`: a cluster of real processes on this machine, and orders from other terminals."""
+"""`respkv dev-cluster`: runs a cluster of processes on this machine, or controls a running one."""
 
 import argparse
 import json
@@ -10,7 +10,8 @@ from typing import Any
 
 from respkv.admin.client import Refused, RespClient, Unreachable
 from respkv.admin.dev_state import HOST, DevError, connect, control_path, order, read_state
-from respkv.cli.cluster import SLOTS, nodes_seen, owner_seen, status_seen, table
+from respkv.cli.cluster import SLOTS, fetch_nodes, fetch_owner, fetch_status, format_table
+from respkv.cli.suggestions import parse_options
 from respkv.cluster.view import BUS_PORT_OFFSET, PORT_MAX
 from respkv.system import system
 
@@ -23,59 +24,76 @@ HTTP_PORT_OFFSET = 1000
 
 
 def dev_cluster(arguments: list[str]) -> int:
-    """Run the cluster until it is stopped, or pass on one order; 1 when that cannot be done."""
-    options = _parser().parse_args(arguments)
+    """Run a cluster until it is stopped, or run one subcommand; return 1 on failure."""
+    options = parse_options(_parser(), arguments)
     try:
         if not system.has_unix_sockets:
-            raise DevError("this system has no Unix sockets: use respkv.Cluster from Python")
-        if options.verb is None:
+            raise DevError("this system has no Unix sockets; use respkv.Cluster from Python")
+        if options.subcommand is None:
             return _run(options)
-        return _Orders(options).obey()
+        return _Controller(options).run()
     except DevError as error:
         print(f"respkv dev-cluster: {error}", file=sys.stderr)
         return 1
 
 
 def _parser() -> argparse.ArgumentParser:
-    where = argparse.ArgumentParser(add_help=False)
-    where.add_argument("--port", type=int, default=argparse.SUPPRESS, help="of the first node")
-    where.add_argument("--dir", default=argparse.SUPPRESS, help="the cluster's directory")
+    selectors = argparse.ArgumentParser(add_help=False)
+    selectors.add_argument(
+        "--port", type=int, default=argparse.SUPPRESS, help="port of the first node"
+    )
+    selectors.add_argument("--dir", default=argparse.SUPPRESS, help="the cluster's directory")
     parser = argparse.ArgumentParser(
         prog="respkv dev-cluster",
-        description="Without a verb: run a cluster on this machine until Ctrl-C. "
-        "With one: give an order to the cluster of that --port or --dir.",
+        description="Without a subcommand, run a cluster on this machine until Ctrl-C. "
+        "Subcommands control the running cluster that --port or --dir selects.",
     )
-    parser.add_argument("--nodes", type=int, help=f"1 to {NODES_MAX} (default: {NODES})")
-    parser.add_argument("--port", type=int, help=f"of the first node (default: {PORT})")
-    parser.add_argument("--dir", help="keeps data, logs and state (default: respkv-dev-PORT)")
     parser.add_argument(
+        "--nodes", type=int, help=f"number of nodes, 1 to {NODES_MAX} (default: {NODES})"
+    )
+    parser.add_argument("--port", type=int, help=f"port of the first node (default: {PORT})")
+    parser.add_argument(
+        "--dir", help="directory for data, logs and state (default: respkv-dev-PORT)"
+    )
+    parser.add_argument(
+        "--replicated",
         "--one-server",
         action="store_true",
-        help="the nodes look like one Redis server: any client, any keys together, at any node",
+        help="use replicated mode instead of cluster mode: any node serves any Redis client",
     )
     parser.add_argument(
         "--tls",
         action="store_true",
-        help="reach the nodes by TLS alone, with certificates made here",
+        help="accept only TLS connections, using generated certificates",
     )
-    parser.add_argument("--ephemeral", action="store_true", help="keep nothing after it stops")
+    parser.add_argument("--ephemeral", action="store_true", help="delete all data on exit")
     parser.add_argument(
-        "--http-port", type=int, help="of the dashboard; 0: none (default: --port + 1000)"
+        "--http-port", type=int, help="dashboard port; 0 disables it (default: --port + 1000)"
     )
-    verbs = parser.add_subparsers(dest="verb")
-    status = verbs.add_parser("status", parents=[where], help="a row for each node")
-    status.add_argument("--json", action="store_true", help="the same facts as JSON")
+    subcommands = parser.add_subparsers(dest="subcommand", metavar="SUBCOMMAND")
+    status = subcommands.add_parser(
+        "status", parents=[selectors], help="list the nodes and their states"
+    )
+    status.add_argument("--json", action="store_true", help="print the result as JSON")
     for name, text in (
-        ("kill", "kill -9"),
-        ("pause", "SIGSTOP: it hangs, its connections stay"),
-        ("resume", "SIGCONT"),
-        ("start", "start it again on its data"),
+        ("kill", "kill a node with SIGKILL"),
+        ("pause", "pause a node with SIGSTOP; its connections stay open"),
+        ("resume", "resume a paused node with SIGCONT"),
+        ("start", "restart a stopped node with its data"),
     ):
-        verb = verbs.add_parser(name, parents=[where], help=text)
-        verb.add_argument("node", metavar="NODE", help="its number from 1, or its port")
-    leader = verbs.add_parser("kill-leader", parents=[where], help="kill -9 who leads a key")
+        subcommand = subcommands.add_parser(name, parents=[selectors], help=text)
+        subcommand.add_argument("node", metavar="NODE", help="node number (from 1) or port")
+    leader = subcommands.add_parser(
+        "kill-leader", parents=[selectors], help="kill a key's leader with SIGKILL"
+    )
     leader.add_argument("key", metavar="KEY")
-    verbs.add_parser("stop", parents=[where], help="stop all nodes")
+    leader.add_argument(
+        "--no-restart",
+        action="store_true",
+        help="leave node 1 down if it is the leader (by default it is restarted after the failover, "
+        "because clients connect to it first)",
+    )
+    subcommands.add_parser("stop", parents=[selectors], help="stop all nodes")
     return parser
 
 
@@ -84,7 +102,7 @@ def _parser() -> argparse.ArgumentParser:
 
 def _run(options: argparse.Namespace) -> int:
     if options.ephemeral and options.dir is not None:
-        raise DevError("--ephemeral keeps nothing and --dir keeps all: choose one")
+        raise DevError("--ephemeral and --dir are mutually exclusive; choose one")
     import tempfile
 
     from respkv.cli.dev_supervisor import Supervisor
@@ -92,26 +110,26 @@ def _run(options: argparse.Namespace) -> int:
     port = PORT if options.port is None else options.port
     if options.ephemeral:
         with tempfile.TemporaryDirectory(prefix="respkv-dev-") as directory:
-            port, nodes = _checked(port, NODES if options.nodes is None else options.nodes)
+            port, nodes = _validate(port, NODES if options.nodes is None else options.nodes)
             http_port = _http_port(options, port)
             return Supervisor(
-                directory, port, nodes, http_port, options.one_server, options.tls
+                directory, port, nodes, http_port, options.replicated, options.tls
             ).run()
     directory = options.dir or f"respkv-dev-{port}"
     state = read_state(directory)
     nodes = options.nodes
-    if state is not None:  # a cluster keeps its members for ever
-        formed = [node["port"] for node in state["nodes"]]
-        port = formed[0] if options.port is None else options.port
-        nodes = len(formed) if nodes is None else nodes
-        one_server = state.get("one_server", False)
-        if (port, nodes, options.one_server) != (formed[0], len(formed), one_server):
-            kind = " --one-server" if one_server else ""
+    if state is not None:  # the directory fixes the nodes and the mode
+        ports = [node["port"] for node in state["nodes"]]
+        port = ports[0] if options.port is None else options.port
+        nodes = len(ports) if nodes is None else nodes
+        replicated = state.get("one_server", False)
+        if (port, nodes, options.replicated) != (ports[0], len(ports), replicated):
+            mode_flag = " --replicated" if replicated else ""
             raise DevError(
-                f"{directory} holds a cluster of --nodes {len(formed)} --port {formed[0]}{kind}: "
-                "start it so, or choose another --dir"
+                f"{directory} holds a cluster of --nodes {len(ports)} --port {ports[0]}{mode_flag}; "
+                "use the same options, or choose another --dir"
             )
-    port, nodes = _checked(port, NODES if nodes is None else nodes)
+    port, nodes = _validate(port, NODES if nodes is None else nodes)
     try:
         os.makedirs(directory, exist_ok=True)
         with tempfile.TemporaryFile(dir=directory):
@@ -119,174 +137,197 @@ def _run(options: argparse.Namespace) -> int:
     except OSError as error:
         raise DevError(f"{directory}: {error.strerror}; choose another --dir") from None
     http_port = _http_port(options, port)
-    return Supervisor(directory, port, nodes, http_port, options.one_server, options.tls).run()
+    return Supervisor(directory, port, nodes, http_port, options.replicated, options.tls).run()
 
 
 def _http_port(options: argparse.Namespace, port: int) -> int:
     if options.http_port is None:
         return port + HTTP_PORT_OFFSET if port + HTTP_PORT_OFFSET <= PORT_MAX else 0
     if not 0 <= options.http_port <= PORT_MAX:
-        raise DevError(f"--http-port {options.http_port}: choose one from 1 to {PORT_MAX}, or 0")
+        raise DevError(
+            f"--http-port {options.http_port} is out of range; use 1 to {PORT_MAX}, or 0"
+        )
+    from respkv.cli.dev_supervisor import bind_failure
+
+    # Only an explicit port is required: without the default one, the cluster has no dashboard.
+    if options.http_port and (reason := bind_failure(options.http_port)):
+        raise DevError(
+            f"cannot listen on port {options.http_port} for the dashboard: {reason}; "
+            "free the port, or choose another --http-port"
+        )
     return int(options.http_port)
 
 
-def _checked(port: int, nodes: int) -> tuple[int, int]:
+def _validate(port: int, nodes: int) -> tuple[int, int]:
     if not 1 <= nodes <= NODES_MAX:
-        raise DevError(f"--nodes {nodes}: 1 to {NODES_MAX} can run on one machine")
+        raise DevError(f"--nodes {nodes} is out of range; use 1 to {NODES_MAX}")
     if not 1 <= port <= _PORT_MAX - nodes + 1:
         raise DevError(
-            f"--port {port}: choose one from 1 to {_PORT_MAX - nodes + 1}; "
-            "nodes talk to each other on port + 10000"
+            f"--port {port} is out of range; use 1 to {_PORT_MAX - nodes + 1}, "
+            "because the cluster bus uses port + 10000"
         )
     return port, nodes
 
 
-# --- orders --------------------------------------------------------------------------------------
+# --- subcommands ---------------------------------------------------------------------------------
 
 
-class _Orders:
-    """One order to a running cluster, and what the terminal is told."""
+class _Controller:
+    """Runs one subcommand against a running dev-cluster, and prints the result."""
 
     def __init__(self, options: argparse.Namespace) -> None:
         self._options = options
         port = PORT if options.port is None else options.port
-        self._where = f"--port {port}"
+        self._selector = f"--port {port}"
         self._control = ""
         if options.dir is None:
             self._control = control_path(port)
             return
-        self._where = f"--dir {options.dir}"
+        self._selector = f"--dir {options.dir}"
         state = read_state(options.dir)
         if state is not None:
             self._control = state["control"]
             if options.port not in (None, state["nodes"][0]["port"]):
                 raise DevError(
                     f"{options.dir} holds a cluster on port {state['nodes'][0]['port']}, "
-                    f"not {options.port}: name one of the two"
+                    f"not {options.port}; give only one of --dir and --port"
                 )
 
-    def obey(self) -> int:
-        """Do it; return the exit status."""
-        verb = self._options.verb
-        if verb == "status":
+    def run(self) -> int:
+        """Run the subcommand and return the exit status."""
+        subcommand = self._options.subcommand
+        if subcommand == "status":
             return self._status()
-        if verb == "kill-leader":
+        if subcommand == "kill-leader":
             return self._kill_leader(self._options.key)
-        if verb == "stop":
-            self._order("stop")
+        if subcommand == "stop":
+            self._request("stop")
             print("stopped")
             return 0
-        node = self._order(verb, self._options.node)["node"]
+        node = self._request(subcommand, self._options.node)["node"]
         name = f"node {node['node']} ({HOST}:{node['port']})"
-        if verb == "start":
-            self._wait_back(node)
-            print(f"{name} is back, pid {node['pid']}")
-        elif verb == "resume":
-            print(f"{name} goes on")
-        elif verb == "pause":
-            print(f"{name} is paused; respkv dev-cluster resume {node['node']} lets it go on")
+        if subcommand == "start":
+            self._wait_ready(node)
+            print(f"{name} restarted, pid {node['pid']}")
+        elif subcommand == "resume":
+            print(f"{name} resumed")
+        elif subcommand == "pause":
+            print(f"{name} paused; resume it with: respkv dev-cluster resume {node['node']}")
         else:
-            print(f"{name} is killed; respkv dev-cluster start {node['node']} brings it back")
+            print(f"{name} killed; restart it with: respkv dev-cluster start {node['node']}")
         return 0
 
-    def _order(self, verb: str, node: str = "") -> dict[str, Any]:
+    def _request(self, subcommand: str, node: str = "") -> dict[str, Any]:
         try:
             if not self._control:
                 raise FileNotFoundError
-            return order(self._control, verb, node)
+            return order(self._control, subcommand, node)
         except TimeoutError:
             raise DevError(
-                f"the dev-cluster of {self._where} does not answer: is its terminal stopped?"
+                f"the dev-cluster with {self._selector} does not respond; is it suspended (Ctrl-Z)?"
             ) from None
         except OSError:
             raise DevError(
-                f"no dev-cluster runs with {self._where}: start one with "
-                f"respkv dev-cluster {self._where}, or name its --port or --dir"
+                f"no dev-cluster is running with {self._selector}; start one with "
+                f"respkv dev-cluster {self._selector}, or give its --port or --dir"
             ) from None
 
     def _nodes(self) -> list[dict[str, Any]]:
-        nodes: list[dict[str, Any]] = self._order("status")["nodes"]
+        nodes: list[dict[str, Any]] = self._request("status")["nodes"]
         return nodes
 
     def _status(self) -> int:
-        answer = self._order("status")
-        nodes = answer["nodes"]
-        seen = _ask_any(nodes, nodes_seen) or []
-        led = {node["port"]: node["slots"] for node in seen if node["up"]}
+        response = self._request("status")
+        nodes = response["nodes"]
+        cluster_nodes = _query_any(nodes, fetch_nodes) or []
+        led = {node["port"]: node["slots"] for node in cluster_nodes if node["up"]}
         for node in nodes:
             node["slots"] = led.get(node["port"], 0)
-        whole = sum(node["slots"] for node in nodes) == SLOTS
+        is_available = sum(node["slots"] for node in nodes) == SLOTS
         if self._options.json:
-            print(json.dumps({"state": "ok" if whole else "fail", **answer}))
-            return 0 if whole else 1
+            print(json.dumps({"state": "ok" if is_available else "fail", **response}))
+            return 0 if is_available else 1
         rows = [["node", "address", "pid", "state", "slots led"]]
         for node in nodes:
             address = f"{HOST}:{node['port']}"
             pid = str(node["pid"] or "-")
             rows.append([str(node["node"]), address, pid, node["state"], str(node["slots"])])
-        print(table(rows))
-        print("every slot is served" if whole else "not every slot is served")
-        return 0 if whole else 1
+        print(format_table(rows))
+        print("every slot is served" if is_available else "some slots are not served")
+        return 0 if is_available else 1
 
     def _kill_leader(self, key: str) -> int:
-        found = self._wait_leader(key, 0)
-        leader = next(n for n in self._nodes() if n["port"] == found["owner"]["port"])
+        ownership = self._wait_leader(key, 0)
+        leader = next(n for n in self._nodes() if n["port"] == ownership["owner"]["port"])
         name = f"node {leader['node']} ({HOST}:{leader['port']})"
-        self._order("kill", str(leader["node"]))
+        self._request("kill", str(leader["node"]))
         killed = time.monotonic()
-        print(f"killed {name}, the leader of {key} (slot {found['slot']})", flush=True)
+        print(f"killed {name}, the leader of {key} (slot {ownership['slot']})", flush=True)
         port = self._wait_leader(key, leader["port"])["owner"]["port"]
         waited_ms = (time.monotonic() - killed) * 1000
-        print(f"{HOST}:{port} leads it now, after {waited_ms:.0f} ms")
-        if leader["node"] == 1:  # a client that names no other port starts there
+        print(f"{HOST}:{port} is the new leader, after {waited_ms:.0f} ms", flush=True)
+        if leader["node"] != 1:
+            return 0
+        # Clients that are given no other port connect to node 1.
+        if self._options.no_restart:
             print(
-                f"node 1 is down: reach the others by redis-cli -c -p {port}, "
-                f"or bring it back by respkv dev-cluster start 1 {self._where}"
+                f"node 1 is down; connect with redis-cli -c -p {port}, "
+                f"or restart it with respkv dev-cluster start 1 {self._selector}"
             )
+        else:
+            self._wait_ready(self._request("restart", "1")["node"])
+            print("restarted node 1, because clients connect to it first")
         return 0
 
     def _wait_leader(self, key: str, dead_port: int) -> dict[str, Any]:
-        """Return who leads a key, once a running node knows one that is not the dead one."""
-        ends = time.monotonic() + _WAIT_SECONDS
+        """Wait until a running node other than `dead_port` leads the key; return its owner."""
+        deadline = time.monotonic() + _WAIT_SECONDS
         while True:
             nodes = self._nodes()
             running = {node["port"] for node in nodes if node["state"] == "running"}
-            found: dict[str, Any] | None = _ask_any(nodes, lambda client: owner_seen(client, key))
-            if found and found["owner"] and found["owner"]["port"] in running - {dead_port}:
-                return found
-            if time.monotonic() > ends:
+            ownership: dict[str, Any] | None = _query_any(
+                nodes, lambda client: fetch_owner(client, key)
+            )
+            if (
+                ownership
+                and ownership["owner"]
+                and ownership["owner"]["port"] in running - {dead_port}
+            ):
+                return ownership
+            if time.monotonic() > deadline:
                 raise DevError(
-                    f"nobody leads {key}: most nodes must be running, "
-                    f"see respkv dev-cluster status {self._where}"
+                    f"{key} has no leader: a majority of its replicas must be running; "
+                    f"see respkv dev-cluster status {self._selector}"
                 )
             time.sleep(0.01)
 
-    def _wait_back(self, started: dict[str, Any]) -> None:
-        """Wait until a node serves again, and sees every slot served."""
-        ends = time.monotonic() + _WAIT_SECONDS
+    def _wait_ready(self, started: dict[str, Any]) -> None:
+        """Wait until a restarted node has loaded its data and sees every slot served."""
+        deadline = time.monotonic() + _WAIT_SECONDS
         while True:
             node = next(node for node in self._nodes() if node["node"] == started["node"])
             if node["state"] != "running":
-                raise DevError(f"node {node['node']} {node['state']}: its log says why")
-            status = _ask_any([node], status_seen)
-            if status and status["state"] == "ok":
+                raise DevError(f"node {node['node']} {node['state']}; check its log")
+            status = _query_any([node], fetch_status)
+            is_loaded = _query_any([node], lambda client: client.call("PING"))
+            if is_loaded and status and status["state"] == "ok":
                 return
-            if time.monotonic() > ends:
-                print(f"node {node['node']} runs, but not every slot is served", file=sys.stderr)
+            if time.monotonic() > deadline:
+                print(f"node {node['node']} is running, but not ready yet", file=sys.stderr)
                 return
             time.sleep(0.02)
 
 
-def _ask_any(
-    nodes: list[dict[str, Any]], ask: Callable[[RespClient], Any], timeout: float = 1.0
+def _query_any(
+    nodes: list[dict[str, Any]], query: Callable[[RespClient], Any], timeout: float = 1.0
 ) -> Any:
-    """Return what the first running node that answers says; None when none does."""
+    """Run `query` on the first running node that responds; return None if none does."""
     for node in nodes:
         if node["state"] != "running":
             continue
         try:
             with connect(node, timeout) as client:
-                return ask(client)
+                return query(client)
         except (Refused, Unreachable):
             continue
     return None

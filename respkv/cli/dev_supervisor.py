@@ -1,7 +1,7 @@
-"""The process behind `respkv dev-cluster`: starts the nodes, obeys other terminals, stops them all.
+"""The supervisor of `respkv dev-cluster`: starts the nodes, serves control requests, stops them.
 
-Nodes never outlive it: they are stopped on SIGINT, SIGTERM and SIGHUP, and the kernel kills them
-when it is killed itself. They are in sessions of their own, so that Ctrl-C reaches it alone.
+Nodes never outlive the supervisor. It stops them on SIGINT, SIGTERM and SIGHUP, and the kernel
+kills them if it is killed. Each node runs in its own session, so Ctrl-C reaches only the supervisor.
 """
 
 import contextlib
@@ -18,7 +18,8 @@ from typing import Any
 
 from respkv.admin.client import Refused, Unreachable
 from respkv.admin.dev_state import HOST, DevError, connect, control_path, order, write_state
-from respkv.cli.cluster import status_seen
+from respkv.admin.formatting import plural
+from respkv.cli.cluster import fetch_status
 from respkv.cli.dev_certificates import DevCertificates
 from respkv.cluster.view import BUS_PORT_OFFSET
 from respkv.own_modules import run_module
@@ -31,7 +32,7 @@ _POLL_SECONDS = 0.01
 
 
 class DevNode:
-    """One `respkv server` and where it lives."""
+    """One `respkv server` process of a dev-cluster."""
 
     def __init__(
         self,
@@ -39,24 +40,27 @@ class DevNode:
         port: int,
         peers: str,
         directory: str,
-        one_server: bool,
+        replicated: bool,
         certificates: DevCertificates | None,
     ) -> None:
         self.number = number
         self.port = port
         self.log = os.path.join(directory, f"node-{number}.log")
         self.paused = False
+        # Set when kill-leader has restarted the node. Scripts follow kill-leader with `start`,
+        # which must then succeed although the node is running.
+        self.auto_restarted = False
         self.process: subprocess.Popen[bytes] | None = None
-        self._authority = certificates.authority if certificates else ""
+        self._ca_file = certificates.ca_file if certificates else ""
         self._command = [
             *run_module("respkv"), "server", "--bind", HOST,
             *(certificates.options(port) if certificates else ("--port", str(port))),
             "--dir", os.path.join(directory, f"node-{number}"),
-            "--cluster-enabled", "no" if one_server else "yes", "--cluster-peers", peers,
+            "--cluster-enabled", "no" if replicated else "yes", "--cluster-peers", peers,
         ]  # fmt: skip
 
     def start(self) -> None:
-        """Start its process; it is not ready yet."""
+        """Start the server process, without waiting for it to become ready."""
         self.paused = False
         parent = os.getpid()
 
@@ -77,7 +81,7 @@ class DevNode:
 
     @property
     def state(self) -> str:
-        """Return running, paused, or how it ended."""
+        """The node's state: running, paused, stopped, killed or `failed (EXIT_CODE)`."""
         code = None if self.process is None else self.process.poll()
         if self.process is None or code == 0:
             return "stopped"
@@ -87,7 +91,7 @@ class DevNode:
 
     @property
     def is_alive(self) -> bool:
-        """Return whether it has a process."""
+        """Whether the node has a live process, running or paused."""
         return self.process is not None and self.process.poll() is None
 
     def signal(self, number: int) -> None:
@@ -96,37 +100,42 @@ class DevNode:
             self.process.send_signal(number)
 
     def is_ready(self, nodes: int) -> bool:
-        """Return whether it serves and sees the whole cluster."""
+        """Return whether the node sees every slot served and exactly `nodes` nodes up."""
         try:
-            with connect(self.facts()) as client:
-                status = status_seen(client)
+            with connect(self.describe()) as client:
+                status = fetch_status(client)
         except (Refused, Unreachable):
             return False
         return bool(status["state"] == "ok" and status["nodes_up"] == nodes)
 
-    def facts(self) -> dict[str, Any]:
-        """Return what the state file says of it."""
+    def describe(self) -> dict[str, Any]:
+        """Return the node's entry for the state file."""
         pid = self.process.pid if self.process is not None and self.is_alive else 0
-        facts = {"node": self.number, "port": self.port, "pid": pid, "state": self.state}
-        return {**facts, "cacert": self._authority} if self._authority else facts
+        entry = {"node": self.number, "port": self.port, "pid": pid, "state": self.state}
+        return {**entry, "cacert": self._ca_file} if self._ca_file else entry
 
 
 class DevHttp:
-    """The process with the dashboard; the cluster does without it where it cannot start."""
+    """The dashboard process. The cluster runs without a dashboard if this process fails."""
 
-    def __init__(self, port: int, node: int, control: str, directory: str, authority: str) -> None:
+    def __init__(self, port: int, node: int, control: str, directory: str, ca_file: str) -> None:
         self._port = port
+        self._failure = ""
         self._log = os.path.join(directory, "http.log")
         self._process: subprocess.Popen[bytes] | None = None
         self._command = [
             *run_module("respkv"), "http", "--port", str(port),
             "--node", f"{HOST}:{node}", "--dev-control", control, "--ends-with-input",
-            *(("--tls", "--cacert", authority) if authority else ()),
+            *(("--tls", "--cacert", ca_file) if ca_file else ()),
         ]  # fmt: skip
 
     def start(self) -> None:
-        """Start it, unless there is to be none."""
-        if self._port:
+        """Start the process, unless the dashboard is disabled or its port is in use."""
+        if self._port and (reason := bind_failure(self._port)):
+            self._failure = (
+                f"cannot listen on port {self._port}: {reason}; choose another with --http-port"
+            )
+        elif self._port:
             with open(self._log, "wb") as log:
                 self._process = subprocess.Popen(
                     self._command,
@@ -137,26 +146,26 @@ class DevHttp:
                 )
 
     @property
-    def is_wanted(self) -> bool:
-        """Whether there is to be one."""
+    def is_started(self) -> bool:
+        """Whether the process was started and is not known to have exited."""
         return self._process is not None
 
-    def told(self) -> str:
-        """Return a line about it, once the nodes are ready; empty while it is still starting."""
+    def status_line(self) -> str:
+        """Return the dashboard's URL or failure line; empty while starting or if disabled."""
         process = self._process
         if process is None:
-            return ""
+            return f"no dashboard: {self._failure}" if self._failure else ""
         if process.poll() is not None:
             self._process = None
             with open(self._log, errors="replace") as log:
-                why = (log.read().strip() or "it has ended").splitlines()[-1]
-            return f"no dashboard: {why}"
+                reason = (log.read().strip() or "the process exited").splitlines()[-1]
+            return f"no dashboard: {reason}"
         with contextlib.suppress(OSError), socket.create_connection((HOST, self._port), 1):
             return f"dashboard: http://{HOST}:{self._port}"
         return ""
 
     def stop(self) -> None:
-        """End it."""
+        """Stop the process, and kill it if it does not exit in time."""
         if self._process is not None:
             self._process.terminate()
             try:
@@ -167,7 +176,7 @@ class DevHttp:
 
 
 class Supervisor:
-    """All nodes of one dev-cluster; `run` returns when they are stopped."""
+    """Owns the processes of one dev-cluster; `run` returns once they have stopped."""
 
     def __init__(
         self,
@@ -175,82 +184,78 @@ class Supervisor:
         port: int,
         nodes: int,
         http_port: int = 0,
-        one_server: bool = False,
+        replicated: bool = False,
         has_tls: bool = False,
     ) -> None:
-        """`one_server`: the nodes look like one server to clients.
+        """Prepare the nodes, in replicated mode if `replicated` and otherwise in cluster mode.
 
         Raises:
-            DevError: there is no certificate for TLS.
+            DevError: the TLS certificates could not be generated.
         """
         self._directory = os.path.abspath(directory)
         self._port = port
         self._control = control_path(port)
         ports = range(port, port + nodes)
-        peers = ",".join(f"{HOST}:{own}" for own in ports)
+        peers = ",".join(f"{HOST}:{node_port}" for node_port in ports)
         certificates = DevCertificates(directory) if has_tls else None
-        self._authority = certificates.authority if certificates else ""
+        self._ca_file = certificates.ca_file if certificates else ""
         self._nodes = [
-            DevNode(number, own, peers, self._directory, one_server, certificates)
-            for number, own in enumerate(ports, 1)
+            DevNode(number, node_port, peers, self._directory, replicated, certificates)
+            for number, node_port in enumerate(ports, 1)
         ]
-        self._one_server = one_server
-        self._http = DevHttp(http_port, port, self._control, self._directory, self._authority)
-        self._signals = 0  # that tell it to stop
-        self._ended: set[int] = set()  # known to be; not by themselves, or it was told
+        self._replicated = replicated
+        self._http = DevHttp(http_port, port, self._control, self._directory, self._ca_file)
+        self._stop_requests = 0  # signals and `stop` subcommands received
+        self._known_exits: set[int] = set()  # nodes killed on request, or whose exit was reported
 
     def run(self) -> int:
-        """Start, print `ready`, obey until told to stop; 0 when all went well.
+        """Start the nodes, print `ready` and serve requests until stopped; return the exit status.
 
         Raises:
-            DevError: it cannot start, and what to do.
+            DevError: a port is in use, or a dev-cluster is already running on it.
         """
-        self._check()
-        woken, wakes = os.pipe()
-        os.set_blocking(wakes, False)
-        os.set_blocking(woken, False)
-        signal.set_wakeup_fd(wakes, warn_on_full_buffer=False)
+        self._check_ports()
+        wakeup_reader, wakeup_writer = os.pipe()
+        os.set_blocking(wakeup_writer, False)
+        os.set_blocking(wakeup_reader, False)
+        signal.set_wakeup_fd(wakeup_writer, warn_on_full_buffer=False)
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # nohup
-                signal.signal(number, self._told_to_stop)
-        signal.signal(signal.SIGCHLD, lambda *_: None)  # only to be woken
+                signal.signal(number, self._on_stop_signal)
+        signal.signal(signal.SIGCHLD, lambda *_: None)  # only to wake up select
         with contextlib.suppress(FileNotFoundError):
             os.remove(self._control)
         with socket.socket(socket.AF_UNIX) as listener:
             listener.bind(self._control)
             listener.listen()
             try:
-                return self._serve(listener, woken)
+                return self._serve(listener, wakeup_reader)
             finally:
                 self._http.stop()
                 self._stop_all()
                 os.remove(self._control)
 
-    def _check(self) -> None:
+    def _check_ports(self) -> None:
         with contextlib.suppress(OSError):
             order(self._control, "status")
             raise DevError(
-                f"a dev-cluster runs on port {self._port} already: stop it with "
+                f"a dev-cluster is already running on port {self._port}; stop it with "
                 f"respkv dev-cluster stop --port {self._port}, or choose another --port"
             )
         for node in self._nodes:
-            for port, use in ((node.port, ""), (node.port + BUS_PORT_OFFSET, " (for other nodes)")):
-                with socket.socket() as probe:
-                    probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-                    try:
-                        probe.bind((HOST, port))
-                    except OSError as error:
-                        raise DevError(
-                            f"port {port} of node {node.number}{use} is not free "
-                            f"({error.strerror}): stop what uses it, or choose another --port"
-                        ) from None
+            for port, purpose in ((node.port, ""), (node.port + BUS_PORT_OFFSET, " (cluster bus)")):
+                if reason := bind_failure(port):
+                    raise DevError(
+                        f"cannot listen on port {port} for node {node.number}{purpose}: {reason}; "
+                        "free the port, or choose another --port"
+                    )
 
-    def _told_to_stop(self, *_: object) -> None:
-        self._signals += 1
+    def _on_stop_signal(self, *_: object) -> None:
+        self._stop_requests += 1
 
     # --- running -----------------------------------------------------------------------------
 
-    def _serve(self, listener: socket.socket, woken: int) -> int:
+    def _serve(self, listener: socket.socket, wakeup_reader: int) -> int:
         for node in self._nodes:
             node.start()
             pid = node.process.pid if node.process is not None else 0
@@ -258,60 +263,69 @@ class Supervisor:
         self._save()
         self._http.start()
         waiting, hint_at = list(self._nodes), time.monotonic() + _HINT_SECONDS
-        has_told = False  # where the dashboard is
-        while not self._signals:
+        dashboard_reported = False  # whether the dashboard's status line was printed
+        while not self._stop_requests:
             if waiting:
                 alive = [node for node in self._nodes if node.is_alive]
                 waiting = [node for node in waiting if not node.is_ready(len(alive))]
                 if not waiting:
-                    print(f"ready: {len(alive)} nodes, data in {self._directory}", flush=True)
-                    self._tell_tls()
+                    print(
+                        f"ready: {plural(len(alive), 'node')}, data in {self._directory}",
+                        flush=True,
+                    )
+                    self._print_tls_command()
                 elif time.monotonic() > hint_at:
                     hint_at = float("inf")
-                    print(f"not ready yet: {waiting[0].log} may say why; Ctrl-C stops", flush=True)
-            elif not has_told:
-                line = self._http.told()
-                has_told = bool(line) or not self._http.is_wanted
+                    print(
+                        f"not ready yet; check {waiting[0].log}, or press Ctrl-C to stop",
+                        flush=True,
+                    )
+            elif not dashboard_reported:
+                line = self._http.status_line()
+                dashboard_reported = bool(line) or not self._http.is_started
                 if line:
                     print(line, flush=True)
-            files = [listener.fileno(), woken]
-            polls = waiting or not has_told
+            files = [listener.fileno(), wakeup_reader]
+            polls = waiting or not dashboard_reported
             readable, _, _ = select.select(files, [], [], _POLL_SECONDS if polls else None)
-            if woken in readable:
-                os.read(woken, 4096)
-            if self._report_ended() and waiting:
+            if wakeup_reader in readable:
+                os.read(wakeup_reader, 4096)
+            if self._report_exits() and waiting:
                 return 1
             if listener.fileno() in readable:
                 connection, _ = listener.accept()
                 with connection:
-                    self._answer(connection)
+                    self._handle_connection(connection)
         return 0
 
-    def _tell_tls(self) -> None:
-        if self._authority:
-            kind = "" if self._one_server else " -c"
-            authority = shlex.quote(self._authority)
+    def _print_tls_command(self) -> None:
+        if self._ca_file:
+            cluster_flag = "" if self._replicated else " -c"
+            ca_file = shlex.quote(self._ca_file)
             print(
-                f"connect: redis-cli{kind} -p {self._port} --tls --cacert {authority}", flush=True
+                f"connect: redis-cli{cluster_flag} -p {self._port} --tls --cacert {ca_file}",
+                flush=True,
             )
 
-    def _report_ended(self) -> bool:
-        """Tell of nodes that have ended by themselves; return whether there are any."""
-        ended = [n for n in self._nodes if not n.is_alive and n.number not in self._ended]
-        for node in ended:
-            self._ended.add(node.number)
+    def _report_exits(self) -> bool:
+        """Report nodes that have exited unexpectedly; return whether there are any."""
+        exited = [n for n in self._nodes if not n.is_alive and n.number not in self._known_exits]
+        for node in exited:
+            self._known_exits.add(node.number)
             print(f"node {node.number} {node.state}: see {node.log}", file=sys.stderr, flush=True)
-        if ended:
+        if exited:
             self._save()
-        return bool(ended)
+        return bool(exited)
 
     def _stop_all(self) -> None:
         for node in self._nodes:
             node.signal(signal.SIGTERM)
             node.signal(signal.SIGCONT)
-        before, ends = self._signals, time.monotonic() + STOP_SECONDS
+        before, deadline = self._stop_requests, time.monotonic() + STOP_SECONDS
         while any(node.is_alive for node in self._nodes):
-            if self._signals > before or time.monotonic() > ends:  # Ctrl-C again, or it hangs
+            if (
+                self._stop_requests > before or time.monotonic() > deadline
+            ):  # second Ctrl-C, or a hung node
                 for node in self._nodes:
                     node.signal(signal.SIGKILL)
             time.sleep(0.005)
@@ -323,50 +337,53 @@ class Supervisor:
             {
                 "pid": 0 if stopped else os.getpid(),
                 "control": self._control,
-                "one_server": self._one_server,
-                "nodes": [node.facts() for node in self._nodes],
+                "one_server": self._replicated,
+                "nodes": [node.describe() for node in self._nodes],
             },
         )
 
-    # --- orders ------------------------------------------------------------------------------
+    # --- control requests --------------------------------------------------------------------
 
-    def _answer(self, connection: socket.socket) -> None:
+    def _handle_connection(self, connection: socket.socket) -> None:
         connection.settimeout(_REQUEST_SECONDS)
         try:
             with connection.makefile("rb") as lines:
-                asked = json.loads(lines.readline())
+                request = json.loads(lines.readline())
             try:
-                answer = self._obey(asked["verb"], asked["node"])
+                response = self._handle_request(request["verb"], request["node"])
             except (DevError, OSError) as error:
-                answer = {"error": str(error)}
-            connection.sendall(json.dumps(answer).encode() + b"\n")
+                response = {"error": str(error)}
+            connection.sendall(json.dumps(response).encode() + b"\n")
         except (OSError, ValueError, KeyError, TypeError):
-            pass  # whoever asked has gone, or is no respkv: nothing was done
+            pass  # the client disconnected, or sent a malformed request
 
-    def _obey(self, verb: str, name: str) -> dict[str, Any]:
-        if verb == "stop":
-            self._signals += 1
+    def _handle_request(self, action: str, name: str) -> dict[str, Any]:
+        if action == "stop":
+            self._stop_requests += 1
             self._stop_all()
-        elif verb != "status":
+        elif action != "status":
             node = self._find(name)
-            if verb == "start" and not node.is_alive:
+            if action in ("start", "restart") and not node.is_alive:
                 node.start()
-                self._ended.discard(node.number)
-            elif verb == "kill" and node.is_alive and node.process is not None:
-                self._ended.add(node.number)
+                self._known_exits.discard(node.number)
+            elif action == "start" and node.auto_restarted:
+                pass
+            elif action == "kill" and node.is_alive and node.process is not None:
+                self._known_exits.add(node.number)
                 node.process.kill()
                 node.process.wait()
-            elif verb == "pause" and node.state == "running":
+            elif action == "pause" and node.state == "running":
                 node.signal(signal.SIGSTOP)
                 node.paused = True
-            elif verb == "resume" and node.state == "paused":
+            elif action == "resume" and node.state == "paused":
                 node.signal(signal.SIGCONT)
                 node.paused = False
             else:
-                raise DevError(_refusal(verb, node))
+                raise DevError(_refusal(action, node))
+            node.auto_restarted = action == "restart"
             self._save()
-            return {"node": node.facts()}
-        return {"directory": self._directory, "nodes": [node.facts() for node in self._nodes]}
+            return {"node": node.describe()}
+        return {"directory": self._directory, "nodes": [node.describe() for node in self._nodes]}
 
     def _find(self, name: str) -> DevNode:
         for node in self._nodes:
@@ -374,15 +391,25 @@ class Supervisor:
                 return node
         last = self._nodes[-1]
         raise DevError(
-            f"no node '{name}': name one by its number, 1 to {last.number}, "
-            f"or its port, {self._port} to {last.port}"
+            f"unknown node '{name}'; give a number, 1 to {last.number}, "
+            f"or a port, {self._port} to {last.port}"
         )
 
 
-def _refusal(verb: str, node: DevNode) -> str:
-    wanted = {"start": "stopped", "kill": "running", "pause": "running", "resume": "paused"}
-    if verb not in wanted:
-        return f"'{verb}' is no order"
-    help_by_state = {"running": "kill or pause", "paused": "resume or kill"}
-    possible = help_by_state.get(node.state, "start")
-    return f"node {node.number} is {node.state}, not {wanted[verb]}: it can take {possible}"
+def bind_failure(port: int) -> str:
+    """Return why a loopback port cannot be bound; empty if it is free."""
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((HOST, port))
+        except OSError as error:
+            return error.strerror or str(error)
+    return ""
+
+
+def _refusal(action: str, node: DevNode) -> str:
+    """Return the error message for an action that the node's state does not allow."""
+    if action not in ("start", "restart", "kill", "pause", "resume"):
+        return f"unknown action '{action}'"
+    allowed = {"running": "kill or pause", "paused": "resume or kill"}.get(node.state, "start")
+    return f"cannot {action} node {node.number}: its state is {node.state}; use {allowed}"

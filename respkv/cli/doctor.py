@@ -1,4 +1,4 @@
-"""`respkv doctor`: finds what would make a server on this machine slow, unsafe or fail to start."""
+"""`respkv doctor`: checks this machine for causes of a slow, unsafe or failing server."""
 
 import argparse
 import json
@@ -6,16 +6,21 @@ import os
 import socket
 import time
 
+from respkv.cli.suggestions import parse_options
 from respkv.log.files import join
 from respkv.log.filesystem import RealFileSystem
 from respkv.system import system
 
 _SYNCS = 200
 _SLOW_SYNC_MS = 5.0
-_FILES_WANTED = 10_032
+_RECOMMENDED_OPEN_FILES = 10_032
+_DISK_SPACE = "room for the log"  # scripts select findings of --json by name
+_LABELS = {_DISK_SPACE: "free disk space"}
 
 
 class _Finding:
+    """The result of one check; `advice` is empty if it passed. The fields are the --json keys."""
+
     def __init__(self, name: str, value: str, advice: str = "") -> None:
         self.name = name
         self.value = value
@@ -40,11 +45,11 @@ def _measure_syncs(directory: str) -> _Finding:
         file.close()
         fs.remove(path)
     times.sort()
-    median, slow = times[len(times) // 2], times[len(times) * 99 // 100]
+    median, p99 = times[len(times) // 2], times[len(times) * 99 // 100]
     advice = ""
-    if slow > _SLOW_SYNC_MS:
-        advice = "one write waits this long: use a disk with a protected cache, or another --dir"
-    value = f"median {median:.2f} ms, p99 {slow:.2f} ms, {1000 / max(median, 0.001):.0f} per second"
+    if p99 > _SLOW_SYNC_MS:
+        advice = "every write waits for a sync; put --dir on a disk with a protected write cache"
+    value = f"median {median:.2f} ms, p99 {p99:.2f} ms, {1000 / max(median, 0.001):.0f} per second"
     return _Finding("fdatasync of the data directory", value, advice)
 
 
@@ -52,25 +57,25 @@ def _check_directory(directory: str) -> list[_Finding]:
     path = os.path.abspath(directory)
     try:
         syncs = _measure_syncs(directory)
-        room = RealFileSystem().free_bytes(directory) / (1 << 30)
+        free_gib = RealFileSystem().free_bytes(directory) / (1 << 30)
     except OSError as error:
         advice = "make it writable for this user, or choose another --dir"
         return [_Finding(f"data directory {path}", error.strerror or str(error), advice)]
-    advice = "" if room > 1 else "make room: writes are refused when the log cannot grow"
-    return [syncs, _Finding("room for the log", f"{room:.1f} GiB in {path}", advice)]
+    advice = "" if free_gib > 1 else "free disk space: writes are refused when the WAL cannot grow"
+    return [syncs, _Finding(_DISK_SPACE, f"{free_gib:.1f} GiB in {path}", advice)]
 
 
 def _check_files() -> _Finding:
     limit = system.files_max()
     advice = ""
-    if limit < _FILES_WANTED:
-        advice = f"raise it for 10,000 clients: ulimit -n {_FILES_WANTED}"
+    if limit < _RECOMMENDED_OPEN_FILES:
+        advice = f"raise the limit for 10,000 clients: ulimit -n {_RECOMMENDED_OPEN_FILES}"
     return _Finding("open files allowed", str(limit), advice)
 
 
 def _check_clock() -> _Finding:
     year = time.gmtime().tm_year
-    advice = "" if 2024 <= year < 2100 else "set the clock: deadlines of keys depend on it"
+    advice = "" if 2024 <= year < 2100 else "set the clock: key expiry depends on it"
     return _Finding("clock", time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime()), advice)
 
 
@@ -80,18 +85,22 @@ def _check_port(port: int) -> _Finding:
         try:
             probe.bind(("127.0.0.1", port))
         except OSError as error:
-            advice = "stop what uses it, or choose another with --port"
-            return _Finding(f"port {port}", error.strerror or "not free", advice)
+            advice = "stop the process that uses it, or choose another with --port"
+            return _Finding(f"port {port}", error.strerror or "in use", advice)
     return _Finding(f"port {port}", "free")
 
 
 def doctor(arguments: list[str]) -> int:
-    """Print the findings; 1 when something needs doing."""
-    parser = argparse.ArgumentParser(prog="respkv doctor")
-    parser.add_argument("--dir", default="respkv-data", help="of the server (default: %(default)s)")
-    parser.add_argument("--port", type=int, default=6379, help="(default: %(default)s)")
-    parser.add_argument("--json", action="store_true", help="the findings as JSON")
-    options = parser.parse_args(arguments)
+    """Print the findings; return 1 if any check needs attention."""
+    parser = argparse.ArgumentParser(
+        prog="respkv doctor", description="Check the disk, limits, clock and port for a server."
+    )
+    parser.add_argument(
+        "--dir", default="respkv-data", help="data directory (default: %(default)s)"
+    )
+    parser.add_argument("--port", type=int, default=6379, help="server port (default: %(default)s)")
+    parser.add_argument("--json", action="store_true", help="print the findings as JSON")
+    options = parse_options(parser, arguments)
     findings = [
         *_check_directory(options.dir),
         _check_files(),
@@ -103,7 +112,7 @@ def doctor(arguments: list[str]) -> int:
     else:
         for finding in findings:
             mark = "!" if finding.advice else "ok"
-            print(f"{mark:>2}  {finding.name}: {finding.value}")
+            print(f"{mark:>2}  {_LABELS.get(finding.name, finding.name)}: {finding.value}")
             if finding.advice:
                 print(f"      {finding.advice}")
     return 1 if any(finding.advice for finding in findings) else 0

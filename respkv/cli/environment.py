@@ -1,17 +1,17 @@
-"""Environment variables that look like options, such as `RESPKV_PORT`, but are none."""
+"""Filters out Kubernetes Service variables that collide with `RESPKV_*` options."""
 
 import os
 
 
-def forget_services() -> list[str]:
-    """Remove the variables that Kubernetes sets for Services, and return them.
+def drop_service_variables() -> list[str]:
+    """Remove Kubernetes Service variables from the environment; return them as NAME=VALUE.
 
-    For a Service named respkv it sets RESPKV_PORT=tcp://10.0.0.7:6379 in every pod, and for one
-    named respkv-cluster RESPKV_CLUSTER_PORT.
+    For a Service named respkv, Kubernetes sets RESPKV_PORT=tcp://10.0.0.7:6379 in every pod. For
+    one named respkv-cluster, it sets RESPKV_CLUSTER_PORT.
     """
-    found = [
+    names = [
         name
         for name, value in os.environ.items()
         if name.startswith("RESPKV_") and name.endswith("_PORT") and "://" in value
     ]
-    return [f"{name}={os.environ.pop(name)}" for name in found]
+    return [f"{name}={os.environ.pop(name)}" for name in names]

@@ -1,47 +1,54 @@
-"""`respkv http`: the keys of a node, or of its cluster, over HTTP."""
+"""`respkv http`: serves the HTTP API, metrics and dashboard for a node or its cluster."""
 
 import argparse
 import contextlib
 import os
 import signal
+import socket
 import sys
 import threading
 
-from respkv.cli.access import add_tls_options, password_of_server
+from respkv.cli.connection_options import add_tls_options, password_from_environment
 from respkv.cli.http_certificates import HttpCertificates
+from respkv.cli.suggestions import parse_options
 from respkv.system import system
 
-FILES_WANTED = 1 << 20  # one is open for each connection
-KEEP_ALIVE_SECONDS = 75  # longer than load balancers keep an idle connection, so they end it first
-NOT_STARTED = 3  # as uvicorn's own command returns
-HINT = "respkv http needs more packages: pip install 'respkv[http]'"
+OPEN_FILES_LIMIT = 1 << 20  # each connection uses a file descriptor
+KEEP_ALIVE_SECONDS = 75  # above load balancers' idle timeouts, so that they close first
+NOT_STARTED = 3  # uvicorn's exit status for a failed start
+INSTALL_HINT = "respkv http requires extra packages: pip install 'respkv[http]'"
 
 
 def http(arguments: list[str]) -> int:
     """Serve until SIGTERM."""
-    parser = argparse.ArgumentParser(prog="respkv http", description=__doc__)
-    parser.add_argument("--port", type=int, default=8080, help="to listen on (default: 8080)")
+    parser = argparse.ArgumentParser(
+        prog="respkv http", description="Serve the HTTP API, metrics and dashboard for a node."
+    )
+    parser.add_argument("--port", type=int, default=8080, help="port to listen on (default: 8080)")
     parser.add_argument("--bind", default="127.0.0.1", help="address to listen on")
     parser.add_argument("--node", default="127.0.0.1:6379", help="HOST:PORT of a node")
     parser.add_argument(
         "--password",
-        default=password_of_server(),
-        help="of the node, and of those who ask here (default: RESPKV_REQUIREPASS)",
+        default=password_from_environment(),
+        help="password for the node, also required of HTTP clients (default: RESPKV_REQUIREPASS)",
     )
     parser.add_argument(
-        "--protected-mode", choices=("yes", "no"), default="yes", help="as for the server"
+        "--protected-mode",
+        choices=("yes", "no"),
+        default="yes",
+        help="without a password, accept only local clients (default: yes)",
     )
     add_tls_options(parser)
-    parser.add_argument("--https-cert", default="", metavar="FILE", help="serve HTTPS with it, PEM")
-    parser.add_argument("--https-key", default="", metavar="FILE", help="its private key, PEM")
+    parser.add_argument("--https-cert", default="", metavar="FILE", help="HTTPS certificate (PEM)")
+    parser.add_argument("--https-key", default="", metavar="FILE", help="HTTPS private key (PEM)")
     parser.add_argument("--dev-control", default="", metavar="PATH", help=argparse.SUPPRESS)
     parser.add_argument("--ends-with-input", action="store_true", help=argparse.SUPPRESS)
-    options = parser.parse_args(arguments)
+    options = parse_options(parser, arguments)
     if options.ends_with_input:
-        threading.Thread(target=_end_with_input, daemon=True).start()
+        threading.Thread(target=_exit_on_stdin_eof, daemon=True).start()
     host, colon, port = options.node.rpartition(":")
     if not colon or not port.isdigit():
-        parser.error(f"--node {options.node}: write it as HOST:PORT")
+        parser.error(f"invalid --node '{options.node}'; expected HOST:PORT")
     try:
         certificates = HttpCertificates(options)
     except (ValueError, OSError) as error:
@@ -51,9 +58,9 @@ def http(arguments: list[str]) -> int:
 
         from respkv.http.app import create_app
     except ImportError as error:
-        print(f"{HINT} ({error})", file=sys.stderr)
+        print(f"{INSTALL_HINT} ({error})", file=sys.stderr)
         return 1
-    system.allow_files(FILES_WANTED)
+    system.allow_files(OPEN_FILES_LIMIT)
     is_protected = options.protected_mode == "yes"
     app = create_app(
         host,
@@ -61,10 +68,18 @@ def http(arguments: list[str]) -> int:
         options.password,
         is_protected,
         options.dev_control,
-        certificates.to_node,
+        certificates.node_context,
     )
     scheme = "https" if certificates.https else "http"
-    print(f"{scheme}://{options.bind}:{options.port} serves {options.node}", flush=True)
+
+    class AnnouncingServer(uvicorn.Server):
+        """Prints its address only once it is listening."""
+
+        async def startup(self, sockets: list[socket.socket] | None = None) -> None:
+            await super().startup(sockets)
+            if self.started:
+                print(f"{scheme}://{options.bind}:{options.port} serves {options.node}", flush=True)
+
     config = uvicorn.Config(
         app,
         host=options.bind,
@@ -73,18 +88,27 @@ def http(arguments: list[str]) -> int:
         access_log=False,
         server_header=False,
         timeout_keep_alive=KEEP_ALIVE_SECONDS,
-        timeout_graceful_shutdown=1,  # dashboards listen for ever
+        timeout_graceful_shutdown=1,  # dashboard event streams never finish
     )
     config.load()
     config.ssl = certificates.https
-    server = uvicorn.Server(config)
-    with contextlib.suppress(KeyboardInterrupt):
-        server.run()
+    server = AnnouncingServer(config)
+    try:
+        with contextlib.suppress(KeyboardInterrupt):
+            server.run()
+    except SystemExit:  # uvicorn has logged the cause
+        if not server.started:
+            print(
+                f"respkv http: cannot listen on {options.bind} port {options.port}; free it, or "
+                "choose another with --port or --bind",
+                file=sys.stderr,
+            )
+        raise
     return 0 if server.started else NOT_STARTED
 
 
-def _end_with_input() -> None:
-    """End once the server that holds the other end is gone, however it ended."""
+def _exit_on_stdin_eof() -> None:
+    """Shut down when standard input closes, which means that the parent process has exited."""
     while os.read(0, 4096):
         pass
     os.kill(os.getpid(), signal.SIGTERM)

@@ -1,43 +1,46 @@
-"""The certificates of `respkv http`: one for its node, and one for those who ask here."""
+"""TLS contexts of `respkv http`: one to connect to the node, and one to serve HTTPS."""
 
 import argparse
 import signal
 import ssl
 import sys
 
-from respkv.cli.access import tls_of
+from respkv.cli.connection_options import tls_context
 from respkv.network.tls import Own, show
 from respkv.network.tls_client import own_files
 from respkv.system import system
 
 
 class HttpCertificates:
-    """`to_node` and `https` are contexts, None where there is no TLS; SIGHUP reads files again.
+    """Holds `node_context` and `https`, each None without TLS. SIGHUP reloads the certificates.
 
     Raises:
-        ValueError, OSError: a file cannot be used.
+        ValueError, OSError: a certificate or key file is unusable.
     """
 
     def __init__(self, options: argparse.Namespace) -> None:
-        self.to_node = tls_of(options)
+        self.node_context = tls_context(options)
         self.https: ssl.SSLContext | None = None
-        self._shown: list[tuple[ssl.SSLContext, Own]] = []
-        if self.to_node is not None and options.tls_cert:
-            own = own_files("--cert", options.tls_cert, "--key", options.tls_key)
-            self._shown.append((self.to_node, own))
+        self._identities: list[tuple[ssl.SSLContext, Own]] = []
+        if self.node_context is not None and options.tls_cert:
+            identity = own_files("--cert", options.tls_cert, "--key", options.tls_key)
+            self._identities.append((self.node_context, identity))
         if options.https_cert or options.https_key:
             self.https = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             files = ("--https-cert", options.https_cert, "--https-key", options.https_key)
-            own = own_files(*files, "RESPKV_HTTPS_KEY_PASS")
-            self._shown.append((self.https, own))
-            show(self.https, own)
+            identity = own_files(*files, "RESPKV_HTTPS_KEY_PASS")
+            self._identities.append((self.https, identity))
+            show(self.https, identity)
         if system.hang_up:
-            signal.signal(system.hang_up, self._read_again)
+            signal.signal(system.hang_up, self._reload)
 
-    def _read_again(self, *_: object) -> None:
-        """Use what is in the files now for all later connections."""
-        for context, own in self._shown:
+    def _reload(self, *_: object) -> None:
+        """Reload the certificate files; new connections use the new certificates."""
+        for context, identity in self._identities:
             try:
-                show(context, own)
+                show(context, identity)
             except OSError as error:
-                print(f"respkv http: the certificate is that from before: {error}", file=sys.stderr)
+                print(
+                    f"respkv http: reload failed, keeping the previous certificate: {error}",
+                    file=sys.stderr,
+                )

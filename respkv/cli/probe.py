@@ -1,150 +1,159 @@
-"""`respkv ping`, `wait-ready` and `healthcheck`: one raw socket, no imports worth waiting for."""
+"""`respkv ping`, `wait-ready` and `healthcheck`: probes with minimal imports, for a fast start."""
 
 import sys
 import time
 
 from respkv.admin.client import Refused, RespClient, Unreachable
 from respkv.admin.health import Fields, alarms_of, not_ready_reason
-from respkv.cli.access import TLS_FILES, attribute, defaults, tls_of
-from respkv.cli.environment import forget_services
+from respkv.cli.connection_options import TLS_FILES, defaults, tls_attribute, tls_context
+from respkv.cli.environment import drop_service_variables
+from respkv.cli.suggestions import unknown_option
 from respkv.cluster.told import fields_told
 
 _USAGE = """\
 respkv ping | wait-ready [--timeout S] | healthcheck [--live | --ready]
        [--host H] [--port P] [--user U] [--password P] [--tls --cacert FILE [--cert FILE --key FILE]]
 
-  ping                  the server has loaded its data, and answers
-  wait-ready            wait until it serves: it has a quorum, and has caught up
-  healthcheck           the same as ping, and print the server's state
-  healthcheck --live    it answers, even while it loads: for liveness probes
-  healthcheck --ready   it serves: for readiness probes and load balancers"""
+  ping                  check that the server has loaded its data and responds
+  wait-ready            wait until the server has a quorum and has caught up
+  healthcheck           like ping, and print the server's state
+  healthcheck --live    pass if the server responds, even while loading; for liveness probes
+  healthcheck --ready   pass if the server is ready; for readiness probes and load balancers"""
 
 
 class _Options:
-    def __init__(self, verb: str, arguments: list[str]) -> None:
-        forget_services()
+    """A probe's options, parsed without argparse, which is slow to import."""
+
+    def __init__(self, command: str, arguments: list[str]) -> None:
+        drop_service_variables()
         self.host, self.port, self.user, self.password = "", 0, "", ""
         self.tls = False
         self.timeout = 30.0
-        self.check = ""  # of healthcheck: --live or --ready
+        self.check = ""  # for healthcheck: --live or --ready
         vars(self).update(defaults())
-        names = {"--host", "--port", "--user", "--password", "--timeout", *TLS_FILES}
-        at = 0
-        while at < len(arguments):
-            name = arguments[at]
-            if name == "--tls":
+        with_value = ("--host", "--port", "--user", "--password", "--timeout", *TLS_FILES)
+        flags = ("--tls", "--live", "--ready") if command == "healthcheck" else ("--tls",)
+        remaining = iter(arguments)
+        for argument in remaining:
+            name, equals, inline_value = argument.partition("=")
+            if name in with_value:
+                self._set(name, inline_value if equals else next(remaining, None))
+            elif not name.startswith("-"):
+                raise ValueError(f"unexpected argument '{argument}'")
+            elif name not in flags:
+                raise ValueError(
+                    unknown_option(name, (*with_value, *flags, "--help"), f"respkv {command}")
+                )
+            elif equals:
+                raise ValueError(f"option {name} takes no value")
+            elif name == "--tls":
                 self.tls = True
-                at += 1
-                continue
-            if verb == "healthcheck" and name in ("--live", "--ready"):
-                if self.check not in ("", name):
-                    raise ValueError("--live and --ready exclude each other")
+            elif self.check in ("", name):
                 self.check = name
-                at += 1
-                continue
-            if at + 1 >= len(arguments) or name not in names:
-                raise ValueError(f"'{name}' is no option, or its value is missing")
-            text = arguments[at + 1]
-            if name == "--timeout":
-                self.timeout = float(text)
-            elif name == "--port":
-                self.port = int(text)
             else:
-                place = attribute(name) if name in TLS_FILES else name.removeprefix("--")
-                setattr(self, place, text)
-            at += 2
-        self.context = tls_of(self)
+                raise ValueError("--live and --ready are mutually exclusive")
+        self.context = tls_context(self)
+
+    def _set(self, name: str, value: str | None) -> None:
+        if value is None:
+            raise ValueError(f"option {name} requires a value")
+        convert = {"--timeout": float, "--port": int}.get(name, str)
+        field = tls_attribute(name) if name in TLS_FILES else name.removeprefix("--")
+        try:
+            setattr(self, field, convert(value))
+        except ValueError:
+            raise ValueError(f"option {name} requires a number, not '{value}'") from None
 
 
-def _ask(options: _Options, *argv: str) -> str:
-    """Return the answer to a command, or why there is none."""
+def _call(options: _Options, *argv: str) -> str:
+    """Return the reply to a command, or the error message if the command fails."""
     timeout = min(2.0, options.timeout)
     try:
         with RespClient(
             options.host, options.port, options.password, timeout, options.context, options.user
         ) as client:
-            return client.text(*argv)
+            return client.call_text(*argv)
     except (Refused, Unreachable) as error:
         return str(error)
 
 
 def _info(options: _Options) -> tuple[Fields, str]:
-    """Return the fields of INFO that describe health; or no fields, and the answer instead."""
-    answer = _ask(options, "INFO", "persistence", "respkv")
-    fields = fields_told(answer)
-    return (fields, "") if "aof_last_write_status" in fields else ({}, answer)
+    """Return the health fields of INFO and an empty string, or no fields and the error message."""
+    reply = _call(options, "INFO", "persistence", "respkv")
+    fields = fields_told(reply)
+    return (fields, "") if "aof_last_write_status" in fields else ({}, reply)
 
 
 def _describe(fields: Fields) -> str:
-    """Return the state of a server that answers INFO."""
+    """Describe a server's state, given its INFO fields."""
     reason = not_ready_reason(fields)
     if reason:
         return f"alive, but not serving: {reason}"
     if fields["aof_last_write_status"] == "err":
         return (
-            "it answers, and refuses writes, as its log has no room: free space on the disk, or see "
-            "what the server says"
+            "alive, but refusing writes because the WAL cannot be written; free disk space, or check "
+            "the server's log"
         )
     return "\n".join(["ready", *[f"alarm {n}: {text}" for n, text in alarms_of(fields).items()]])
 
 
 def _ping(options: _Options) -> tuple[bool, str]:
-    answer = _ask(options, "PING")
-    return answer == "PONG", answer
+    reply = _call(options, "PING")
+    return reply == "PONG", reply
 
 
 def _ready(options: _Options) -> tuple[bool, str]:
-    """The check of `wait-ready`. A user who may not call INFO has only PING to go by."""
-    is_loaded, answer = _ping(options)
+    """Run the check of `wait-ready`. For a user without permission for INFO, PING decides."""
+    is_loaded, reply = _ping(options)
     if not is_loaded:
-        return False, answer
+        return False, reply
     fields, refusal = _info(options)
     reason = "" if refusal.startswith("NOPERM ") else refusal or not_ready_reason(fields)
     return not reason, reason or "ready"
 
 
 def _health(options: _Options) -> tuple[bool, str]:
-    """The check of `healthcheck`.
+    """Run the check of `healthcheck`.
 
-    Without an option it must not fail for what a restart cannot cure, such as a missing quorum or a
-    full disk: deployments use it as their liveness probe.
+    Deployments use the plain `healthcheck` as their liveness probe, so it must not fail for a
+    condition that a restart cannot fix, such as a lost quorum or a full disk.
     """
-    is_loaded, answer = _ping(options)
-    if answer.startswith("NOAUTH ") and options.check != "--ready":
-        return True, f"it answers, and asks for a password, so its state is unknown: {answer}"
-    if not (is_loaded or answer.startswith("LOADING ")):
-        return False, answer
+    is_loaded, reply = _ping(options)
+    if reply.startswith("NOAUTH ") and options.check != "--ready":
+        return True, f"alive, but its state is unknown because it requires a password: {reply}"
+    if not (is_loaded or reply.startswith("LOADING ")):
+        return False, reply
     fields, refusal = _info(options)
     if options.check == "--ready":
         passes = is_loaded and bool(fields) and not not_ready_reason(fields)
     else:
-        # A member that replays its log already takes part in its cluster.
+        # A node that is replaying its log already participates in its cluster.
         passes = is_loaded or options.check == "--live" or fields.get("not_ready") == "replaying"
     if not (is_loaded or passes):
-        return False, answer
-    return passes, _describe(fields) if fields else f"it answers, and refuses INFO: {refusal}"
+        return False, reply
+    return passes, _describe(fields) if fields else f"alive, but INFO failed: {refusal}"
 
 
 _CHECKS = {"ping": _ping, "wait-ready": _ready, "healthcheck": _health}
 
 
-def probe(verb: str, arguments: list[str]) -> int:
-    """Return 0 if the server passes the verb's check, 1 if it does not, 2 for a wrong option."""
+def probe(command: str, arguments: list[str]) -> int:
+    """Return 0 if the server passes the command's check, 1 if it fails, and 2 for a usage error."""
     if "--help" in arguments or "-h" in arguments:
         print(_USAGE)
         return 0
     try:
-        options = _Options(verb, arguments)
+        options = _Options(command, arguments)
     except ValueError as error:
-        print(f"respkv {verb}: {error}\n{_USAGE}", file=sys.stderr)
+        print(f"respkv {command}: {error}\n{_USAGE}", file=sys.stderr)
         return 2
     deadline = time.monotonic() + options.timeout
     while True:
-        passes, text = _CHECKS[verb](options)
+        passes, text = _CHECKS[command](options)
         if passes:
             print(text)
             return 0
-        if verb != "wait-ready" or time.monotonic() >= deadline:
-            print(f"respkv {verb}: {text}", file=sys.stderr)
+        if command != "wait-ready" or time.monotonic() >= deadline:
+            print(f"respkv {command}: {text}", file=sys.stderr)
             return 1
         time.sleep(0.02)

@@ -1,13 +1,16 @@
-"""`respkv server`: read the configuration, then serve."""
+"""`respkv server`: reads the configuration and runs a node."""
 
+import errno
 import logging
 import os
 import signal
 import sys
+import time
 from collections.abc import Callable
 
+from respkv.cli import print_version
 from respkv.cli.command_line import read_command_line
-from respkv.cli.environment import forget_services
+from respkv.cli.environment import drop_service_variables
 from respkv.cli.redis_data import refuse_redis_data
 from respkv.cluster.view import BUS_PORT_OFFSET, PORT_MAX, bus_port, has_others
 from respkv.config import Config, ConfigError, read_config
@@ -15,6 +18,7 @@ from respkv.config.options import OPTIONS
 from respkv.errors import InvariantViolation, LogFailed
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.files import DirectoryLocked
+from respkv.network.listening import refuse_taken
 from respkv.node.declared_users import declared_users
 from respkv.node.log_lines import start_logging
 from respkv.node.membership import FILE as MEMBERSHIP_FILE
@@ -22,36 +26,46 @@ from respkv.node.option_warnings import is_loopback, warn_of_appendfsync, warn_o
 from respkv.node.serving import serve
 from respkv.system import system
 
+# After a crash, the previous server's HTTP process needs a moment to exit and release its port.
+_HTTP_PORT_GRACE_SECONDS = 3.0
+
 
 def parse_arguments(arguments: list[str]) -> Config:
-    """Return the options that a command line, its file and the environment give.
+    """Return the configuration from the command line, its file and the environment.
 
-    RESPKV_DEFAULTS holds the options of a container image, written like a command line.
+    RESPKV_DEFAULTS holds a container image's default options, in command-line syntax.
 
     Raises:
-        ConfigError: one of them cannot be taken.
+        ConfigError: an option is unknown or invalid.
     """
-    _, defaults = read_command_line(os.environ.get("RESPKV_DEFAULTS", "").split())
+    try:
+        _, defaults = read_command_line(os.environ.get("RESPKV_DEFAULTS", "").split())
+    except ConfigError as error:
+        raise ConfigError(f"RESPKV_DEFAULTS: {error}") from None
     config = read_config(*read_command_line(arguments), defaults)
     if has_others(config) and bus_port(config) > PORT_MAX:
         raise ConfigError(
-            f"nodes would talk to each other on port + {BUS_PORT_OFFSET}, and there is no port "
-            f"{bus_port(config)}: choose a lower --port, or name another one with --cluster-port"
+            f"the cluster bus port {bus_port(config)} (port + {BUS_PORT_OFFSET}) is out of range; "
+            "choose a lower --port, or set --cluster-port"
         )
     return config
 
 
 def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int:
-    """Serve until SIGTERM; 0 when everything was synced. Tests serve on other disks."""
-    if "--help" in arguments:
+    """Serve until SIGTERM; return 0 if all writes were synced. Tests pass their own `serve`."""
+    if arguments in (["--version"], ["-v"], ["-V"]):
+        print_version()
+        return 0
+    if "--help" in arguments or arguments == ["-h"]:
         print("respkv server [FILE.conf] [--DIRECTIVE VALUE ...]\n")
         for option in OPTIONS.values():
             if not option.text:
                 continue
             print(f"  --{option.name:<28} {option.text} (default: {option.default or 'none'})")
-        print(f"  --{'json':<28} the same as --log-format json")
+        print(f"  --{'json':<28} alias for --log-format json")
+        print(f"  --{'version':<28} print the version and exit")
         return 0
-    services = forget_services()
+    services = drop_service_variables()
     try:
         config = parse_arguments(arguments)
         users = declared_users(config)
@@ -63,23 +77,24 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
         print(f"respkv server: logfile {error.filename}: {error.strerror}", file=sys.stderr)
         return 2
     for variable in services:
-        logging.getLogger("respkv").info("%s tells of a Service and is no option", variable)
+        logging.getLogger("respkv").info("ignoring Kubernetes Service variable %s", variable)
     for warning in config.take_warnings():
         logging.getLogger("respkv").warning("%s", warning)
     warn_of_appendfsync(config)
     if system.hang_up:
-        signal.signal(system.hang_up, signal.SIG_IGN)  # for the processes that this one starts
-    is_closed = config["requirepass"] or (users is not None and b"default" in users.rules)
-    # A server that has grown is a member by its directory alone.
+        signal.signal(system.hang_up, signal.SIG_IGN)  # inherited by child processes
+    requires_auth = config["requirepass"] or (users is not None and b"default" in users.rules)
+    # After `respkv cluster grow`, only the data directory shows that the server is a member.
     if has_others(config) or os.path.exists(os.path.join(config["dir"], MEMBERSHIP_FILE)):
-        warn_of_empty_secret(config, bool(is_closed))
-    if not (config["protected-mode"] or is_closed or is_loopback(config)):
+        warn_of_empty_secret(config, bool(requires_auth))
+    if not (config["protected-mode"] or requires_auth or is_loopback(config)):
         logging.getLogger("respkv").warning(
-            "there is no password: whoever reaches this port can read and change everything; set "
-            "requirepass, or let only this machine reach it (docker run -p 127.0.0.1:6379:6379)"
+            "no password is set: anyone who can reach this port can read and modify all data; set "
+            "requirepass, or allow only local clients (docker run -p 127.0.0.1:6379:6379)"
         )
     try:
         refuse_redis_data(config)
+        _check_http_port(config)
         if config["daemonize"] and config["supervised"] == "no":
             system.leave_terminal()
         serve(config)
@@ -97,12 +112,34 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
         logging.getLogger("respkv").critical("%s", error)
         return 1
     except OSError as error:
-        logging.getLogger("respkv").critical("%s", _advice(error))
+        logging.getLogger("respkv").critical("%s", _describe_os_error(error))
         return 1
     return 0
 
 
-def _advice(error: OSError) -> str:
+def _check_http_port(config: Config) -> None:
+    """Fail at startup if `http-port` is unusable; the HTTP process would only retry forever.
+
+    Raises:
+        OSError: the port is in use, or is also a client port of this server.
+    """
+    port, client_ports = config["http-port"], (config["port"], config["tls-port"])
+    if not (port and any(client_ports) and config["bind"]):
+        return  # no HTTP process is started
+    if port in client_ports:
+        raise OSError(f"http-port {port} is also the client port; choose another with --http-port")
+    deadline = time.monotonic() + _HTTP_PORT_GRACE_SECONDS
+    while True:
+        try:
+            refuse_taken(config["bind"].split()[0], port, "--http-port")
+            return
+        except OSError as error:
+            if os.strerror(errno.EADDRINUSE) not in str(error) or time.monotonic() > deadline:
+                raise
+        time.sleep(0.1)
+
+
+def _describe_os_error(error: OSError) -> str:
     if error.filename is None:
         return str(error)
     return f"{error.filename}: {error.strerror}; is --dir writable for this user?"

@@ -1,10 +1,11 @@
-"""`respkv wal dump` prints a log as text; `respkv wal salvage` shows or makes a lossy repair."""
+"""`respkv wal`: `dump` prints the WAL as text; `salvage` previews or performs a lossy repair."""
 
 import argparse
 import os
 import sys
 from typing import Final
 
+from respkv.cli.suggestions import parse_options
 from respkv.log.damage import LogDamaged, UnknownFormat
 from respkv.log.files import DirectoryLocked, FileSystem
 from respkv.log.filesystem import RealFileSystem
@@ -13,22 +14,25 @@ from respkv.log.segment import segment_names
 from respkv.node.membership import is_member
 from respkv.replica.script_salvage import ScriptLoss, drop_script, find_script
 
-_UNCHANGED: Final = "Nothing was changed. To do this: respkv wal salvage %s --accept-loss"
+_UNCHANGED: Final = (
+    "Nothing was changed. To apply this repair, run: respkv wal salvage %s --accept-loss"
+)
 
 
 def wal(arguments: list[str]) -> int:
-    """Run the verb; 1 when the log cannot be read or repaired."""
-    options = _parser().parse_args(arguments)
+    """Run a subcommand; return 1 if the WAL cannot be read, or needs a repair that was not made."""
+    options = parse_options(_parser(), arguments)
     path: str = options.path
-    if not os.path.exists(path) or (options.verb == "salvage" and not os.path.isdir(path)):
+    if not os.path.exists(path) or (options.subcommand == "salvage" and not os.path.isdir(path)):
+        problem = "is not a directory" if os.path.exists(path) else "does not exist"
         print(
-            f"respkv wal: there is no {path}: name the directory that the server has as --dir",
+            f"respkv wal: {path} {problem}; give the server's data directory (its --dir)",
             file=sys.stderr,
         )
         return 1
     fs = RealFileSystem()
     try:
-        if options.verb == "dump":
+        if options.subcommand == "dump":
             _dump(fs, path)
             return 0
         fs.lock(path)
@@ -36,7 +40,7 @@ def wal(arguments: list[str]) -> int:
             return _salvage(fs, path, options.accept_loss)
         finally:
             fs.unlock(path)
-    except BrokenPipeError:  # the reader of the output has left
+    except BrokenPipeError:  # the output pipe was closed
         raise
     except (LogDamaged, UnknownFormat, DirectoryLocked, OSError, ValueError) as error:
         print(f"respkv wal: {error}", file=sys.stderr)
@@ -44,13 +48,17 @@ def wal(arguments: list[str]) -> int:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(prog="respkv wal", description="Look at a log, or repair it.")
-    verbs = parser.add_subparsers(dest="verb", required=True)
-    dump = verbs.add_parser("dump", help="print it as text")
-    dump.add_argument("path", metavar="FILE|DIR")
-    salvage = verbs.add_parser("salvage", help="what a repair would lose, or the repair")
-    salvage.add_argument("path", metavar="DIR")
-    salvage.add_argument("--accept-loss", action="store_true", help="do it")
+    parser = argparse.ArgumentParser(
+        prog="respkv wal", description="Inspect or repair the write-ahead log (WAL)."
+    )
+    subcommands = parser.add_subparsers(dest="subcommand", required=True, metavar="SUBCOMMAND")
+    dump = subcommands.add_parser("dump", help="print the WAL as text")
+    dump.add_argument("path", metavar="FILE|DIR", help="a WAL segment or a data directory")
+    salvage = subcommands.add_parser("salvage", help="preview or perform a lossy repair")
+    salvage.add_argument("path", metavar="DIR", help="the data directory of a stopped server")
+    salvage.add_argument(
+        "--accept-loss", action="store_true", help="perform the repair, and lose the listed data"
+    )
     return parser
 
 
@@ -77,27 +85,27 @@ def _salvage(fs: FileSystem, path: str, accept_loss: bool) -> int:
         return 1
     if is_member(fs, path):
         print(
-            "Nothing was changed. This directory is of a cluster's member, which must not forget "
-            "what it has promised: move it away, start the node again, and see what it says of "
-            "respkv cluster replace."
+            "Nothing was changed. This directory belongs to a cluster member, which must not lose "
+            "its Raft state. Move the directory away, restart the node, and run the "
+            "respkv cluster replace command that it logs."
         )
         return 1
     salvage(fs, path, plan)
-    print("done: the server will start with what is left")
+    print("done: the server will start with the remaining data")
     return 0
 
 
 def _salvage_script(fs: FileSystem, path: str, loss: ScriptLoss, accept_loss: bool) -> int:
-    """Drop a script that ended the server; a cluster's member forgets no promise by that."""
+    """Drop a script that crashed the server. No Raft state is lost, so a member may do this too."""
     print("\n".join(loss.lines))
     if is_member(fs, path):
         print(
-            "This directory is of a cluster's member: do the same on every node of the cluster that "
-            f"holds partition {loss.partition}, or their data will differ."
+            "This directory belongs to a cluster member. Repeat this on every node of the cluster "
+            f"that holds partition {loss.partition}, or the replicas will diverge."
         )
     if not accept_loss:
         print(_UNCHANGED % path)
         return 1
     drop_script(fs, path, loss)
-    print("done: the server will start without it")
+    print("done: the server will start without the script")
     return 0

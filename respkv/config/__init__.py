@@ -19,13 +19,29 @@ from respkv.config.secrets import HIDDEN, SECRETS, read_secret, secret_file
 from respkv.config.texts import BufferLimit, shown_address
 from respkv.config.words import quoted_word
 
-__all__ = ["BufferLimit", "Config", "ConfigError", "InvalidArgument", "option_of", "read_config"]
+__all__ = [
+    "BufferLimit",
+    "Config",
+    "ConfigError",
+    "InvalidArgument",
+    "is_directive",
+    "option_of",
+    "read_config",
+]
 
 
 def option_of(name: str) -> Option | None:
     """Return the option of this name, in any case, or of an older name that Redis still knows."""
     name = name.lower()
     return OPTIONS.get(ALIASES.get(name, name))
+
+
+def is_directive(name: str) -> bool:
+    """Return whether `name` is a known directive, including ignored and refused ones."""
+    name = name.lower()
+    if option_of(name) is not None or name == "user" or name in ELSEWHERE:
+        return True
+    return (REFUSED.get(name) or module_setting(name)) is not None
 
 
 # Characters that are probably a mistake. Redis accepts them as they are, and so does this server.
@@ -168,7 +184,11 @@ class Config:
             return
         why = REFUSED.get(name) or module_setting(name)
         if why is None:
-            why = "it is unknown; see respkv server --help"
+            from difflib import get_close_matches
+
+            similar = get_close_matches(name, OPTIONS, n=1, cutoff=0.7)
+            advice = f"did you mean '{similar[0]}'?" if similar else "see respkv server --help"
+            why = f"unknown directive; {advice}"
             known = re.match("[a-z0-9_-]*", name)
             if known and option_of(known[0]):
                 why = "a blank has to separate a directive from its value"

@@ -1,4 +1,4 @@
-"""`respkv dev-cluster` as a user runs it: a process, its lines, and orders from another terminal."""
+"""Runs `respkv dev-cluster` and its subcommands as separate processes, as a user does."""
 
 import json
 import os
@@ -9,7 +9,7 @@ from pathlib import Path
 
 from respkv.admin import dev_state
 from respkv.admin.client import Refused, Unreachable
-from respkv.cli.cluster import nodes_seen
+from respkv.cli.cluster import fetch_nodes
 from respkv.cli.dev_cluster import HTTP_PORT_OFFSET
 from tests.harness.cluster import preferred_leaders
 from tests.patience import PATIENCE_SECONDS, wait_until
@@ -19,7 +19,7 @@ BUS_PORT_OFFSET = 10_000
 
 
 def respkv(*arguments: str) -> subprocess.CompletedProcess[str]:
-    """Run a verb to its end."""
+    """Run a `respkv` command to completion."""
     return subprocess.run(
         [sys.executable, "-m", "respkv", *arguments],
         capture_output=True, text=True, timeout=60, env=environment(),
@@ -31,25 +31,25 @@ def environment() -> dict[str, str]:
 
 
 def free_ports(count: int) -> int:
-    """Return the first of `count` free ports in a row, for clients, nodes and HTTP."""
+    """Return the first of `count` consecutive free ports whose bus and HTTP ports are free too."""
     return listening_port(BUS_PORT_OFFSET, HTTP_PORT_OFFSET, count=count)
 
 
 def is_alive(pid: int) -> bool:
-    """Return whether a process runs; one that only waits to be collected does not."""
+    """Return whether a process exists and is not a zombie."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
     except (FileNotFoundError, ProcessLookupError):
         return False
 
 
-def _heed_hangup() -> None:
-    """Tests that run under nohup ignore SIGHUP, and a dev-cluster would as well."""
+def _restore_sighup() -> None:
+    """Restore SIGHUP: under nohup, the dev-cluster would inherit an ignored signal."""
     signal.signal(signal.SIGHUP, signal.SIG_DFL)
 
 
 class DevCluster:
-    """A context manager; it is stopped whatever happens."""
+    """A running dev-cluster, as a context manager that always stops it."""
 
     def __init__(self, *options: str, port: int = 0, with_http: bool = False) -> None:
         self._http = () if with_http else ("--http-port", "0")
@@ -65,7 +65,7 @@ class DevCluster:
                 sys.executable, "-m", "respkv", "dev-cluster", "--port", str(self.port),
                 *self._http, *self._options,
             ],
-            stdout=subprocess.PIPE, text=True, env=environment(), preexec_fn=_heed_hangup,
+            stdout=subprocess.PIPE, text=True, env=environment(), preexec_fn=_restore_sighup,
         )  # fmt: skip
         assert self.process.stdout is not None
         for line in self.process.stdout:
@@ -78,40 +78,40 @@ class DevCluster:
                     raise
                 return self
         self.process.wait()
-        raise RuntimeError(f"it ended before it was ready: {self.lines}")
+        raise RuntimeError(f"the dev-cluster exited before it was ready: {self.lines}")
 
-    def order(self, *arguments: str) -> str:
-        """Give an order that must succeed; return what it prints."""
-        done = respkv("dev-cluster", *arguments, "--port", str(self.port))
-        assert done.returncode == 0, done.stderr
-        return done.stdout
+    def control(self, *arguments: str) -> str:
+        """Run a subcommand that must succeed, and return its output."""
+        result = respkv("dev-cluster", *arguments, "--port", str(self.port))
+        assert result.returncode == 0, result.stderr
+        return result.stdout
 
     def wait_settled(self) -> None:
-        """Wait until all nodes see the ring's choice lead each partition.
+        """Wait until all nodes see each partition led by its preferred leader.
 
-        It is ready once every slot has some leader; a node that came late gets its share after that.
+        `ready` only means that every slot has some leader; a node that started late gets its share later.
         """
         state = dev_state.order(dev_state.control_path(self.port), "status")
-        wanted = preferred_leaders(
+        preferred = preferred_leaders(
             json.loads(Path(state["directory"], "node-1", "cluster").read_text())
         )
 
         def is_balanced_for(node: dict[str, object]) -> bool:
             try:
                 with dev_state.connect(node) as client:
-                    client.ask("PING")  # refused while it loads
-                    led = {each["id"]: each["ranges"] for each in nodes_seen(client) if each["up"]}
+                    client.call("PING")  # refused while it loads
+                    led = {each["id"]: each["ranges"] for each in fetch_nodes(client) if each["up"]}
             except (Refused, Unreachable):
                 return False
             return all(
                 any(first <= slot <= last for first, last in led.get(leader, []))
-                for slot, leader in wanted
+                for slot, leader in preferred
             )
 
         wait_until(lambda: all(map(is_balanced_for, state["nodes"])))
 
     def pids(self) -> list[int]:
-        """Return those of the nodes, as their lines name them."""
+        """Return the nodes' process ids, as printed at startup."""
         return [int(line.split()[-1]) for line in self.lines if line.startswith("node ")]
 
     def __exit__(self, *_: object) -> None:

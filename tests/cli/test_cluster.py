@@ -1,4 +1,4 @@
-"""`respkv cluster`: the same facts as a table and as JSON, from any node."""
+"""`respkv cluster` gives consistent text and JSON output from any node."""
 
 import json
 from collections.abc import Iterator
@@ -20,75 +20,85 @@ def cluster() -> Iterator[DevCluster]:
         yield running
 
 
-def ask(port: int, *arguments: str) -> str:
-    done = respkv("cluster", *arguments, "--port", str(port))
-    assert done.returncode == 0, done.stderr
-    return done.stdout
+def run_cluster(port: int, *arguments: str) -> str:
+    result = respkv("cluster", *arguments, "--port", str(port))
+    assert result.returncode == 0, result.stderr
+    return result.stdout
 
 
-def facts(port: int, *arguments: str) -> Any:
-    return json.loads(ask(port, *arguments, "--json"))
+def cluster_json(port: int, *arguments: str) -> Any:
+    return json.loads(run_cluster(port, *arguments, "--json"))
 
 
-def test_status_says_that_every_slot_is_served(cluster: DevCluster) -> None:
+def test_status_reports_every_slot_served(cluster: DevCluster) -> None:
     for port in cluster.ports:
-        found = facts(port, "status")
-        assert (found["state"], found["nodes"], found["nodes_up"]) == ("ok", 3, 3)
-        assert (found["slots_led"], found["down"]) == (16384, [])
-        lines = ask(port, "status").splitlines()
-        assert lines[:2] == [f"state  ok, as 127.0.0.1:{port} sees it", "nodes  3 of 3 up"]
+        report = cluster_json(port, "status")
+        assert (report["state"], report["nodes"], report["nodes_up"]) == ("ok", 3, 3)
+        assert (report["slots_led"], report["down"]) == (16384, [])
+        lines = run_cluster(port, "status").splitlines()
+        assert lines[:2] == [f"state  ok, as seen by 127.0.0.1:{port}", "nodes  3 of 3 up"]
 
 
-def test_nodes_has_a_row_for_each(cluster: DevCluster) -> None:
-    nodes = facts(cluster.port, "nodes")
+def test_nodes_lists_every_node(cluster: DevCluster) -> None:
+    nodes = cluster_json(cluster.port, "nodes")
     assert [node["port"] for node in nodes] == cluster.ports
     assert sum(node["slots"] for node in nodes) == 16384
-    _, *rows, _ = ask(cluster.port, "nodes").splitlines()
+    _, *rows, _ = run_cluster(cluster.port, "nodes").splitlines()
     for node, row in zip(nodes, rows, strict=True):
-        shown = row.replace(" *", "").split()
-        assert shown == [
+        cells = row.replace(" *", "").split()
+        assert cells == [
             f"127.0.0.1:{node['port']}", "up", str(node["slots"]), str(len(node["ranges"])),
             str(node["term"]), node["id"],
         ]  # fmt: skip
 
 
 @pytest.mark.parametrize("key", ["k", "{tag}k", "", "schlüssel", "a b"])
-def test_every_node_names_the_owner_that_clients_are_sent_to(cluster: DevCluster, key: str) -> None:
+def test_owner_agrees_with_client_routing_on_every_node(cluster: DevCluster, key: str) -> None:
     with RedisCluster(host="127.0.0.1", port=cluster.port) as client:
         leader = client.get_node_from_key(key)
         slot = client.keyslot(key)
     assert leader is not None
     for port in cluster.ports:
-        found = facts(port, "owner", key)
-        assert (found["key"], found["slot"]) == (key, slot)
-        assert found["owner"]["port"] == leader.port
-        assert ask(port, "owner", key).startswith(f"slot {slot}: led by 127.0.0.1:{leader.port},")
+        report = cluster_json(port, "owner", key)
+        assert (report["key"], report["slot"]) == (key, slot)
+        assert report["owner"]["port"] == leader.port
+        assert run_cluster(port, "owner", key).startswith(
+            f"slot {slot}: led by 127.0.0.1:{leader.port},"
+        )
 
 
-def test_without_a_majority_the_status_is_fail_and_says_who_is_down() -> None:
+@pytest.mark.parametrize("subcommand", ["replication-factor", "copies"])
+def test_both_names_set_the_replication_factor(subcommand: str) -> None:
     with DevCluster("--ephemeral") as cluster:
-        cluster.order("kill", "2")
-        cluster.order("kill", "3")
+        assert run_cluster(cluster.port, subcommand, "2").endswith("done\n")
+        arguments = ("cluster", "check", "--port", str(cluster.port))
+        wait_until(lambda: "3 nodes, replication factor 2" in respkv(*arguments).stdout)
+
+
+def test_status_fails_without_a_quorum_and_lists_the_down_nodes() -> None:
+    with DevCluster("--ephemeral") as cluster:
+        cluster.control("kill", "2")
+        cluster.control("kill", "3")
         arguments = ("cluster", "status", "--json", "--port", str(cluster.port))
-        found: dict[str, object] = {}
+        report: dict[str, object] = {}
 
         def has_failed() -> bool:
-            done = respkv(*arguments)
-            found.update(json.loads(done.stdout))
-            assert done.returncode == (found["state"] == "fail")
-            return found["state"] == "fail" and found["nodes_up"] == 1
+            result = respkv(*arguments)
+            report.update(json.loads(result.stdout))
+            assert result.returncode == (report["state"] == "fail")
+            return report["state"] == "fail" and report["nodes_up"] == 1
 
         wait_until(has_failed)
-        assert found["down"] == [f"127.0.0.1:{port}" for port in cluster.ports[1:]]
+        assert report["down"] == [f"127.0.0.1:{port}" for port in cluster.ports[1:]]
 
 
-def test_a_server_outside_a_cluster_says_so(server: ServerProcess) -> None:
-    done = respkv("cluster", "status", "--port", str(server.port))
-    assert done.returncode == 1
-    assert "This instance has cluster support disabled" in done.stderr
+def test_status_fails_on_a_standalone_server(server: ServerProcess) -> None:
+    result = respkv("cluster", "status", "--port", str(server.port))
+    assert result.returncode == 1
+    assert "This instance has cluster support disabled" in result.stderr
 
 
-def test_nobody_there_is_an_answer() -> None:
-    done = respkv("cluster", "nodes", "--port", "1")
-    assert done.returncode == 1
-    assert "--host and --port" in done.stderr
+def test_an_unreachable_node_is_reported() -> None:
+    result = respkv("cluster", "nodes", "--port", "1")
+    assert result.returncode == 1
+    assert "--host and --port" in result.stderr

@@ -1,4 +1,4 @@
-"""`respkv dev-cluster`: real processes, orders from another terminal, and nothing left behind."""
+"""`respkv dev-cluster`: startup, control from another terminal, and cleanup."""
 
 import json
 import signal
@@ -14,6 +14,8 @@ from redis.backoff import ConstantBackoff
 from redis.cluster import ClusterNode, RedisCluster
 from redis.retry import Retry
 
+from respkv.admin.client import RespClient
+from respkv.cli.cluster import fetch_owner
 from tests.cli.dev import DevCluster, free_ports, is_alive, respkv
 from tests.patience import PATIENCE_SECONDS, wait_until
 
@@ -27,8 +29,16 @@ def redis_cli(port: int, *command: str) -> str:
 
 def status(cluster: DevCluster) -> dict[int, str]:
     """Return each node's state, by its number."""
-    done = respkv("dev-cluster", "status", "--json", "--port", str(cluster.port))
-    return {node["node"]: node["state"] for node in json.loads(done.stdout)["nodes"]}
+    result = respkv("dev-cluster", "status", "--json", "--port", str(cluster.port))
+    return {node["node"]: node["state"] for node in json.loads(result.stdout)["nodes"]}
+
+
+def key_led_by_node_1(cluster: DevCluster) -> str:
+    keys = (f"key:{number}" for number in range(1000))
+    with RespClient("127.0.0.1", cluster.port, timeout=PATIENCE_SECONDS) as client:
+        return next(
+            key for key in keys if fetch_owner(client, key)["owner"]["port"] == cluster.port
+        )
 
 
 def state_file(directory: Path) -> dict[str, object]:
@@ -39,19 +49,19 @@ def state_file(directory: Path) -> dict[str, object]:
 # --- the demo ------------------------------------------------------------------------------------
 
 
-def test_the_dashboards_address_is_told_and_it_ends_with_the_cluster() -> None:
+def test_the_dashboard_is_announced_and_stops_with_the_cluster() -> None:
     with DevCluster("--ephemeral", with_http=True) as cluster:
         assert cluster.process.stdout is not None
         line = cluster.process.stdout.readline().rstrip()
         address = f"http://127.0.0.1:{cluster.port + 1000}"
         assert line == f"dashboard: {address}"
-        with urllib.request.urlopen(f"{address}/overview", timeout=60) as answer:
-            assert json.load(answer)["is_dev"]
+        with urllib.request.urlopen(f"{address}/overview", timeout=60) as response:
+            assert json.load(response)["is_dev"]
     with pytest.raises(urllib.error.URLError):
         urllib.request.urlopen(address, timeout=60)
 
 
-def test_it_prints_a_line_for_each_node_and_ready(tmp_path: Path) -> None:
+def test_startup_prints_each_node_and_then_ready(tmp_path: Path) -> None:
     with DevCluster("--dir", str(tmp_path)) as cluster:
         *nodes, ready = cluster.lines
         assert [line.split("  ")[:2] for line in nodes] == [
@@ -62,10 +72,10 @@ def test_it_prints_a_line_for_each_node_and_ready(tmp_path: Path) -> None:
 
 
 @pytest.mark.reference
-def test_redis_cli_finds_what_was_acknowledged_after_its_leader_was_killed() -> None:
+def test_an_acknowledged_write_survives_kill_leader() -> None:
     with DevCluster("--ephemeral") as cluster:
         assert redis_cli(cluster.port, "SET", "balance", "100") == "OK\n"
-        killed, led, *_ = cluster.order("kill-leader", "balance").splitlines()
+        killed, led, *_ = cluster.control("kill-leader", "balance").splitlines()
         assert killed.endswith("the leader of balance (slot 5824)")
         leader = int(led.split()[0].rpartition(":")[2])
         assert leader in cluster.ports
@@ -73,73 +83,90 @@ def test_redis_cli_finds_what_was_acknowledged_after_its_leader_was_killed() -> 
 
 
 @pytest.mark.reference
-def test_when_the_first_node_is_killed_the_others_are_named() -> None:
-    """A client that names no other port starts there: the README's demo would end here."""
+def test_kill_leader_restarts_node_1() -> None:
+    """Clients connect to node 1 by default, so the README's demo needs it after kill-leader."""
     with DevCluster("--ephemeral") as cluster:
-
-        def owner(key: str) -> int:
-            arguments = ("cluster", "owner", key, "--json", "--port", str(cluster.port))
-            port: int = json.loads(respkv(*arguments).stdout)["owner"]["port"]
-            return port
-
-        key = next(f"key:{n}" for n in range(1000) if owner(f"key:{n}") == cluster.port)
+        key = key_led_by_node_1(cluster)
         assert redis_cli(cluster.port, "SET", key, "100") == "OK\n"
-        *_, hint = cluster.order("kill-leader", key).splitlines()
-        assert hint.startswith("node 1 is down: reach the others by redis-cli -c -p ")
+        killed, elected, restarted = cluster.control("kill-leader", key).splitlines()
+        assert killed.startswith("killed node 1 ")
+        assert int(elected.split()[0].rpartition(":")[2]) in cluster.ports[1:]
+        assert restarted.startswith("restarted node 1")
+        assert redis_cli(cluster.port, "GET", key) == "100\n"
+        cluster.control("start", "1")  # as in scripts that restart the killed leader themselves
+        assert "its state is running" in refusal("start", "1", "--port", str(cluster.port))
+
+
+@pytest.mark.reference
+def test_kill_leader_with_no_restart_leaves_node_1_down_and_names_another_port() -> None:
+    with DevCluster("--ephemeral") as cluster:
+        key = key_led_by_node_1(cluster)
+        assert redis_cli(cluster.port, "SET", key, "100") == "OK\n"
+        *_, hint = cluster.control("kill-leader", key, "--no-restart").splitlines()
+        assert hint.startswith("node 1 is down; connect with redis-cli -c -p ")
         other = int(hint.partition(" -p ")[2].partition(",")[0])
         assert other in cluster.ports[1:]
         assert redis_cli(other, "GET", key) == "100\n"
-        assert cluster.order(*hint.rpartition("dev-cluster ")[2].split()[:2])
+        assert cluster.control(*hint.rpartition("dev-cluster ")[2].split()[:2])
         cluster.wait_settled()
         assert redis_cli(cluster.port, "GET", key) == "100\n"
 
 
-def test_a_cluster_client_goes_on_while_leaders_are_killed_and_started_again() -> None:
+def test_both_flags_select_replicated_mode(tmp_path: Path) -> None:
+    port = free_ports(3)
+    for count, flag in enumerate(("--one-server", "--replicated"), 1):
+        with DevCluster(flag, "--dir", str(tmp_path), port=port), Redis(port=port + 1) as client:
+            assert client.info("cluster")["cluster_enabled"] == 0
+            assert client.incr("starts") == count
+    assert f"--port {port} --replicated;" in refusal("--dir", str(tmp_path))
+
+
+def test_a_cluster_client_survives_leader_kills_and_restarts() -> None:
     with DevCluster("--ephemeral") as cluster:
         nodes = [ClusterNode("127.0.0.1", port) for port in cluster.ports]
         retry = Retry(ConstantBackoff(0.1), 50)
         with RedisCluster(startup_nodes=nodes, retry=retry, decode_responses=True) as client:
-            for turn in range(3):
-                assert client.set("k", f"written {turn}")
-                number = cluster.order("kill-leader", "k").split()[2]
-                assert client.get("k") == f"written {turn}"
+            for attempt in range(3):
+                assert client.set("k", f"written {attempt}")
+                number = cluster.control("kill-leader", "k", "--no-restart").split()[2]
+                assert client.get("k") == f"written {attempt}"
                 assert status(cluster)[int(number)] == "killed"
-                assert f"node {number} " in cluster.order("start", number)
+                assert f"node {number} " in cluster.control("start", number)
                 assert status(cluster) == {1: "running", 2: "running", 3: "running"}
 
 
-def test_a_paused_node_loses_its_leadership_and_comes_back() -> None:
+def test_a_paused_node_loses_leadership_and_resumes() -> None:
     with DevCluster("--ephemeral") as cluster:
-        cluster.order("pause", "2")
+        cluster.control("pause", "2")
         assert status(cluster)[2] == "paused"
 
         def others_lead_all() -> bool:
-            done = respkv("cluster", "status", "--json", "--port", str(cluster.port))
+            result = respkv("cluster", "status", "--json", "--port", str(cluster.port))
             nodes = respkv("cluster", "nodes", "--json", "--port", str(cluster.port))
             led = {node["port"]: node["slots"] for node in json.loads(nodes.stdout)}
-            return done.returncode == 0 and led[cluster.ports[1]] == 0
+            return result.returncode == 0 and led[cluster.ports[1]] == 0
 
         wait_until(others_lead_all)
-        cluster.order("resume", str(cluster.ports[1]))  # by its port
+        cluster.control("resume", str(cluster.ports[1]))  # by its port
         assert status(cluster)[2] == "running"
         with Redis(port=cluster.ports[1]) as client:
             assert client.ping()
 
 
-def test_orders_find_the_cluster_by_its_directory(tmp_path: Path) -> None:
+def test_subcommands_find_the_cluster_by_directory(tmp_path: Path) -> None:
     with DevCluster("--dir", str(tmp_path)) as cluster:
         assert respkv("dev-cluster", "kill", "3", "--dir", str(tmp_path)).returncode == 0
         assert status(cluster)[3] == "killed"
 
 
-# --- the end -------------------------------------------------------------------------------------
+# --- shutdown ------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGKILL])
-def test_no_node_outlives_it(tmp_path: Path, number: signal.Signals) -> None:
-    """Neither a running one nor a paused one, even when it is killed itself."""
+def test_no_node_outlives_the_supervisor(tmp_path: Path, number: signal.Signals) -> None:
+    """Running and paused nodes exit, even when the supervisor is killed with SIGKILL."""
     with DevCluster("--dir", str(tmp_path)) as cluster:
-        cluster.order("pause", "2")
+        cluster.control("pause", "2")
         assert all(map(is_alive, cluster.pids()))
         cluster.process.send_signal(number)
         assert cluster.process.wait(PATIENCE_SECONDS) == (
@@ -149,14 +176,14 @@ def test_no_node_outlives_it(tmp_path: Path, number: signal.Signals) -> None:
         assert respkv("dev-cluster", "status", "--port", str(cluster.port)).returncode == 1
 
 
-def test_stop_ends_it_and_the_state_file_says_so(tmp_path: Path) -> None:
+def test_stop_shuts_down_and_updates_the_state_file(tmp_path: Path) -> None:
     with DevCluster("--dir", str(tmp_path)) as cluster:
         state = state_file(tmp_path)
         assert state["pid"] == cluster.process.pid
         assert [(node["port"], node["pid"]) for node in state["nodes"]] == list(
             zip(cluster.ports, cluster.pids(), strict=True)
         )
-        assert cluster.order("stop") == "stopped\n"
+        assert cluster.control("stop") == "stopped\n"
         assert cluster.process.wait(PATIENCE_SECONDS) == 0
         state = state_file(tmp_path)
         assert state["pid"] == 0
@@ -164,14 +191,14 @@ def test_stop_ends_it_and_the_state_file_says_so(tmp_path: Path) -> None:
         assert not any(map(is_alive, cluster.pids()))
 
 
-def test_a_kept_cluster_starts_again_with_its_data(tmp_path: Path) -> None:
+def test_a_persistent_cluster_restarts_with_its_data(tmp_path: Path) -> None:
     port = free_ports(3)
-    for turn in range(2):
+    for attempt in range(2):
         with (
             DevCluster("--dir", str(tmp_path), port=port),
             RedisCluster(host="127.0.0.1", port=port, decode_responses=True) as client,
         ):
-            if turn == 0:
+            if attempt == 0:
                 client.set("k", "kept")
             assert client.get("k") == "kept"
 
@@ -183,51 +210,68 @@ def test_an_ephemeral_cluster_leaves_nothing() -> None:
     assert not directory.exists()
 
 
-# --- what it refuses -----------------------------------------------------------------------------
+# --- errors --------- -----------------------------------------------------------------------------
 
 
 def refusal(*arguments: str) -> str:
-    done = respkv("dev-cluster", *arguments)
-    assert done.returncode == 1
-    return done.stderr
+    result = respkv("dev-cluster", *arguments)
+    assert result.returncode == 1
+    return result.stderr
 
 
-def test_orders_that_make_no_sense_say_what_does() -> None:
+def test_invalid_actions_suggest_valid_ones() -> None:
     with DevCluster("--ephemeral") as cluster:
         port = str(cluster.port)
-        assert f"1 to 3, or its port, {port} to" in refusal("kill", "9", "--port", port)
-        assert "can take kill or pause" in refusal("start", "1", "--port", port)
-        assert "can take kill or pause" in refusal("resume", "1", "--port", port)
-        cluster.order("kill", "1")
-        assert "it can take start" in refusal("pause", "1", "--port", port)
+        assert f"1 to 3, or a port, {port} to" in refusal("kill", "9", "--port", port)
+        assert "use kill or pause" in refusal("start", "1", "--port", port)
+        assert "use kill or pause" in refusal("resume", "1", "--port", port)
+        cluster.control("kill", "1")
+        assert "use start" in refusal("pause", "1", "--port", port)
         assert f"stop --port {port}" in refusal("--port", port, "--ephemeral")
 
 
-def test_a_node_that_cannot_be_started_again_says_why(tmp_path: Path) -> None:
+def test_a_failed_restart_reports_the_cause(tmp_path: Path) -> None:
     with DevCluster("--dir", str(tmp_path)) as cluster:
-        cluster.order("kill", "1")
+        cluster.control("kill", "1")
         (tmp_path / "node-1.log").unlink()
         (tmp_path / "node-1.log").mkdir()
         assert "Is a directory" in refusal("start", "1", "--port", str(cluster.port))
 
 
-def test_without_a_cluster_orders_say_how_to_start_one(tmp_path: Path) -> None:
+def test_subcommands_without_a_cluster_explain_how_to_start_one(tmp_path: Path) -> None:
     port = str(free_ports(3))
     assert f"start one with respkv dev-cluster --port {port}" in refusal("stop", "--port", port)
-    assert "no dev-cluster runs with --dir" in refusal("status", "--dir", str(tmp_path))
+    assert "no dev-cluster is running with --dir" in refusal("status", "--dir", str(tmp_path))
 
 
-def test_a_taken_port_is_named(tmp_path: Path) -> None:
+def test_a_busy_node_port_is_reported(tmp_path: Path) -> None:
     port = free_ports(3)
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", port + 10_001))
         taken.listen()
         text = refusal("--port", str(port), "--dir", str(tmp_path / "data"))
-    assert f"port {port + 10_001} of node 2 (for other nodes) is not free" in text
+    assert f"port {port + 10_001} for node 2 (cluster bus): Address already in use" in text
     assert "choose another --port" in text
 
 
-def test_a_directory_of_other_nodes_is_refused(tmp_path: Path) -> None:
+def test_a_busy_http_port_is_an_error_if_given_explicitly() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        port = taken.getsockname()[1]
+        text = refusal("--ephemeral", "--port", str(free_ports(3)), "--http-port", str(port))
+    assert f"cannot listen on port {port} for the dashboard" in text
+
+
+def test_a_busy_default_http_port_is_not_announced_as_the_dashboard() -> None:
+    port = free_ports(3)
+    with (
+        socket.create_server(("127.0.0.1", port + 1000)),
+        DevCluster("--ephemeral", port=port, with_http=True) as cluster,
+    ):
+        assert cluster.process.stdout is not None
+        assert cluster.process.stdout.readline().startswith("no dashboard: cannot listen on port")
+
+
+def test_a_directory_with_a_different_node_count_is_refused(tmp_path: Path) -> None:
     with DevCluster("--dir", str(tmp_path)) as cluster:
         pass
     text = refusal("--dir", str(tmp_path), "--nodes", "5")
@@ -235,7 +279,7 @@ def test_a_directory_of_other_nodes_is_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["file", "file/below", "/proc/nothing"])
-def test_a_directory_that_cannot_be_used_is_named(tmp_path: Path, name: str) -> None:
+def test_an_unusable_directory_is_reported(tmp_path: Path, name: str) -> None:
     (tmp_path / "file").touch()
     directory = tmp_path / name
     text = refusal("--dir", str(directory), "--port", str(free_ports(3)))
@@ -244,7 +288,7 @@ def test_a_directory_that_cannot_be_used_is_named(tmp_path: Path, name: str) -> 
 
 
 @pytest.mark.parametrize("name", ["/proc/nothing", "long" * 30])
-def test_a_place_for_its_socket_that_cannot_be_used_is_named(
+def test_an_unusable_control_socket_directory_is_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
     monkeypatch.setenv("TMPDIR", str(tmp_path / name))

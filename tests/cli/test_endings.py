@@ -1,4 +1,4 @@
-"""How verbs end when nobody wants to hear the rest: quietly, and as a shell expects it."""
+"""Commands exit silently on Ctrl-C or a closed pipe, with the status that a shell expects."""
 
 import os
 import signal
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.system
 
 
 @pytest.mark.parametrize(
-    "verb",
+    "command",
     [
         "--help",
         "--version",
@@ -30,40 +30,40 @@ pytestmark = pytest.mark.system
         "doctor --port FREE --dir DIR-of-doctor",
     ],
 )
-def test_a_reader_that_leaves_ends_it_without_a_word(verb: str, server: ServerProcess) -> None:
+def test_a_closed_pipe_exits_silently(command: str, server: ServerProcess) -> None:
     for name, value in (
         ("PORT", server.port),
         ("DIR", server.directory),
         ("FREE", listening_port()),
     ):
-        verb = verb.replace(name, str(value))
+        command = command.replace(name, str(value))
     reader, writer = os.pipe()
     os.close(reader)
     try:
-        done = subprocess.run(
-            [sys.executable, "-m", "respkv", *verb.split()],
+        result = subprocess.run(
+            [sys.executable, "-m", "respkv", *command.split()],
             stdout=writer, stderr=subprocess.PIPE, timeout=PATIENCE_SECONDS, env=environment(),
         )  # fmt: skip
     finally:
         os.close(writer)
-    assert done.stderr == b""
-    assert done.returncode in (-signal.SIGPIPE, 0)  # argparse takes no notice of who has left
+    assert result.stderr == b""
+    assert result.returncode in (-signal.SIGPIPE, 0)  # argparse ignores write errors
 
 
 @pytest.mark.parametrize(
-    "verb", ["ping", "wait-ready", "healthcheck", "cluster status", "cluster replace old"]
+    "command", ["ping", "wait-ready", "healthcheck", "cluster status", "cluster replace old"]
 )
-def test_ctrl_c_ends_it_without_a_word(verb: str) -> None:
-    """It waits for a server that says nothing."""
-    with socket.create_server(("127.0.0.1", 0)) as mute:
-        mute.settimeout(PATIENCE_SECONDS)
+def test_ctrl_c_exits_silently(command: str) -> None:
+    """The command is interrupted while it waits for a server that never replies."""
+    with socket.create_server(("127.0.0.1", 0)) as silent_server:
+        silent_server.settimeout(PATIENCE_SECONDS)
         process = subprocess.Popen(
-            [sys.executable, "-m", "respkv", *verb.split(), "--port", str(mute.getsockname()[1])],
+            [sys.executable, "-m", "respkv", *command.split(), "--port", str(silent_server.getsockname()[1])],
             stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment(),
-            preexec_fn=_heed_ctrl_c,
+            preexec_fn=_restore_sigint,
         )  # fmt: skip
         try:
-            connection, _ = mute.accept()
+            connection, _ = silent_server.accept()
             with connection:
                 process.send_signal(signal.SIGINT)
                 assert process.communicate(timeout=PATIENCE_SECONDS) == (b"", b"")
@@ -73,6 +73,6 @@ def test_ctrl_c_ends_it_without_a_word(verb: str) -> None:
     assert process.returncode == -signal.SIGINT
 
 
-def _heed_ctrl_c() -> None:
-    """Shells have what they start in the background ignore it, tests as well."""
+def _restore_sigint() -> None:
+    """Restore SIGINT, which shells make background jobs, such as a test run, ignore."""
     signal.signal(signal.SIGINT, signal.SIG_DFL)

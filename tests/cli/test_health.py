@@ -1,4 +1,4 @@
-"""What the probes, `respkv cluster` and HTTP say of real nodes that are frozen, alone or starting."""
+"""Health as the probes, `respkv cluster` and HTTP report it for paused, isolated and starting nodes."""
 
 import json
 import subprocess
@@ -22,49 +22,51 @@ def tool(node: ServerProcess, line: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.parametrize("kind", [Trio, OneServer], ids=["cluster", "replicated"])
-def test_every_tool_reports_a_frozen_node_and_then_the_loss_of_the_quorum(
+def test_every_tool_reports_a_paused_node_and_then_quorum_loss(
     tmp_path: Path, kind: type[Trio]
 ) -> None:
     with kind(tmp_path, default_timeout=True) as nodes, HttpServer(nodes.nodes[0].port) as http:
-        asked, frozen, last = nodes.nodes
-        wait_until(lambda: "tolerates 1 more node failure\n" in tool(asked, "cluster check").stdout)
+        queried, paused, last = nodes.nodes
+        wait_until(
+            lambda: "tolerates 1 more node failure\n" in tool(queried, "cluster check").stdout
+        )
         wait_until(lambda: http.get("/status")["failures_tolerated"] == 1)
 
-        frozen.pause()
-        wait_until(lambda: f"{frozen.port} is not reached" in tool(asked, "cluster check").stdout)
-        wait_until(lambda: tool(asked, "cluster status").returncode == 0)
-        check = tool(asked, "cluster check")
+        paused.pause()
+        wait_until(lambda: f"{paused.port} is unreachable" in tool(queried, "cluster check").stdout)
+        wait_until(lambda: tool(queried, "cluster status").returncode == 0)
+        check = tool(queried, "cluster check")
         assert check.returncode == 1
         assert check.stdout.endswith("the cluster tolerates no more node failures\n")
-        status = json.loads(tool(asked, "cluster status --json").stdout)
-        assert status["down"] == [f"127.0.0.1:{frozen.port}"]
+        status = json.loads(tool(queried, "cluster status --json").stdout)
+        assert status["down"] == [f"127.0.0.1:{paused.port}"]
         assert status["health"] != "ok"
         assert status["failures_tolerated"] == 0
         wait_until(lambda: http.get("/status")["state"] == "degraded")
-        assert f"127.0.0.1:{frozen.port} does not answer" in http.get("/status")["problems"]
-        assert tool(asked, "wait-ready").returncode == 0
+        assert f"127.0.0.1:{paused.port} does not answer" in http.get("/status")["problems"]
+        assert tool(queried, "wait-ready").returncode == 0
 
         last.pause()
-        wait_until(lambda: "no quorum" in tool(asked, "healthcheck --ready").stderr)
-        assert tool(asked, "healthcheck --ready").returncode == 1
-        assert tool(asked, "wait-ready --timeout 1").returncode == 1
+        wait_until(lambda: "no quorum" in tool(queried, "healthcheck --ready").stderr)
+        assert tool(queried, "healthcheck --ready").returncode == 1
+        assert tool(queried, "wait-ready --timeout 1").returncode == 1
         assert http.ask("/health/ready")[0] == 503
-        assert "has the alarm no_quorum" in tool(asked, "cluster check").stdout
+        assert "raised alarm no_quorum" in tool(queried, "cluster check").stdout
         for liveness in ("ping", "healthcheck", "healthcheck --live"):
-            done = tool(asked, liveness)
-            assert (done.returncode, "ready" in done.stdout) == (0, False)
+            result = tool(queried, liveness)
+            assert (result.returncode, "ready" in result.stdout) == (0, False)
 
-        nodes.resume(frozen, last)
-        wait_until(lambda: tool(asked, "cluster check").stdout.startswith("nothing is wrong"))
+        nodes.resume(paused, last)
+        wait_until(lambda: tool(queried, "cluster check").stdout.startswith("no problems found"))
 
 
-def test_http_sends_no_write_to_a_node_that_is_known_to_be_frozen(tmp_path: Path) -> None:
+def test_http_sends_no_write_to_a_node_known_to_be_down(tmp_path: Path) -> None:
     with Trio(tmp_path, default_timeout=True) as nodes, HttpServer(nodes.nodes[0].port) as http:
-        asked, frozen, _ = nodes.nodes
-        path = f"/kv/{nodes.key_led_by(frozen).decode()}"
+        queried, paused, _ = nodes.nodes
+        path = f"/kv/{nodes.key_led_by(paused).decode()}"
         assert http.ask(path, "PUT", {"value": "before"})[0] == 201
-        frozen.pause()
-        wait_until(lambda: b",fail" in asked.call("CLUSTER", "NODES"))
+        paused.pause()
+        wait_until(lambda: b",fail" in queried.call("CLUSTER", "NODES"))
         assert http.ask(path, "PUT", {"value": "after"})[0] == 200
 
 
@@ -79,7 +81,7 @@ def test_a_restarted_member_answers_ping_only_once_it_has_applied_its_log(tmp_pa
         follower.kill()
         follower.launch()
         follower.wait_ready()
-        assert int(follower.info("respkv")["applied_index"]) >= applied - 1  # one was not synced
+        assert int(follower.info("respkv")["applied_index"]) >= applied - 1  # one may be unsynced
 
 
 def test_healthcheck_fails_with_a_wrong_password(tmp_path: Path) -> None:
@@ -93,5 +95,5 @@ def test_wait_ready_works_for_a_user_who_may_only_ping(tmp_path: Path) -> None:
     with ServerProcess(tmp_path) as server, redis.Redis(port=server.port) as client:
         client.execute_command("ACL", "SETUSER", "probe", "on", ">word", "+ping")
         assert tool(server, "wait-ready --user probe --password word").returncode == 0
-        done = tool(server, "healthcheck --ready --user probe --password word")
-        assert (done.returncode, "NOPERM" in done.stderr) == (1, True)
+        result = tool(server, "healthcheck --ready --user probe --password word")
+        assert (result.returncode, "NOPERM" in result.stderr) == (1, True)

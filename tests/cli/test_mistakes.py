@@ -1,5 +1,6 @@
-"""What somebody who mistypes or misplaces something is told: what was wrong, and what to do."""
+"""Help lists every command, and usage errors give the cause and the next step."""
 
+import re
 import socket
 import subprocess
 import sys
@@ -7,13 +8,15 @@ from pathlib import Path
 
 import pytest
 
+from respkv.cli import COMMANDS
+from tests.conftest import ServerProcess
 from tests.processes.ports import listening_port
 
 pytestmark = pytest.mark.system
 
 
 def respkv(*arguments: str) -> tuple[int, str]:
-    """Run the command; return its exit code and all that it says."""
+    """Run the command; return its exit code and its combined output."""
     run = subprocess.run(
         [sys.executable, "-m", "respkv", *arguments],
         capture_output=True,
@@ -25,17 +28,30 @@ def respkv(*arguments: str) -> tuple[int, str]:
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "message"),
     [
-        (["serve"], "'serve' is none of its verbs"),
-        (["ping", "--prot", "6380"], "'--prot' is no option"),
-        (["wal", "dump", "nowhere"], "there is no nowhere: name the directory"),
-        (["wal", "salvage", "nowhere"], "there is no nowhere: name the directory"),
+        (["sever"], "unknown command 'sever'; did you mean 'server'?"),
+        (["zzz"], "unknown command 'zzz'; see respkv --help"),
+        (["cluster", "staus"], "unknown command 'staus'; did you mean 'status'?"),
+        (["dev-cluster", "--port", "7000", "stpo"], "unknown command 'stpo'; did you mean 'stop'?"),
+        (["wal", "dmup", "x"], "unknown command 'dmup'; did you mean 'dump'?"),
+        (["ping", "--prot", "6380"], "unknown option --prot; did you mean --port?"),
+        (["ping", "-p", "6380"], "unknown option -p; use --port"),
+        (["ping", "--port"], "option --port requires a value"),
+        (["ping", "--port=x"], "option --port requires a number, not 'x'"),
+        (["-p", "6380"], "unknown option -p; use --port"),
+        (["dev-cluster", "--prot", "7000"], "unknown option --prot; did you mean --port?"),
+        (["cluster", "owner", "-p", "7000", "k"], "unknown option -p; use --port"),
+        (["cluster", "--port", "7000", "status"], "option --port must come after the subcommand"),
+        (["http", "--nod=x", "--bnid", "x"], "unknown option --bnid; did you mean --bind?"),
+        (["doctor", "--jsno"], "unknown option --jsno; did you mean --json?"),
+        (["wal", "dump", "nowhere"], "nowhere does not exist; give the server's data directory"),
+        (["wal", "salvage", "nowhere"], "nowhere does not exist; give the server's data directory"),
         (["doctor", "--port", "x"], "invalid int value: 'x'"),
         (["doctor", "--dir", "/proc/nothing"], "choose another --dir"),
         (["server", "--dir", "/proc/nothing", "--port", "0"], "is --dir writable"),
         (["server", "--logfile", "/proc/nothing/log"], "logfile /proc/nothing/log: No such file"),
-        (["server", "--cluster-enabled", "yes", "--port", "60000"], "there is no port 70000"),
+        (["server", "--cluster-enabled", "yes", "--port", "60000"], "cluster bus port 70000"),
         (["server", "--client-listener", "localhost:7001"], "such as 7001 localhost:7001"),
         (
             "server --cluster-enabled yes --cluster-peers a:1 --bind 0.0.0.0 --port 0 "
@@ -45,39 +61,78 @@ def respkv(*arguments: str) -> tuple[int, str]:
     ],
     ids=" ".join,
 )
-def test_a_mistake_is_told_with_the_way_out(arguments: list[str], said: str) -> None:
+def test_a_usage_error_gives_the_next_step(arguments: list[str], message: str) -> None:
     code, text = respkv(*arguments)
     assert code != 0
-    assert said in text
+    assert message in text
     assert "Traceback" not in text
 
 
-@pytest.mark.parametrize("verb", ["ping", "healthcheck", "doctor", "wal", "server", "cluster"])
-def test_every_verb_explains_itself(verb: str) -> None:
-    code, text = respkv(verb, "--help")
+def test_the_overview_lists_every_command() -> None:
+    overview = respkv("--help")[1]
+    words = set(re.findall(r"[\w-]+", overview))
+    assert words >= {*COMMANDS, "--user", "--replicated", "--one-server"} - {"help"}
+    for command in ("cluster", "dev-cluster", "wal"):
+        subcommands = re.findall(r"^    ([a-z][\w-]*)", respkv(command, "--help")[1], re.MULTILINE)
+        assert subcommands
+        assert words >= set(subcommands)
+    assert overview.index("replication-factor") < overview.index("copies")
+    assert overview.index("--replicated") < overview.index("--one-server")
+
+
+@pytest.mark.parametrize("flag", ["--version", "-v"])
+def test_the_server_prints_its_version(flag: str) -> None:
+    assert respkv("server", flag) == (0, respkv("--version")[1])
+
+
+def test_probes_accept_name_equals_value(server: ServerProcess) -> None:
+    assert respkv("ping", f"--port={server.port}", "--timeout=20") == (0, "PONG\n")
+
+
+def test_http_does_not_announce_a_port_in_use() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        port = taken.getsockname()[1]
+        code, text = respkv("http", "--port", str(port), "--node", f"127.0.0.1:{listening_port()}")
+    assert code != 0
+    assert f"cannot listen on 127.0.0.1 port {port}" in text
+    assert " serves " not in text
+
+
+def test_the_http_port_must_differ_from_the_client_port(tmp_path: Path) -> None:
+    port = str(listening_port())
+    code, text = respkv("server", "--dir", str(tmp_path), "--port", port, "--http-port", port)
+    assert code == 1
+    assert f"http-port {port} is also the client port" in text
+
+
+@pytest.mark.parametrize("command", ["ping", "healthcheck", "doctor", "wal", "server", "cluster"])
+def test_every_command_has_help(command: str) -> None:
+    code, text = respkv(command, "--help")
     assert code == 0
-    assert f"respkv {verb}" in text or "| healthcheck" in text
+    assert f"respkv {command}" in text or "| healthcheck" in text
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "message"),
     [
         (b'port 0\nrequirepass "secret\n', "line 2: a quotation has no end"),
         (b"port 0\nrequirepass secret\0\n", "line 2: there is a zero byte"),
     ],
 )
-def test_a_file_that_cannot_be_read_is_named(tmp_path: Path, content: bytes, said: str) -> None:
+def test_a_syntax_error_names_the_file_and_line(
+    tmp_path: Path, content: bytes, message: str
+) -> None:
     file = tmp_path / "respkv.conf"
     file.write_bytes(content)
     code, text = respkv("server", str(file))
     assert code == 2
     assert f"{file}" in text
-    assert said in text
+    assert message in text
     assert "secret" not in text
 
 
 @pytest.mark.parametrize(
-    ("options", "said"),
+    ("options", "message"),
     [
         (["--port", "{port}"], "that is the ordinary port already; give it a port of its own"),
         (["--http-port", "{port}"], "that is http-port already"),
@@ -85,33 +140,34 @@ def test_a_file_that_cannot_be_read_is_named(tmp_path: Path, content: bytes, sai
     ],
     ids=str,
 )
-def test_a_listener_at_a_port_of_another_use_is_refused(
-    tmp_path: Path, options: list[str], said: str
+def test_a_client_listener_on_a_conflicting_port_is_refused(
+    tmp_path: Path, options: list[str], message: str
 ) -> None:
     port = listening_port()
     others = ["--port", str(listening_port()), "--client-listener", f"{port} localhost:7001"]
     given = [option.format(port=port) for option in options]
     code, text = respkv("server", "--dir", str(tmp_path), *others, *given)
     assert code == 1
-    assert f"client-listener {port}: {said}" in text
+    assert f"client-listener {port}: {message}" in text
 
 
 @pytest.mark.parametrize(
-    ("option", "more"),
+    ("option", "extra"),
     [
         ("--port", []),
         ("--cluster-port", ["--cluster-enabled", "yes"]),
         ("--client-listener", []),
+        ("--http-port", []),
     ],
 )
 def test_a_port_in_use_is_named_with_its_option(
-    tmp_path: Path, option: str, more: list[str]
+    tmp_path: Path, option: str, extra: list[str]
 ) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         others = ["--port", str(listening_port())] if option != "--port" else []
         value = f"{port} localhost:1" if option == "--client-listener" else str(port)
-        code, text = respkv("server", "--dir", str(tmp_path), *more, *others, option, value)
+        code, text = respkv("server", "--dir", str(tmp_path), *extra, *others, option, value)
     assert code == 1
     assert f"cannot listen on 127.0.0.1 port {port}: Address already in use" in text
     assert f"choose another with {option}" in text

@@ -1,4 +1,4 @@
-"""A directory that a redis-server has used: no empty server starts there, and its data can move."""
+"""The server refuses a redis-server's data directory, and prints a working migration command."""
 
 import re
 import subprocess
@@ -17,9 +17,7 @@ pytestmark = pytest.mark.system
 
 @pytest.mark.reference
 @pytest.mark.parametrize("password", ["", "of mine"])
-def test_the_data_of_a_redis_server_come_over_as_the_refusal_says(
-    tmp_path: Path, password: str
-) -> None:
+def test_the_printed_command_migrates_redis_data(tmp_path: Path, password: str) -> None:
     directory = tmp_path / "redis"
     directory.mkdir()
     port = listening_port()
@@ -37,16 +35,16 @@ def test_the_data_of_a_redis_server_come_over_as_the_refusal_says(
         server = ServerProcess(directory, "--requirepass", password)
         server.launch()
         assert server.process.wait(PATIENCE_SECONDS) == 1
-        said = server.log.read_text()
-        assert f"{directory}/dump.rdb is data of a redis-server" in said
+        log = server.log.read_text()
+        assert f"{directory}/dump.rdb contains redis-server data" in log
         server.directory = tmp_path / "data"
         with server:
-            copy = said.partition(" by: ")[2].replace("REDIS_PORT", str(port))
+            copy = log.partition(" with: ")[2].replace("REDIS_PORT", str(port))
             copy = copy.replace("PASSWORD", f"'{password}'")
             for database, names in keys.items():
                 line = re.sub(r"\bN\b", str(database), copy)
-                done = subprocess.run(line, shell=True, capture_output=True, text=True)
-                assert (done.stdout.strip(), done.stderr) == ("", "")
+                result = subprocess.run(line, shell=True, capture_output=True, text=True)
+                assert (result.stdout.strip(), result.stderr) == ("", "")
                 with redis.Redis(port=server.port, db=database, password=password) as client:
                     assert client.mget(names) == [b"paid"] * len(names)
                     assert client.lrange("list", 0, -1) == [b"a", b"b"]
@@ -55,16 +53,16 @@ def test_the_data_of_a_redis_server_come_over_as_the_refusal_says(
 
 
 @pytest.mark.parametrize("name", ["appendonly.aof", "appendonlydir", "other.rdb"])
-def test_other_files_of_a_redis_server_are_known_as_well(tmp_path: Path, name: str) -> None:
+def test_aof_files_and_renamed_dumps_are_detected(tmp_path: Path, name: str) -> None:
     with ServerProcess(tmp_path / "data", "--dbfilename", "other.rdb") as server:
         assert server.ask(b"SET a 1") == b"+OK\r\n"
         (server.directory / name).mkdir()
         assert server.stop() == 0
-        server.start()  # it has data of its own
+        server.start()  # starts, because the directory has a WAL
         assert server.ask(b"GET a") == b"$1\r\n1\r\n"
         assert server.stop() == 0
         for file in server.directory.glob("wal-*"):
             file.unlink()
         server.launch()
         assert server.process.wait(PATIENCE_SECONDS) == 1
-        assert f"{name} is data of a redis-server" in server.log.read_text()
+        assert f"{name} contains redis-server data" in server.log.read_text()

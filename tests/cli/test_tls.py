@@ -1,4 +1,4 @@
-"""The tools with servers that have TLS: they ask them, and say what is wrong with a certificate."""
+"""The tools connect to TLS servers, and explain certificate errors."""
 
 import os
 import shlex
@@ -27,31 +27,31 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[TlsServer]:
 
 
 def run(*arguments: str, **environment: str) -> tuple[int, str]:
-    """Return the exit status of a verb, and what it prints."""
-    kept = {name: text for name, text in os.environ.items() if not name.startswith("RESPKV_")}
-    done = subprocess.run(
+    """Return a command's exit status and its combined output."""
+    inherited = {name: text for name, text in os.environ.items() if not name.startswith("RESPKV_")}
+    result = subprocess.run(
         [sys.executable, "-m", "respkv", *arguments],
         capture_output=True,
         text=True,
-        env={**kept, **environment},
+        env={**inherited, **environment},
         timeout=60,
     )
-    return done.returncode, (done.stdout + done.stderr).strip()
+    return result.returncode, (result.stdout + result.stderr).strip()
 
 
-def files(server: TlsServer) -> tuple[str, ...]:
+def tls_options(server: TlsServer) -> tuple[str, ...]:
     client = server.client
     return ("--tls", "--cacert", server.authority.cert, "--cert", client.cert, "--key", client.key)
 
 
 @pytest.mark.parametrize(
-    ("verb", "says"), [("ping", "PONG"), ("wait-ready", "ready"), ("healthcheck", "ready")]
+    ("command", "expected"), [("ping", "PONG"), ("wait-ready", "ready"), ("healthcheck", "ready")]
 )
-def test_small_verbs(server: TlsServer, verb: str, says: str) -> None:
-    assert run(verb, "--port", str(server.tls_port), *files(server)) == (0, says)
+def test_probes_connect_over_tls(server: TlsServer, command: str, expected: str) -> None:
+    assert run(command, "--port", str(server.tls_port), *tls_options(server)) == (0, expected)
 
 
-def test_the_environment_of_the_server_is_enough(server: TlsServer) -> None:
+def test_probes_use_the_servers_environment(server: TlsServer) -> None:
     """As in a container, where the health check gets no options."""
     environment = {
         "RESPKV_PORT": "0",
@@ -63,27 +63,27 @@ def test_the_environment_of_the_server_is_enough(server: TlsServer) -> None:
     assert run("healthcheck", **environment) == (0, "ready")
 
 
-def test_what_is_wrong_is_said(server: TlsServer, tmp_path: Path) -> None:
+def test_tls_errors_give_the_next_step(server: TlsServer, tmp_path: Path) -> None:
     port = ("ping", "--port", str(server.tls_port))
-    stranger = Authority(tmp_path, "stranger")
-    theirs, old = stranger.issue("client"), server.authority.issue("old", days=-1)
+    untrusted_ca = Authority(tmp_path, "stranger")
+    untrusted, expired = untrusted_ca.issue("client"), server.authority.issue("old", days=-1)
     ca = ("--cacert", server.authority.cert)
     cases = [
-        ((), "if it wants TLS, add --tls"),
+        ((), "if the server requires TLS, add --tls"),
         (("--tls",), "name its authority with --cacert"),
-        (("--tls", "--cacert", stranger.cert), "name its authority with --cacert"),
+        (("--tls", "--cacert", untrusted_ca.cert), "name its authority with --cacert"),
         (("--tls", *ca), "name yours with --cert and --key"),
-        (("--tls", *ca, "--cert", theirs.cert, "--key", theirs.key), "the authority of --cert"),
-        (("--tls", *ca, "--cert", old.cert, "--key", old.key), "--cert has expired"),
-        (("--tls", *ca, "--cert", theirs.cert, "--key", old.key), f"not the key of --cert {theirs.cert}"),
-        (("--tls", *ca, "--cert", theirs.cert), "--key is missing"),
+        (("--tls", *ca, "--cert", untrusted.cert, "--key", untrusted.key), "the authority of --cert"),
+        (("--tls", *ca, "--cert", expired.cert, "--key", expired.key), "--cert has expired"),
+        (("--tls", *ca, "--cert", untrusted.cert, "--key", expired.key), f"not the key of --cert {untrusted.cert}"),
+        (("--tls", *ca, "--cert", untrusted.cert), "--key is missing"),
         (("--tls", "--cacert", "/nowhere"), "--cacert /nowhere: No such file"),
-        (ca, "are for --tls"),
+        (ca, "require --tls"),
     ]  # fmt: skip
-    for options, why in cases:
-        status, said = run(*port, *options)
+    for options, message in cases:
+        status, output = run(*port, *options)
         assert status
-        assert why in said
+        assert message in output
 
 
 def test_a_server_whose_certificate_has_expired(tmp_path: Path) -> None:
@@ -91,40 +91,40 @@ def test_a_server_whose_certificate_has_expired(tmp_path: Path) -> None:
     own = authority.issue("own", days=-1)
     options = ("--tls-auth-clients", "no")
     with TlsServer(tmp_path / "data", *options, authority=authority, own=own) as server:
-        said = run("ping", "--port", str(server.tls_port), *files(server))[1]
-    assert "certificate has expired: have a new one made for the server" in said
+        output = run("ping", "--port", str(server.tls_port), *tls_options(server))[1]
+    assert "certificate has expired: have a new one made for the server" in output
 
 
 @pytest.mark.usefixtures("redis_programs")  # it runs the redis-cli line that is printed
-def test_a_dev_cluster_makes_its_certificates_and_says_how_to_connect(tmp_path: Path) -> None:
-    directory, port = tmp_path / "with a blank", free_ports(3)
+def test_a_dev_cluster_generates_certificates_and_prints_how_to_connect(tmp_path: Path) -> None:
+    directory, port = tmp_path / "with a space", free_ports(3)
     options = ("--tls", "--dir", str(directory))
     for start in (1, 2):
         with DevCluster(*options, port=port, with_http=True) as cluster:
             process = cluster.process
             assert process.stdout is not None
             command = shlex.split(process.stdout.readline().removeprefix("connect: "))
-            done = subprocess.run(
+            result = subprocess.run(
                 [*command, "INCR", "starts"], capture_output=True, text=True, timeout=60
             )
-            assert done.stdout.strip() == str(start), done.stderr
-            assert "every slot is served" in cluster.order("status")
+            assert result.stdout.strip() == str(start), result.stderr
+            assert "every slot is served" in cluster.control("status")
             dashboard = process.stdout.readline().split()[-1]
             assert httpx.get(f"{dashboard}/health/ready", timeout=60).status_code == 200
-            assert "leads it now" in cluster.order("kill-leader", "starts")
-            kept = (directory / "tls" / "ca.crt").read_text()
+            assert "is the new leader" in cluster.control("kill-leader", "starts")
+            ca_certificate = (directory / "tls" / "ca.crt").read_text()
             if start == 1:
-                first = kept
-            assert kept == first
+                first = ca_certificate
+            assert ca_certificate == first
 
 
-def test_a_dev_cluster_without_openssl_says_what_is_missing(tmp_path: Path) -> None:
-    status, said = run("dev-cluster", "--tls", "--dir", str(tmp_path / "data"), PATH="")
+def test_a_dev_cluster_reports_missing_openssl(tmp_path: Path) -> None:
+    status, output = run("dev-cluster", "--tls", "--dir", str(tmp_path / "data"), PATH="")
     assert status == 1
-    assert "needs the program openssl" in said
+    assert "requires the openssl program" in output
 
 
 def test_a_server_without_tls(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
-        said = run("ping", "--port", str(server.port), "--tls")[1]
-    assert "speaks without TLS" in said
+        output = run("ping", "--port", str(server.port), "--tls")[1]
+    assert "speaks without TLS" in output

@@ -1,0 +1,55 @@
+"""Collects the health of all reachable nodes of a cluster, in parallel."""
+
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+
+from respkv.admin.client import Refused, Unreachable
+from respkv.admin.health import SECTIONS, Fields, Problem, cluster_problems, failures_tolerated
+from respkv.admin.target import Target
+from respkv.cluster.told import fields_told, nodes_told
+
+
+@dataclass
+class ClusterHealth:
+    """A cluster's health. `problems` omits nodes that the queried node reports as unreachable."""
+
+    problems: list[Problem]
+    failures_tolerated: int | None
+
+
+def collect_health(target: Target) -> ClusterHealth:
+    """Query `target` and every node that it reports as up.
+
+    Raises:
+        Refused, Unreachable: `target` did not return the node list.
+    """
+    with target.connect() as client:
+        nodes = [node for node in nodes_told(str(client.cluster("NODES"))) if node["up"]]
+    addresses = {node["id"]: f"{node['host']}:{node['port']}" for node in nodes}
+    targets = [
+        target if node["asked"] else target.peer(node["host"] or target.host, node["port"])
+        for node in nodes
+    ]
+    with ThreadPoolExecutor(max(1, len(targets))) as pool:
+        results = dict(zip(addresses, pool.map(_fetch_info, targets), strict=True))
+    infos = {node_id: result for node_id, result in results.items() if isinstance(result, dict)}
+    unchecked = [
+        {
+            "what": f"{addresses[node_id]} could not be checked: {str(result).rstrip('.?')}",
+            "do": "make sure that the node is running, and accepts this host and these credentials",
+        }
+        for node_id, result in results.items()
+        if node_id not in infos
+    ]
+    # A node that refuses this tool may still be healthy, so fault tolerance is unknown.
+    is_unknown = any(isinstance(result, Refused) for result in results.values())
+    tolerated = None if is_unknown else failures_tolerated(infos)
+    return ClusterHealth(unchecked + cluster_problems(infos, addresses), tolerated)
+
+
+def _fetch_info(node: Target) -> Fields | Refused | Unreachable:
+    try:
+        with node.connect() as client:
+            return fields_told(client.call_text("INFO", *SECTIONS))
+    except (Refused, Unreachable) as error:
+        return error

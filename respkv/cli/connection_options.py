@@ -1,0 +1,92 @@
+"""Connection options shared by the tools; the TLS options have redis-cli's names."""
+
+import os
+from typing import TYPE_CHECKING, Any, Final
+
+if TYPE_CHECKING:  # the probes start faster without these
+    import argparse
+    import ssl
+
+TLS_FILES: Final = {  # option: (the server's RESPKV_* variable, help text)
+    "--cacert": ("TLS_CA_CERT_FILE", "CA certificate used to verify the server (PEM)"),
+    "--cacertdir": ("TLS_CA_CERT_DIR", "directory of trusted CA certificates"),
+    "--cert": ("TLS_CERT_FILE", "client certificate to present to the server (PEM)"),
+    "--key": ("TLS_KEY_FILE", "private key of the client certificate (PEM)"),
+}
+
+
+def tls_attribute(option: str) -> str:
+    """Return the attribute name for a TLS file option; the prefix avoids a clash with KEY."""
+    return option.replace("--", "tls_")
+
+
+def password_from_environment() -> str:
+    """Return the server password that the environment configures; empty if there is none."""
+    password = os.environ.get("RESPKV_REQUIREPASS", "")
+    password_file = os.environ.get("RESPKV_REQUIREPASS_FILE", "")
+    if "RESPKV_REQUIREPASS" in os.environ or not (
+        password_file or "CREDENTIALS_DIRECTORY" in os.environ
+    ):
+        return password
+    from respkv.config import ConfigError, secrets
+
+    path = secrets.secret_file("requirepass", password_file)
+    try:
+        return secrets.read_secret(path) if path else ""
+    except ConfigError:  # perhaps readable only by the server, which will reply NOAUTH
+        return ""
+
+
+def defaults() -> dict[str, Any]:
+    """Return the default options, which reach a server started with the same environment."""
+    port, tls_port = os.environ.get("RESPKV_PORT", "6379"), os.environ.get("RESPKV_TLS_PORT", "0")
+    has_tls = int(port) == 0 and int(tls_port) != 0
+    return {
+        "host": os.environ.get("RESPKV_HOST", "127.0.0.1"),
+        "port": int(tls_port if has_tls else port),
+        "user": "",
+        "password": password_from_environment(),
+        "tls": has_tls,
+        **{
+            tls_attribute(name): os.environ.get(f"RESPKV_{variable}", "") if has_tls else ""
+            for name, (variable, _) in TLS_FILES.items()
+        },
+    }
+
+
+def add_options(parser: "argparse.ArgumentParser") -> None:
+    """Add --host, --port, --user, --password and the TLS options."""
+    parser.add_argument("--host", help="server host (default: RESPKV_HOST or 127.0.0.1)")
+    parser.add_argument("--port", type=int, help="server port (default: RESPKV_PORT or 6379)")
+    parser.add_argument("--user", help="ACL user to authenticate as")
+    parser.add_argument("--password", help="password (default: RESPKV_REQUIREPASS)")
+    add_tls_options(parser)
+    parser.set_defaults(**defaults())
+
+
+def add_tls_options(parser: "argparse.ArgumentParser") -> None:
+    """Add --tls and the options for certificate files."""
+    parser.add_argument("--tls", action="store_true", help="connect to the server over TLS")
+    for name, (_, help_text) in TLS_FILES.items():
+        parser.add_argument(
+            name, dest=tls_attribute(name), default="", metavar="FILE", help=help_text
+        )
+
+
+def tls_context(options: Any) -> "ssl.SSLContext | None":
+    """Return the client TLS context for the options, or None without --tls.
+
+    Raises:
+        ValueError: a file is unusable, or is given without --tls.
+    """
+    files = [getattr(options, tls_attribute(name)) for name in TLS_FILES]
+    if not options.tls:
+        if any(files):
+            raise ValueError("--cacert, --cert and --key require --tls; add it, or omit them")
+        return None
+    from respkv.network.tls_client import client_context
+
+    try:
+        return client_context(*files)
+    except OSError as error:
+        raise ValueError(str(error)) from None
