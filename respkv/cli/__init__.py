@@ -90,17 +90,12 @@ def _die_from_signal(number: int) -> int:
     return 128 + number  # only if the signal is blocked
 
 
-def print_version() -> None:
-    """Print the release, and whether this is the compiled build."""
-    from respkv import __version__, is_compiled
-
-    print(f"respkv {__version__} ({'compiled' if is_compiled else 'interpreted'})")
-
-
 def _dispatch(arguments: list[str]) -> int:
     """Run the command that `arguments` names, importing only the modules it needs."""
     command = arguments[0] if arguments else "--help"
     if command in ("--version", "-V", "-v", "version"):
+        from respkv.cli.version import print_version
+
         print_version()
         return 0
     if command in ("--help", "-h", "help"):

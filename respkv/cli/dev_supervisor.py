@@ -323,9 +323,8 @@ class Supervisor:
             node.signal(signal.SIGCONT)
         before, deadline = self._stop_requests, time.monotonic() + STOP_SECONDS
         while any(node.is_alive for node in self._nodes):
-            if (
-                self._stop_requests > before or time.monotonic() > deadline
-            ):  # second Ctrl-C, or a hung node
+            # A second Ctrl-C, or a hung node.
+            if self._stop_requests > before or time.monotonic() > deadline:
                 for node in self._nodes:
                     node.signal(signal.SIGKILL)
             time.sleep(0.005)

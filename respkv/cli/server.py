@@ -8,10 +8,10 @@ import sys
 import time
 from collections.abc import Callable
 
-from respkv.cli import print_version
 from respkv.cli.command_line import read_command_line
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.redis_data import refuse_redis_data
+from respkv.cli.version import print_version
 from respkv.cluster.view import BUS_PORT_OFFSET, PORT_MAX, bus_port, has_others
 from respkv.config import Config, ConfigError, read_config
 from respkv.config.options import OPTIONS

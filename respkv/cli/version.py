@@ -1,0 +1,8 @@
+"""`respkv version`, also available as `respkv --version` and `respkv server --version`."""
+
+from respkv import __version__, is_compiled
+
+
+def print_version() -> None:
+    """Print the release, and whether this is the compiled build."""
+    print(f"respkv {__version__} ({'compiled' if is_compiled else 'interpreted'})")
