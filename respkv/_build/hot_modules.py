@@ -1,6 +1,6 @@
-"""Which modules the build compiles: those that requests spend their time in.
+"""The modules that the build compiles with mypyc: those on the request path.
 
-A class that extends a compiled one has to be compiled as well. Exceptions must not be: weak
+A subclass of a compiled class must be compiled too. Exception classes must not be compiled: weak
 references to compiled ones corrupt memory (mypyc 2.4).
 """
 
@@ -55,7 +55,7 @@ OTHERS = {
 
 
 def files_of(modules: dict[str, tuple[str, ...]]) -> list[str]:
-    """Return the modules' files, from the project's top level."""
+    """Return the modules' paths, relative to the project root."""
     return [f"respkv/{folder}{name}.py" for folder, names in modules.items() for name in names]
 
 

@@ -1,4 +1,4 @@
-"""Which writes are refused before they are logged, and in which words."""
+"""Admission control: which commands are refused before they are logged, and backpressure limits."""
 
 from typing import Final
 
@@ -9,102 +9,108 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.memory_estimate import unpacked_memory_of
 from respkv.scripts.shebang import Program
 
-PENDING_BYTES_MAX: Final = 64 << 20  # proposed and not yet applied; beyond it writes wait
-# The log counts the bytes of a batch in 32 bits, and all writes that wait may become one batch.
+PENDING_BYTES_MAX: Final = 64 << 20  # queued and not yet applied; beyond it, backpressure
+# The WAL stores a batch's size in 32 bits, and all pending writes may end up in one WAL batch.
 BATCH_BYTES_MAX: Final = 3 << 30
 
 OUT_OF_MEMORY: Final = b"OOM command not allowed when used memory > 'maxmemory'."
-TOO_LARGE: Final = b"ERR a cluster does not replicate more than 64 MiB in one command"
-TOO_LARGE_TO_LOG: Final = b"ERR the log does not take more than 3 GiB in one command"
+TOO_LARGE: Final = b"ERR command exceeds the replication limit of 64 MiB"
+TOO_LARGE_TO_LOG: Final = b"ERR command exceeds the WAL limit of 3 GiB"
 _BUSY: Final = b"BUSY Redis is busy running a script. You can only call %b KILL or SHUTDOWN NOSAVE."
 
 
 def busy_text(program: Program | None) -> bytes:
-    """Return the error line while a script or function takes long: it says how to end that."""
+    """Return the BUSY error line, which names SCRIPT KILL or FUNCTION KILL as appropriate."""
     return _BUSY % (b"FUNCTION" if isinstance(program, Function) else b"SCRIPT")
 
 
 class Refusals:
-    """A command with any of `flags` is refused; `all_writes`: the error line if all writes are."""
+    """The conditions under which a replica refuses commands: disk full, maxmemory, BUSY.
+
+    `flags` summarizes them for the hot path: a command with any of these flags is refused.
+    """
 
     def __init__(self) -> None:
         self.flags = 0
+        # The error line while all writes are refused.
         self.all_writes = b""
-        self.takes_freeing = False  # writes that free room are taken while all others are refused
-        self.growth = False  # commands that may need memory are refused
-        self.busy = b""  # the error line while a script takes long, or a follower's disk hangs
+        self.allows_freeing = False  # exempts writes that free space from `all_writes`
+        self.growth = False  # commands that may allocate memory (DENYOOM) are refused
+        self.busy = b""  # the error line while a script runs long or a follower's disk hangs
 
-    def refuse_writes(self, error_line: bytes, takes_freeing: bool = False) -> None:
-        """Answer writes with this error line, until it is set to an empty one.
+    def refuse_writes(self, error_line: bytes, allows_freeing: bool = False) -> None:
+        """Refuse writes with this error line; an empty line accepts them again.
 
-        With `takes_freeing`, writes that free room are still taken.
+        With `allows_freeing`, writes that free space are still accepted.
         """
         self.all_writes = error_line
-        self.takes_freeing = takes_freeing
-        self._note_flags()
+        self.allows_freeing = allows_freeing
+        self._update_flags()
 
     def refuse_growth(self, refuses: bool) -> None:
-        """Refuse commands that may need memory, or take them again."""
+        """Start or stop refusing commands that may allocate memory."""
         self.growth = refuses
-        self._note_flags()
+        self._update_flags()
 
     def refuse_all(self, error_line: bytes) -> None:
-        """Answer commands that need the keyspace with this error line, until it is empty."""
+        """Refuse all keyspace commands with this error line; an empty line accepts them again."""
         self.busy = error_line
-        self._note_flags()
+        self._update_flags()
 
-    def excepts(self, flags: int) -> bool:
-        """Return whether a command with these flags is taken though writes are refused."""
-        return self.takes_freeing and flags & FREES != 0 and not self.busy
+    def exempts(self, flags: int) -> bool:
+        """Return whether a command with these flags is accepted although writes are refused."""
+        return self.allows_freeing and flags & FREES != 0 and not self.busy
 
-    def text(self, flags: int, otherwise: bytes) -> bytes:
-        """Return the error line for a command with these flags; `otherwise` if none applies."""
+    def error_line_for(self, flags: int, otherwise: bytes) -> bytes:
+        """Return the error line for a command with these flags, or `otherwise` if none applies."""
         if self.busy:
             return self.busy
         if self.growth and flags & DENYOOM:
             return OUT_OF_MEMORY
         return self.all_writes or otherwise
 
-    def _note_flags(self) -> None:
+    def _update_flags(self) -> None:
         writes = WRITE if self.all_writes or self.busy else 0
         self.flags = writes | (DENYOOM if self.growth else 0)
 
 
-# Limits commands whose results are far larger than the commands themselves.
+# Cost estimation: backpressure for commands whose results are far larger than their arguments.
 #
-# A pipeline of a hundred SUNIONSTOREs fits into one entry, which would be applied in one go. For a
-# minute no other client would be served, and `maxmemory` would be checked only afterwards. So the
-# size of each result is estimated first. Beyond WEIGHT_MAX a command waits until those before it have
-# been applied, and its client's later commands wait behind it. A command that exceeds the limit by
-# itself is taken alone.
+# A pipeline of a hundred SUNIONSTOREs fits into one entry, which is applied without yielding. No
+# other client would be served for a minute, and `maxmemory` would be checked only afterwards. So
+# the size of each result is estimated first. Beyond COST_MAX a command waits until those before it
+# are applied, and its client's later commands wait behind it. A command that exceeds the limit by
+# itself runs alone.
 
-WEIGHT_MAX: Final = 2 << 20  # bytes of results: about 20,000 members, some 10 ms of work
-NOTED_BYTES: Final = 4_096  # larger writes are noted, as later commands may read their keys
-UNPACKED_TIMES: Final = 8  # small members take so many times their RESP size as objects
+WEIGHT_MAX: Final = 2 << 20  # bytes of results: about 20,000 members, or 10 ms of work
+RECORDED_WRITE_BYTES: Final = 4_096  # larger writes are recorded: later commands may read them
+UNPACKED_FACTOR: Final = 8  # small members take this multiple of their RESP size as objects
 
 
-class Weighing:
-    """The sizes that commands under way add to keys, which later commands may read."""
+class CostEstimator:
+    """Estimates result sizes, including what commands in flight will add to the keys read."""
 
     def __init__(self) -> None:
-        self._made: dict[tuple[int, bytes], int] = {}  # by database and key: bytes
-        self._last_serial = 0  # of the last batch with a command in `_made`
+        self._result_bytes: dict[tuple[int, bytes], int] = {}  # by database and key
+        self._last_serial = 0  # the last batch with a command in `_result_bytes`
 
-    def weigh(self, keyspace: Keyspace, db: int, command: Command, argv: Argv) -> tuple[int, bytes]:
-        """Return about how many bytes a command's result takes, and its key."""
+    def estimate(
+        self, keyspace: Keyspace, db: int, command: Command, argv: Argv
+    ) -> tuple[int, bytes]:
+        """Return the estimated size of a command's result in bytes, and its destination key."""
         values = keyspace.databases[db].values
-        made = self._made
+        result_bytes = self._result_bytes
 
         def size_of(key: bytes) -> int:
             value = values.get(key)
             held = 0 if value is None else unpacked_memory_of(key, value)
-            return held + made.get((db, key), 0)
+            return held + result_bytes.get((db, key), 0)
 
         return weight_of(command, argv, size_of)
 
-    def note(self, serial: int, done_serial: int, db: int, key: bytes, weight: int) -> None:
-        """Remember the size of a command's result until its batch is done."""
+    def record(self, serial: int, done_serial: int, db: int, key: bytes, cost: int) -> None:
+        """Record the size of a command's result, until no recorded batch is pending."""
         if self._last_serial <= done_serial:
-            self._made.clear()
+            self._result_bytes.clear()
         self._last_serial = serial
-        self._made[db, key] = self._made.get((db, key), 0) + weight
+        self._result_bytes[db, key] = self._result_bytes.get((db, key), 0) + cost

@@ -1,4 +1,4 @@
-"""The commands that one turn proposes together, and the entry payload made of them."""
+"""Batches: the commands that a replica proposes together, and the entry payload they make."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -12,59 +12,60 @@ from respkv.replica.principal import NODE, Author
 from respkv.replica.protocol.forward import Forward, Origin
 from respkv.wire.reply import OK, Reply
 
-# How an item runs. Only those that are logged are in the payload, so only they may change the keyspace.
+# Item kinds. Only logged items are in the payload, so only they may change the keyspace.
 READ: Final = 0
 LOGGED: Final = 1
-LOCAL: Final = 2  # on the connection, not on the keyspace (PING, CLIENT, refusals)
+LOCAL: Final = 2  # runs on the connection, not on the keyspace (PING, CLIENT, error replies)
 AWAITED_READ: Final = 3  # a read that its client's later commands wait for
-COMPOSED: Final = 4  # calls other commands, which are logged in its place
+COMPOSED: Final = 4  # a script or transaction: the commands that it calls are logged instead
 
 Argv = list[bytes]
 Handler = Callable[[Any, Argv], Reply]
-# client (None: nobody waits), handler, commands of that one handler, database, one of the above, author
+# (client or None if no reply is due, handler, commands of that handler, database, kind, principal)
 Item = tuple[Client | None, Handler, list[Argv], int, int, Author]
 
 
 def count_commands(items: list[Item]) -> int:
-    """Return how many commands of clients there are."""
+    """Return the number of client commands in the items."""
     return sum(len(item[2]) for item in items if item[0] is not None)
 
 
 class Batch:
-    """Items in the order they run; `term` and `index` are 0 until the batch is proposed."""
+    """Items in execution order, and their payload. `term` and `index` are 0 until proposed."""
 
     def __init__(self, serial: int) -> None:
         self.serial = serial
         self.items: list[Item] = []
         self.payload: list[bytes] = []
         self.payload_bytes = 0
-        self.since = 0.0  # when the first item came, by the clock of `Usage`
-        self.weight = 0  # memory that its commands may need beyond the payload; see weighing.py
-        self.payload_db = 0  # database the payload's next command would run in; -1: not known
-        self.author = NODE  # whose the payload's next command would be
+        self.since = 0.0  # arrival of the first item, by the clock of `CommandStats`
+        self.cost = 0  # estimated bytes of its commands' results; see `CostEstimator`
+        self.payload_db = 0  # the database selected at the end of the payload; -1: unknown
+        self.author = NODE  # the principal in effect at the end of the payload
         self.term = 0
         self.index = 0
-        self.runs_first = False  # the batch runs before it is logged; see batch_run.py
-        self.is_part = False  # the rest of what was one batch follows
-        self.is_abandoned = False  # its clients were told that the outcome is unknown
-        self.refusal = b""  # an error line for all its commands: it gets no entry any more
-        # The way through another node; see forwarding.py.
-        self.number = 0  # sent to the leader of `term` under this number
-        self.may_have_ended_leader = False  # the leader was running its scripts when last heard of
-        self.results: Origin | None = None  # what its entry says of it
-        self.origin: Forward | None = None  # a follower's clients have made it
-        self.waits_for_turn = False  # its node is being told that its scripts are about to run
-        self.is_announced = False  # its node has been told
-        self.versions: list[int] = []  # the protocol version of each item's client there
+        self.runs_first = False  # executed before it is logged; see apply/speculative_run.py
+        self.is_part = False  # a split batch: a later part has the same serial
+        self.is_abandoned = False  # its clients were closed, as the outcome is unknown
+        self.refusal = b""  # the error line for all its commands, once it is refused
+        # Write forwarding; see core/forwarding.py.
+        self.number = 0  # on a follower: its sequence number at the leader of `term`
+        self.may_have_crashed_leader = False  # the leader began its scripts, and did not finish
+        # On a follower: the origin header of its committed entry
+        self.results: Origin | None = None
+        self.origin: Forward | None = None  # on the leader: the follower's message that carried it
+        self.waits_for_turn = False  # the notice that its scripts start is being sent
+        self.is_announced = False  # that notice has left
+        self.versions: list[int] = []  # on the leader: the RESP version of each item's client
 
     def needs_entry(self) -> bool:
-        """Return whether the batch holds anything but LOCAL items, and so needs an entry."""
+        """Return whether the batch needs a log entry: it is not refused, and not all LOCAL."""
         if self.refusal:
             return False
         return self.origin is not None or any(item[4] != LOCAL for item in self.items)
 
     def has_reads(self) -> bool:
-        """Return whether it has reads that only this node can answer."""
+        """Return whether the batch has reads other than scripts: only this node answers those."""
         return any(
             [
                 kind in (READ, AWAITED_READ) and not is_script(argvs)
@@ -72,8 +73,8 @@ class Batch:
             ]
         )
 
-    def separated(self) -> list["Batch"]:
-        """Return its items in batches that have reads or scripts, but not both."""
+    def split_reads_from_scripts(self) -> list["Batch"]:
+        """Return the items, in order, as batches that each hold reads or scripts but not both."""
         parts: list[Batch] = []
         for item in self.items:
             is_read = item[4] in (READ, AWAITED_READ) and not is_script(item[2])
@@ -85,13 +86,13 @@ class Batch:
         parts[-1].is_part = self.is_part
         return parts
 
-    def may_be_before(self, index: int, term: int) -> bool:
+    def may_be_in_snapshot(self, index: int, term: int) -> bool:
         """Return whether a snapshot up to (index, term) may include the batch's entry."""
         return self.index <= index if self.index else 0 < self.term <= term
 
-    def refuse(self, text: bytes) -> None:
-        """Have its commands answered with this error line when their turn comes."""
-        self.refusal = text
+    def refuse(self, error_line: bytes) -> None:
+        """Refuse the batch: its commands get this error line when it reaches the queue's head."""
+        self.refusal = error_line
         self.term = self.number = 0
 
     def abandon(self) -> None:
@@ -103,9 +104,9 @@ class Batch:
         self.items = [(None, *item[1:]) for item in self.items if item[4] in (LOGGED, COMPOSED)]
 
     def withdraw(self, client: Client, call: SubmittedCall, reply: Reply) -> bool:
-        """Take a call out of a batch that has no entry; return whether it was there.
+        """Remove a blocking call from a batch that has no entry; return whether it was there.
 
-        Its client gets the reply in its turn.
+        The call is replaced by `reply`, which keeps its place in the client's reply order.
         """
         for position, item in enumerate(self.items):
             if item[2] is call.argvs:
@@ -115,14 +116,14 @@ class Batch:
         return False
 
     def select(self, db: int) -> None:
-        """Make the payload continue in `db`."""
+        """Append SELECT to the payload, unless `db` is selected already."""
         if db != self.payload_db:
             number = b"%d" % db
             self.log(b"*2\r\n$6\r\nSELECT\r\n$%d\r\n%b\r\n" % (len(number), number))
             self.payload_db = db
 
-    def sign(self, author: Author) -> None:
-        """Make the payload continue with commands of this author."""
+    def log_principal(self, author: Author) -> None:
+        """Append RESPKV.AUTHOR to the payload, unless this principal is in effect already."""
         if author.version != self.author.version or author.name != self.author.name:
             self.log(author.encode())
             self.author = author
@@ -134,16 +135,16 @@ class Batch:
 
 
 def is_script(argvs: list[Argv]) -> bool:
-    """Return whether commands are scripts."""
+    """Return whether a run of commands invokes scripts or functions."""
     command = lookup(argvs[0][0]) if argvs[0] else None
     return command is not None and command.flags & SCRIPT != 0
 
 
 def database_number(argv: Argv, databases: int) -> int:
-    """Return the database SELECT asks for.
+    """Return the database number of a SELECT command.
 
     Raises:
-        CommandError: not a number, or none of the databases.
+        CommandError: the argument is not an integer, or is out of range.
     """
     number = parse_int64(argv[1])
     if not INT32_MIN <= number <= INT32_MAX:
@@ -156,6 +157,6 @@ def database_number(argv: Argv, databases: int) -> int:
 
 
 def select_in_transaction(keyspace: Keyspace, argv: Argv) -> Reply:
-    """SELECT between MULTI and EXEC: the commands after it run in another database."""
+    """Run SELECT inside MULTI: the transaction's later commands use another database."""
     keyspace.select(database_number(argv, len(keyspace.databases)))
     return OK

@@ -1,4 +1,4 @@
-"""What a replica knows of a client: where replies go and what is still outstanding for it."""
+"""A client as a replica sees it: its reply buffer and its outstanding commands."""
 
 from collections.abc import Callable
 from typing import Protocol
@@ -11,53 +11,55 @@ from respkv.wire.streamed_reply import Encoded
 
 
 class Wait(Protocol):
-    """A parked call, as the client that made it sees it."""
+    """A blocked call (BLPOP and the like), as the client that made it sees it."""
 
-    timeout_ms: int  # 0: for ever
+    timeout_ms: int  # 0: no timeout
     is_over: bool
-    was_served: bool  # with what it waited for
+    was_served: bool  # it got data, not a timeout or an error
 
     def end(self, reason: bytes) -> None:
-        """Log an entry that ends the wait, for b"TIMEOUT", b"ERROR" or b"GONE" (no reply)."""
+        """Log an entry that unblocks the call: b"TIMEOUT", b"ERROR" or b"GONE" (no reply)."""
         ...
 
 
 class SubmittedCall:
-    """A blocking command in a batch, until that batch is applied."""
+    """A blocking command from its submission until its batch is applied."""
 
     def __init__(self, argvs: list[Argv], raw: bytes, serial: int, token: bytes) -> None:
-        self.argvs = argvs  # the very objects that the batch holds
+        self.argvs = argvs  # the same objects as in the batch, which finds them by identity
         self.raw = raw
         self.serial = serial  # of the batch
-        self.token = token  # empty before `CALLER_SEMANTICS`
-        self.cancelled_for = b""  # a reason of `Wait.end`
+        self.token = token  # names the call in RESPKV.CANCEL; empty before `CALLER_SEMANTICS`
+        self.cancelled_for = b""  # a reason of `BlockedCallHandle.end`; empty if not cancelled
 
 
 class Client:
-    """One connection's end of the replicated path; `node/` and the simulator extend it.
+    """The replica's view of one connection; `node/` and the simulator subclass it.
 
-    Replies are appended in the order of the commands; the owner sends `replies` once a turn.
+    Replies are appended in command order, and the owner sends `replies` once a turn.
     """
 
     def __init__(self) -> None:
         self.replies: list[Encoded] = []
         self.resp: int = 2
         self.db: int = 0
-        # Kept by the replica: the last batch this client has an item in, its reads under way, and
-        # the submissions that wait for those reads (a later command never overtakes an earlier),
-        # each with the database it was sent for: a SELECT behind it may have moved `db` on.
+        # The replica maintains the next three fields, so that no command overtakes an earlier one.
+        # `batch_serial` is the last batch with an item of this client. `barriers` counts the
+        # commands that later ones must wait for: reads in flight, and a write under backpressure.
+        # `held` has those later submissions, each with its database, as a SELECT behind it may have
+        # changed `db`.
         self.batch_serial: int = 0
-        self.reads_pending: int = 0
+        self.barriers: int = 0
         self.held: list[tuple[int, Callable[[], None]]] = []
-        self.reads_followers: bool = False  # takes what a follower has applied, which may be old
-        self.is_parked: bool = False  # its last command waits until an entry answers it
+        self.reads_followers: bool = False  # READONLY: accepts stale reads from a follower
+        self.is_blocked: bool = False  # its last command is blocked until an entry answers it
         self.submitted_call: SubmittedCall | None = None  # its last blocking command
-        self.has_closed: bool = False  # the connection, or its sending half: nothing may block
-        self.author: Author = NODE  # of all its commands that are not answered yet
-        self.written_index: int = 0  # of the last entry applied with a write of this client
+        self.has_closed: bool = False  # the connection is closed or half-closed: no call may block
+        self.author: Author = NODE  # the principal of all its unanswered commands
+        self.written_index: int = 0  # the last applied entry with a write of this client
 
     def hold(self, submit: Callable[[], None]) -> None:
-        """Keep a submission until the reads before it are answered."""
+        """Defer a submission until the client has no `barriers`."""
         self.held.append((self.db, submit))
 
     def reply(self, reply: Reply) -> None:
@@ -70,16 +72,16 @@ class Client:
             self.reply(reply)
 
     def count_error(self, error: CommandError) -> None:
-        """Learn of an error inside the reply to a transaction."""
+        """Count an error that is nested in a transaction's reply."""
 
     def park(self, wait: "Wait") -> None:
-        """Learn that the last command is parked; `wait` can end it."""
+        """Handle the blocking of the client's last command; the handle can unblock it."""
         raise NotImplementedError
 
     def send_replies(self) -> None:
-        """Send what is in `replies` and empty it."""
+        """Send and clear `replies`."""
         raise NotImplementedError
 
     def close_unknown(self) -> None:
-        """Close: the outcome of the next command is unknown, so no answer to it would be true."""
+        """Close the connection: the next command's outcome is unknown, so no reply is true."""
         raise NotImplementedError

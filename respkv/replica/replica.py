@@ -1,8 +1,10 @@
-"""One partition on one node: takes commands, drives Raft, applies what is committed.
+"""One partition's replicated state machine on one node: batch, propose, apply, reply.
 
-A command changes the keyspace only once its entry is committed, so there is nothing to roll back
-and nothing uncommitted to hide. Batches with scripts are the exception, see `batch_run.py`.
-Clients' commands come through `submit_*`; the node calls `step`, `tick`, `flush` and `persisted`.
+A command changes the keyspace only after its entry is committed, so there is nothing to roll back
+and no uncommitted state to hide. Batches with scripts are the exception: the leader executes them
+speculatively (`apply/speculative_run.py`).
+
+Client commands enter through `submit_*`. The node calls `step`, `tick`, `flush` and `persisted`.
 """
 
 from typing import Final
@@ -21,50 +23,53 @@ from respkv.log.apply_marks import APPLIED, APPLYING, COMMITTED, DIFFERS
 from respkv.replica.apply.replay import apply_entry
 from respkv.replica.apply.transaction import execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, Batch, count_commands
-from respkv.replica.core.forwarding import HandingOn
+from respkv.replica.core.forwarding import Forwarder
 from respkv.replica.protocol.forward import with_origin
 
-APPLY_COMMANDS_PER_TURN: Final = 5_000  # about 10 ms of work, then the loop serves others
-DISK_READ_COMMANDS: Final = 1_250  # what one read of the log counts as: at most four a turn
-LEFT_OUT: Final = b"ERR this has ended the process of every node that ran it, and is left out"
-SWEEP_KEYS: Final = 500  # expired keys one entry removes: a millisecond or two to apply
+APPLY_COMMANDS_PER_TURN: Final = 5_000  # about 10 ms of work, then the event loop serves others
+DISK_READ_COMMANDS: Final = 1_250  # the cost of one WAL read, in commands: at most 4 a turn
+POISON_ENTRY_SKIPPED: Final = b"ERR this command crashed every node that ran it, and was skipped"
+SWEEP_KEYS: Final = 500  # expired keys removed per entry: 1 to 2 ms to apply
 
 
-class Replica(HandingOn):
-    """See the module's text. Not thread-safe; every call belongs to one turn of the loop."""
+class Replica(Forwarder):
+    """One partition's replicated state machine: drives Raft and applies committed entries.
+
+    Not thread-safe: every call belongs to one turn of the event loop.
+    """
 
     def step(self, message: Message) -> None:
-        """Take one message of a peer."""
+        """Handle one Raft message from a peer."""
         if self._is_running():
-            return  # as if the message were lost: the running batch has the next log index
+            return  # drop the message: the running batch has reserved the next log index
         try:
             self.raft.step(message)
-        except InvariantViolation as violation:  # else only the peer's connection would end
+        except InvariantViolation as violation:  # otherwise only the peer connection would close
             self._runtime.fail(violation)
             return
         self._log_writer.touch(self)
 
     def tick(self) -> None:
-        """One heartbeat interval has passed (100 ms)."""
+        """Advance all timers by one heartbeat interval (100 ms)."""
         if self._is_running():
             for message in self.raft.heartbeats():
                 self.peers.send(message)
-            self._look_at_script()
+            self._check_busy_script()
             return
         has_work = self.raft.tick()
-        # Commands may wait for what ends by time alone, such as a handover that nobody takes.
+        # Commands may be waiting for a timeout, such as that of a failed leadership transfer.
         if self.fatal.tick() or has_work or not self.is_settled:
             self._log_writer.touch(self)
-        self._keep_time()
+        self._advance_log_clock()
         self._sweep_if_due()
-        self._give_up_old_proposals()
-        self._tick_waits()
+        self._abandon_stale_proposals()
+        self._tick_blocked_calls()
         if self._forwarding is not None and self._forwarding.is_late():
-            self._forward_again()
-        if self._leading_term == 0 and self._waiting_reads.is_late():
-            self._fail_reads()
+            self._resend_forwarded()
+        if self._leading_term == 0 and self._read_queue.is_late():
+            self._move_reads_to_batch()
 
-    def _keep_time(self) -> None:
+    def _advance_log_clock(self) -> None:
         raft = self.raft
         if self._leading_term:
             last_index = raft.last_index
@@ -76,51 +81,51 @@ class Replica(HandingOn):
             self.log_clock.follow(self.keyspace, is_current)
 
     def snapshot_installed(self, keyspace: Keyspace, index: int, term: int) -> None:
-        """Go on from a leader's snapshot whose file is durable here, and which is ahead of this replica.
+        """Continue from a leader's snapshot that is durable here and ahead of this replica.
 
-        Nothing is applied on top of it before `snapshot_recorded`: if that ended the process, the next
-        one would begin before all that the snapshot has got past.
+        No entry is applied on top of the snapshot before `snapshot_recorded`. If such an entry
+        crashed the process, the next process would restart from the state before the snapshot.
         """
         if index <= self.true_index:
             return
         self._awaits_record = True
         self._resolve_unproposed()
-        while self._proposed and self._proposed[0].may_be_before(index, term):
+        while self._proposed and self._proposed[0].may_be_in_snapshot(index, term):
             # This node cannot tell whether the snapshot includes these batches.
             batch = self._proposed.popleft()
             self.pending_bytes -= batch.payload_bytes
-            self._save_ends(batch)
+            self._save_unblock_commands(batch)
             batch.abandon()
             if batch.number and self._forwarding is not None:
                 self._forwarding.give_up(batch.number)
             self._done_serial = batch.serial
             self._resolve_unproposed()
         if term > self.applied_term:
-            self._take_back_lost(term)
+            self._requeue_lost(term)
         self._run = None
-        self._go_on_from(keyspace, index, term)
-        self._abandon_parked()  # this node cannot tell how their calls ended
+        self._replace_keyspace(keyspace, index, term)
+        self._abandon_blocked()  # the outcome of the blocked calls is unknown here
 
     def snapshot_recorded(self) -> None:
-        """The log says durably that the next process begins with the snapshot."""
+        """Resume applying: the WAL now durably records that recovery starts at the snapshot."""
         self._awaits_record = False
         self._log_writer.touch(self)
 
     def state_rebuilt(self, keyspace: Keyspace, index: int, term: int) -> None:
-        """After `lost_state`, go on from this node's own snapshot and the log entries after it."""
-        if self.lost_state:  # else a leader's snapshot has come first
-            self._go_on_from(keyspace, index, term)
+        """Recover from `lost_state` with a keyspace rebuilt from the local snapshot and log."""
+        if self.lost_state:  # otherwise a leader's snapshot arrived first
+            self._replace_keyspace(keyspace, index, term)
 
     def take_marks(self, marks: memoryview) -> None:
-        """Take over the marks that the last process has left; see `respkv.log.apply_marks`."""
+        """Adopt the apply marks that the previous process left; see `respkv.log.apply_marks`."""
         self.fatal.take_marks(marks, self.applied_index)
         self.log_clock.marks = marks
         if self.is_distrusted:
             self.distrust()
 
     def distrust(self) -> None:
-        """Serve nothing and do not lead until the leader's snapshot has arrived."""
-        self.fatal.marks[DIFFERS] = 1  # for the next process too
+        """Mark the state as diverged: neither serve nor lead until a leader's snapshot arrives."""
+        self.fatal.marks[DIFFERS] = 1  # survives a restart
         self.lost_state = self.raft.lost_state = True
         self.fatal.stand_before(self.applied_index)
         self.raft.resign()
@@ -128,21 +133,21 @@ class Replica(HandingOn):
 
     @property
     def is_distrusted(self) -> bool:
-        """Whether this node's own snapshot is wrong, and with it every state made from it."""
+        """Whether the local snapshot is wrong, and with it every state derived from it."""
         return self.fatal.marks[DIFFERS] != 0
 
     @property
     def true_index(self) -> int:
-        """The last entry up to which this replica's state is right, as far as is known."""
+        """The last index up to which this replica's state is not known to be wrong."""
         return self.applied_index - 1 if self.is_distrusted else self.applied_index
 
-    def _go_on_from(self, keyspace: Keyspace, index: int, term: int) -> None:
+    def _replace_keyspace(self, keyspace: Keyspace, index: int, term: int) -> None:
         if self.keyspace.changed is not None:
             keyspace.changed = [None]  # None: any key may have changed
         keyspace.take_over(self.keyspace)
         self.keyspace = keyspace
         self.keyspaces_replaced += 1
-        self._tell_changed(None)
+        self._notify_changes(None)
         self.applied_index, self.applied_term = index, term
         self._committed.clear()
         self.fatal.moved_to(index)
@@ -151,31 +156,31 @@ class Replica(HandingOn):
         self._log_writer.touch(self)
 
     def reload(self) -> None:
-        """Dump the keyspace, load the dump and go on with it (DEBUG RELOAD).
+        """Dump the keyspace, load the dump, and continue with the loaded copy (DEBUG RELOAD).
 
         Raises:
-            InvariantViolation: the loaded state differs.
+            InvariantViolation: the loaded keyspace has a different digest.
         """
         old = self.keyspace
         keyspace = Keyspace.load(list(old.dump()))
         if keyspace.digest() != old.digest():
-            raise InvariantViolation("a keyspace differs from what it was written down as")
+            raise InvariantViolation("the reloaded keyspace differs from the one that was dumped")
         keyspace.changed = old.changed
         keyspace.take_over(old)
         self.keyspace = keyspace
 
     def flush(self) -> None:
-        """Propose this turn's commands, start its read round, and do what Raft has decided."""
+        """End the turn: propose its batch, start its ReadIndex round, and apply what committed."""
         if self._is_running():
-            return  # it is called again once the script is done
+            return  # `flush` is called again when the script has finished
         run = self._run
         if run is not None and self.raft.term_at(run.index) != run.term:
             self._lose_state(run)
         if self.raft.role == LEADER and not self._leading_term:
-            # Commands that wait here for a leader travel with the first entry of its term.
-            self._follow_role()
-            self._tell_leader()
-        # One entry for all that comes while earlier ones are on their way.
+            # Commands that were held for a leader are replicated with the term's first entry.
+            self._sync_role()
+            self._report_leader()
+        # Group commit: all that arrives while earlier batches are in flight shares one entry.
         if self._forwarding is not None and self.raft.role != LEADER:
             if not (self._forwarding.is_full and self.raft.leader_id):
                 self._propose_batch()
@@ -189,18 +194,18 @@ class Replica(HandingOn):
         if self.raft.stored_commit_index > self.fatal.marks[COMMITTED]:
             self.fatal.marks[COMMITTED] = self.raft.stored_commit_index
         if self.raft.role != LEADER:
-            self._tell_leader()  # clients refused below are redirected to it
+            self._report_leader()  # clients that are refused below are redirected to it
         self._apply_committed()
         if self._leading_term and not self.log_clock.is_set:
-            self._keep_time()
+            self._advance_log_clock()
         self._serve_reads()
-        self._follow_role()
-        self._tell_leader()
-        if self._without_room:
-            self._give_room()
+        self._sync_role()
+        self._report_leader()
+        if self._backpressured:
+            self._resume_backpressured()
         self._resolve_unproposed()
         self._compact_memory()
-        if self._has_unproposed and self._may_run_first() and not self._log_writer.syncing:
+        if self._has_unproposed and self._may_speculate() and not self._log_writer.syncing:
             self._log_writer.touch(self)
         if (
             self._forwarding is not None
@@ -208,33 +213,35 @@ class Replica(HandingOn):
             and self._leading_term == 0
             and (self._batch.items or self._has_unproposed)
         ):
-            self._propose_batch()  # what came while too many were under way
-        self._reads_at_once = self._sole_voter and self.serving and not self.is_ahead
+            self._propose_batch()  # commands that arrived while the window was full
+        self._reads_without_quorum = self._sole_voter and self.serving and not self.is_ahead
         self._time_read = False
 
-    def _tell_leader(self) -> None:
+    def _report_leader(self) -> None:
         raft = self.raft
         if (raft.leader_id, raft.term) != self._known_leader:
             if not raft.leader_id and self._known_leader[0]:
                 self._without_leader_since_ms = self._runtime.monotonic_ms()
             self._known_leader = (raft.leader_id, raft.term)
             if self._leading_term == 0:
-                self._fail_reads()  # the old leader was asked
+                self._move_reads_to_batch()  # their ReadIndex request went to the old leader
             self.peers.leader_changed(raft.leader_id, raft.term)
 
     @property
     def is_settled(self) -> bool:
-        """Whether all that this replica has taken is applied."""
-        return not (self._proposed or self._arrived or self._batch.items or self._without_room)
+        """Whether every command that this replica has accepted is applied."""
+        return not (self._proposed or self._arrived or self._batch.items or self._backpressured)
 
     def take_snapshot_peers(self) -> list[int]:
-        """Return the followers whose next entry is no longer in the log, each once."""
+        """Remove and return the followers that need a snapshot: their next entry is compacted."""
         peers, self._snapshot_peers = self._snapshot_peers, []
         return peers
 
     def _compact_memory(self) -> None:
-        """Forget entries that nobody will ask for: a sole voter's once applied, others' once a
-        durable snapshot can stand in for them. Evict others beyond the cache's size.
+        """Compact the in-memory log, and evict entries beyond this partition's cache share.
+
+        A sole voter drops entries once they are applied. Other replicas drop them once a durable
+        snapshot covers them, because a follower may still need them.
         """
         covered = self.applied_index
         if not self._sole_voter:
@@ -243,11 +250,11 @@ class Replica(HandingOn):
             self.raft.compact(covered)
         share = self._log_writer.wal.cache_share()
         if self.raft.log.cached_bytes > share:
-            self.raft.evict(share * 3 // 4)  # many at once: each call moves the rest of the list
+            self.raft.evict(share * 3 // 4)  # in bulk: each call shifts the rest of the list
 
     def _propose_batch(self) -> None:
         if self.raft.is_handing_over:
-            return  # until leadership has moved, or the attempt is given up
+            return  # until the leadership transfer completes or is aborted
         if self._has_unproposed and not self._redirects:
             if self._leading_term == 0:
                 self._separate_reads()
@@ -257,11 +264,11 @@ class Replica(HandingOn):
         if self._arrived:
             self._queue_arrived()
         if self._batch.items:
-            self._cut_batch()
+            self._seal_batch()
             self._resolve_unproposed()
 
     def _propose(self, batch: Batch) -> bool:
-        """Propose a batch; return whether the batches behind it may be proposed now."""
+        """Propose or forward a batch; return whether the batches behind it may follow now."""
         if not self._leading_term:
             return self._forward(batch)
         if self._leading_term != self.raft.term or self._has_older or self._is_running():
@@ -269,7 +276,7 @@ class Replica(HandingOn):
         if not self.log_clock.lead(self.keyspace, self.applied_index):
             return False
         if batch.runs_first:
-            return self._may_run_first() and self._is_announced(batch) and self._begin_run(batch)
+            return self._may_speculate() and self._is_announced(batch) and self._begin_run(batch)
         payload, kind, node = b"".join(batch.payload), COMMANDS, 0
         if batch.origin is not None:
             node, kind = batch.origin.sender, FORWARDED
@@ -291,16 +298,16 @@ class Replica(HandingOn):
             self.peers.send(message)
         for peer, index in ready.lagging:
             stored = self._log_writer.wal.read(self.partition, index, self.raft.log.evicted_index)
-            if stored:  # else Raft is about to learn of the snapshot that has replaced them
+            if stored:  # otherwise Raft is about to learn of the snapshot that replaced them
                 self.raft.send_stored(peer, stored)
                 self._log_writer.touch(self)
         if ready.snapshot_peers:
             self._snapshot_peers.extend(ready.snapshot_peers)
         for number, read_index in ready.reads:
-            self._waiting_reads.round_confirmed(number, read_index)
+            self._read_queue.round_confirmed(number, read_index)
         self._sole_voter = self.raft.voters == [self.raft.node_id] and not self.raft.learners
 
-    def _follow_role(self) -> None:
+    def _sync_role(self) -> None:
         leading_term = self.raft.term if self.raft.role == LEADER else 0
         if leading_term == self._leading_term:
             return
@@ -314,9 +321,9 @@ class Replica(HandingOn):
             self._without_leader_since_ms = self._runtime.monotonic_ms()
             self._drop_arrived()
         self._redirects = not leading_term and self._forwarding is None
-        self._fail_reads()
+        self._move_reads_to_batch()
         if self._batch.items:
-            self._cut_batch()
+            self._seal_batch()
         self._resolve_unproposed()
 
     def _apply_committed(self) -> None:
@@ -338,9 +345,9 @@ class Replica(HandingOn):
                     return
                 if allowed is not entry:
                     self._resolve_unproposed()
-                    own = self._own(entry)
+                    own = self._match_own_batch(entry)
                     if own is not None:
-                        self._refuse_for_good(own, LEFT_OUT)
+                        self._refuse_in_flight(own, POISON_ENTRY_SKIPPED)
                 entry = allowed
             self._committed.popleft()
             marks = self.fatal.marks
@@ -349,7 +356,7 @@ class Replica(HandingOn):
             marks[APPLIED] = entry.index
 
     def _load_committed(self) -> int:
-        """Fetch the next entries to apply; return what that cost, counted in commands."""
+        """Fetch the next entries to apply; return the cost of doing so, counted in commands."""
         first, last, log = self.applied_index + 1, self.raft.commit_index, self.raft.log
         if first > log.evicted_index:
             self._committed.extend(log.slice(first, last))
@@ -365,32 +372,32 @@ class Replica(HandingOn):
             raise InvariantViolation(f"applying {entry.index} on top of {self.applied_index}")
         self._resolve_unproposed()
         if entry.term > self.applied_term:
-            self._take_back_lost(entry.term)
-        batch = self._take_own(entry)
+            self._requeue_lost(entry.term)
+        batch = self._pop_own_batch(entry)
         run, self._run = self._run, None
         if run is not None:
             if (run.term, run.index) != (entry.term, entry.index):
                 raise InvariantViolation(f"{entry} is committed, {run.term}.{run.index} has run")
             self._deliver(run)
             if batch is not None and batch.origin is not None:
-                self._note_waits(entry.index, batch.origin.sender)
+                self._record_blocked_calls(entry.index, batch.origin.sender)
         elif batch is None or batch.origin is not None:
             apply_entry(self.keyspace, entry, self.script_marks)
             if batch is not None and batch.origin is not None:
-                self._note_waits(entry.index, batch.origin.sender)
+                self._record_blocked_calls(entry.index, batch.origin.sender)
         elif batch.results is not None and batch.runs_first:
             apply_entry(self.keyspace, entry, self.script_marks)
-            self._take_results(batch, batch.results, entry.index)
+            self._deliver_forwarded_results(batch, batch.results, entry.index)
         else:
             self.keyspace.begin_entry(entry.term, entry.index, entry.time_ms, entry.semantics)
             self._run_items(batch.items)
         if self.keyspace.waiters.answered:
-            self._answer_parked()
-        # A client is told of its own changes after the reply.
+            self._answer_blocked()
+        # A client gets the notifications of its own changes after the reply.
         for outcome in () if run is None else run.outcomes:
             if outcome.changed:
                 self._runtime.audience.keys_changed(outcome.item[0], outcome.changed)
-        self._tell_changed(None)
+        self._notify_changes(None)
         self.applied_index = entry.index
         self.applied_term = entry.term
         has_rest = run.has_rest if run is not None else False
@@ -405,8 +412,8 @@ class Replica(HandingOn):
         return self.keyspace.position + 1
 
     def _refuse_batch(self, batch: Batch) -> None:
-        """Answer a batch that is certain never to be applied."""
-        self._save_ends(batch)
+        """Answer the clients of a batch that will never be applied."""
+        self._save_unblock_commands(batch)
         for client, handler, argvs, _, kind, _ in batch.items:
             if client is None:
                 continue
@@ -417,13 +424,13 @@ class Replica(HandingOn):
                     reply = CommandError(batch.refusal)
                 else:
                     reply = self._redirection(client, argv)
-                self._end_unparked(client, reply)
+                self._finish_reblocking(client, reply)
                 self._reply_all(client, [reply])
             if kind == AWAITED_READ:
-                self._read_done(client)
+                self._release_barrier(client)
 
     def _resolve_unproposed(self) -> None:
-        """Answer, in their turn, batches that were never appended."""
+        """Answer the batches at the head of the queue that will never get an entry."""
         while self._proposed and self._proposed[0].term == 0:
             batch = self._proposed[0]
             if batch.needs_entry() and self._may_yet_be_logged():
@@ -435,33 +442,33 @@ class Replica(HandingOn):
                 self._done_serial = batch.serial
 
     def _may_yet_be_logged(self) -> bool:
-        """Return whether a batch that is not proposed may still be: here, or by a leader to come."""
+        """Return whether a queued batch may still get an entry, here or from a future leader."""
         raft = self.raft
         if self._leading_term or raft.role == LEADER:
             return True
         if raft.leader_id:
             return self._forwarding is not None
-        return not self._has_held_long()
+        return not self._has_hold_expired()
 
-    def _has_held_long(self) -> bool:
-        """Return whether there has been no leader for as long as commands may wait for one."""
+    def _has_hold_expired(self) -> bool:
+        """Return whether there has been no leader for `hold_ms`, the longest that commands wait."""
         if self._known_leader[0] and not self.raft.leader_id:
-            return False  # it has been lost in this turn
+            return False  # the leader was lost in this very turn
         return self._runtime.monotonic_ms() - self._without_leader_since_ms >= self.hold_ms
 
-    def _give_up_old_proposals(self) -> None:
-        """Close the clients of open proposals that only a leader to come can tell the outcome of."""
+    def _abandon_stale_proposals(self) -> None:
+        """Abandon open proposals and blocked calls after `hold_ms` without a usable leader."""
         if (
             self._leading_term
-            or not (self._proposed or self._parked)
+            or not (self._proposed or self._blocked)
             or (self._forwarding is not None and self.raft.leader_id)
-            or not self._has_held_long()
+            or not self._has_hold_expired()
         ):
             return
-        self.give_up()
+        self.abandon_proposals()
 
-    def give_up(self) -> None:
-        """Close the clients of proposals whose outcome this replica will not learn."""
+    def abandon_proposals(self) -> None:
+        """Close the clients of in-flight batches and blocked calls, and refuse queued batches."""
         self._resolve_unproposed()
         if self._run is not None:
             self._run.abandon()
@@ -471,13 +478,13 @@ class Replica(HandingOn):
             else:
                 self._refuse_batch(batch)
                 batch.items = []
-        self._abandon_parked()
+        self._abandon_blocked()
 
     def leave(self) -> None:
-        """Close the clients that still wait for this replica: it will not answer them."""
-        self.give_up()
-        items = [*self._waiting_reads.take_all(), *self._batch.items]
-        for client in {*[item[0] for item in items], *[each[0] for each in self._without_room]}:
+        """Close all clients that wait for this replica, which is being stopped or removed."""
+        self.abandon_proposals()
+        items = [*self._read_queue.pop_all(), *self._batch.items]
+        for client in {*[item[0] for item in items], *[each[0] for each in self._backpressured]}:
             if client is not None:
                 client.close_unknown()
 
@@ -490,5 +497,5 @@ class Replica(HandingOn):
             and self._sweep_serial <= self._done_serial
             and deadline_ms < self.log_clock.now_ms()
         ):
-            self._log(self._sweep, b"%d" % SWEEP_KEYS)
+            self._log(self._sweep_command, b"%d" % SWEEP_KEYS)
             self._sweep_serial = self._batch.serial

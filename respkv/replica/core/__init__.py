@@ -1,1 +1,1 @@
-"""The parts of `Replica`: proposals, forwarding, reads, blocking commands and log time."""
+"""The components of `Replica`: proposals, reads, writes, forwarding, blocking and log time."""

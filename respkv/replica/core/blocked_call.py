@@ -1,4 +1,4 @@
-"""Calls that are parked in the keyspace (BLPOP and the like), and the clients that made them."""
+"""The client side of a call that is blocked in the keyspace (BLPOP and the like)."""
 
 from collections.abc import Callable
 
@@ -9,15 +9,16 @@ from respkv.replica.client import Client
 from respkv.wire.reply import NULL_ARRAY, Reply
 
 
-def is_unparked(reply: Reply) -> bool:
-    """Return whether a wait has ended only because another leader has taken over."""
+def was_dropped(reply: Reply) -> bool:
+    """Return whether a call was unblocked only because of a new leader or a lost node."""
     return isinstance(reply, Unblocked) and reply.text == Unblocked.default_text
 
 
-class ParkedCall:
-    """A parked call, as its client sees it; see `Wait`.
+class BlockedClientCall:
+    """A blocked call of one of this node's clients; implements `BlockedCallHandle`.
 
-    `argv` is what parks it again if the leader changes: XREAD's `$` stands for an id by then.
+    `argv` is the command that blocks the call again after a leader change. In it, XREAD's `$` is
+    already resolved to an id.
     """
 
     def __init__(
@@ -25,7 +26,7 @@ class ParkedCall:
         client: Client,
         waiter_id: WaiterId,
         timeout_ms: int,
-        end_wait: Callable[["ParkedCall"], None],
+        log_unblock: Callable[["BlockedClientCall"], None],
         argv: Argv,
         now_ms: int,
     ) -> None:
@@ -34,28 +35,28 @@ class ParkedCall:
         self.argv = argv
         self.is_over = self.was_served = False
         self.deadline_ms = now_ms + timeout_ms if timeout_ms else 0  # by the monotonic clock
-        self.waiter_id: WaiterId | None = waiter_id  # None while it is being parked again
-        self.reason = b""  # to end it; a new leader may take over before that is applied
-        self._end_wait = end_wait
+        self.waiter_id: WaiterId | None = waiter_id  # None while it is being blocked again
+        self.reason = b""  # why it is to end; a new leader may drop it before that is applied
+        self._log_unblock = log_unblock
 
-    def parked_again(self, waiter_id: WaiterId) -> None:
-        """It waits in the keyspace once more."""
+    def reblocked(self, waiter_id: WaiterId) -> None:
+        """Record that the call is blocked again, and log an end that was requested meanwhile."""
         self.waiter_id = waiter_id
         if self.reason:
-            self._end_wait(self)
+            self._log_unblock(self)
 
-    def argv_again(self) -> Argv:
-        """Return the command that parks it once more, with its timeout still running."""
+    def reblock_argv(self) -> Argv:
+        """Return the command that blocks the call again; the original timeout keeps running."""
         name = self.argv[0]
         return [name, b"BLOCK", b"0", *self.argv[1:]] if name[:5] == b"XREAD" else self.argv
 
     def answered(self, reply: Reply) -> None:
-        """An entry has ended it: something was there, or its time was up, or it was unblocked."""
+        """Record that an entry has ended the call: served, timed out or unblocked."""
         self.is_over = True
         self.was_served = reply is not NULL_ARRAY and not isinstance(reply, CommandError)
 
     def end(self, reason: bytes) -> None:
-        """Have an entry end the wait, unless one has already."""
+        """Log an entry that unblocks the call, unless the call is over or its client is gone."""
         if not self.is_over and self.reason != b"GONE":
             self.reason = reason
-            self._end_wait(self)
+            self._log_unblock(self)

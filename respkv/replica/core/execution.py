@@ -1,4 +1,4 @@
-"""Runs batches: when their entry is applied, or before it is logged (`batch_run.py`)."""
+"""Executes batches: when their entry is applied, or speculatively, before it is logged."""
 
 from typing import Final
 
@@ -13,17 +13,17 @@ from respkv.replica.apply.transaction import LaterReply, answer_to, checked, exe
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import AWAITED_READ, COMPOSED, LOCAL, LOGGED, Argv, Batch, Item
 from respkv.replica.client import Client
-from respkv.replica.core.writes import ENTRY_BYTES_MAX, Writing
+from respkv.replica.core.writes import ENTRY_BYTES_MAX, WritePath
 from respkv.replica.protocol.forward import BEGUN, ENDED, Forward, ForwardAnswer, with_origin
 from respkv.scripts.preemption import Run
 from respkv.steps import Steps
 from respkv.wire.reply import Reply
 
-SCRIPT_BYTES_MAX: Final = 512 << 20  # what one script may write on a sole voter
+SCRIPT_BYTES_MAX: Final = 512 << 20  # the most that one script may write on a sole voter
 
 
-class Running(Writing):
-    """Runs the items of batches."""
+class Executor(WritePath):
+    """Runs the items of batches, and delivers their replies."""
 
     def _run_items(self, items: list[Item]) -> None:
         keyspace = self.keyspace
@@ -59,26 +59,26 @@ class Running(Writing):
                     ends.append(keyspace.usage.clock())
             keyspace.usage.took(handler, argvs, len(replies), began, client, ends)
             if type(replies[-1]) is Parked:
-                self._park(client, keyspace.position - 1, replies.pop())
+                self._block(client, keyspace.position - 1, replies.pop())
             if client is not None:
-                if client.is_parked and replies:
-                    self._end_unparked(client, replies[0])
+                if client.is_blocked and replies:
+                    self._finish_reblocking(client, replies[0])
                 self._reply_all(client, replies)
                 if kind == AWAITED_READ:
-                    self._read_done(client)
+                    self._release_barrier(client)
             if keyspace.changed:
                 if keyspace.waiters.answered:
-                    self._answer_parked()
-                self._tell_changed(client)
+                    self._answer_blocked()
+                self._notify_changes(client)
         keyspace.applying = False
         keyspace.publish = None
 
     def _is_running(self) -> bool:
-        """Return whether a batch with a script has been paused midway, to serve other clients."""
+        """Return whether a long script is in mid-run, paused so that other clients are served."""
         return self._run is not None and not self._run.is_logged
 
-    def _may_run_first(self) -> bool:
-        """Return whether the keyspace has applied the whole log, so that a batch may run on it."""
+    def _may_speculate(self) -> bool:
+        """Return whether a batch may run speculatively: this leader has applied its whole log."""
         return (
             self._run is None
             and not self.wants_pause
@@ -94,7 +94,7 @@ class Running(Writing):
         time_ms = max(self.log_clock.now_ms(), raft.log_time_ms)
         index = raft.last_index + 1
         self.keyspace.begin_entry(raft.term, index, time_ms, raft.semantics)
-        self._reads_at_once = False
+        self._reads_without_quorum = False
         if self._libraries_before_run.version != self.keyspace.libraries.version:
             self._libraries_before_run = self.keyspace.libraries.copy()
         raft.is_held = True
@@ -107,20 +107,20 @@ class Running(Writing):
             self.refusals.growth,
             self._is_time_up,
         )
-        return self._go_on_running(self._run)
+        return self._resume_run(self._run)
 
     def _is_time_up(self) -> bool:
         return self._runtime.is_time_up(self._run_began_ms)
 
-    def _go_on_running(self, run: BatchRun) -> bool:
+    def _resume_run(self, run: BatchRun) -> bool:
         self._run_began_ms = self._runtime.monotonic_ms()
         if run.run.go_on():
             return self._log_run(run)
-        self._runtime.run_steps(self._running(run))
+        self._runtime.run_steps(self._run_incrementally(run))
         return False
 
-    def _running(self, run: BatchRun) -> Steps[None]:
-        """Run the rest of a batch with a long script in it, a few milliseconds a step."""
+    def _run_incrementally(self, run: BatchRun) -> Steps[None]:
+        """Run the rest of a batch that has a long script, a few milliseconds per step."""
         while True:
             yield 0
             if self._run is not run:
@@ -132,7 +132,7 @@ class Running(Writing):
                 return
 
     def _log_run(self, run: BatchRun) -> bool:
-        """Propose the commands that a batch has run; return whether the whole batch has run."""
+        """Propose the effects of a speculative run; return whether the whole batch has run."""
         batch, effects = run.batch, run.effects
         self.raft.is_held = False
         run.is_logged = True
@@ -163,7 +163,7 @@ class Running(Writing):
         self._has_unproposed = True
         return False
 
-    def _answer_forward(self, message: Forward, said: int, text: bytes = b"") -> None:
+    def _answer_forward(self, message: Forward, status: int, error_line: bytes = b"") -> None:
         self.peers.send(
             ForwardAnswer(
                 self.raft.node_id,
@@ -171,20 +171,20 @@ class Running(Writing):
                 message.term,
                 message.start,
                 message.number,
-                said,
-                text,
+                status,
+                error_line,
             )
         )
 
     def _is_announced(self, batch: Batch) -> bool:
-        """Return whether a batch's node knows that its scripts are about to run; else tell it.
+        """Return whether a forwarded batch's scripts may start; if not, notify its node first.
 
-        If they end this process, that node does not have the next leader run them too.
+        If the scripts crash this process, that node then does not send them to the next leader.
         """
         if batch.origin is None or batch.is_announced:
             return True
 
-        def told() -> Steps[None]:
+        def mark_announced() -> Steps[None]:
             batch.is_announced = True
             self._log_writer.touch(self)
             return
@@ -193,26 +193,26 @@ class Running(Writing):
         if not batch.waits_for_turn:
             batch.waits_for_turn = True
             self._answer_forward(batch.origin, BEGUN)
-            self._runtime.run_steps(told())  # begins once this turn's messages have left
+            self._runtime.run_steps(mark_announced())  # starts after this turn's messages left
         return False
 
     @property
     def script_has_written(self) -> bool:
-        """Whether there is a paused script that has changed something."""
+        """Whether a paused script has changed the keyspace."""
         return self._run is not None and self._is_running() and self._run.script_has_written
 
     def end_script(self) -> None:
-        """Tell a paused script to end, if there is one."""
+        """Ask the paused script, if there is one, to abort."""
         run = self.paused_run()
         if run is not None:
             run.must_end = True
 
     def paused_run(self) -> Run[None] | None:
-        """Return the run of a script that is paused, if there is one."""
+        """Return the run of the paused script, or None."""
         return self._run.run if self._run is not None and self._is_running() else None
 
-    def _look_at_script(self) -> None:
-        """Once a script takes too long, answer the clients that wait behind it with BUSY."""
+    def _check_busy_script(self) -> None:
+        """Once a script has run for `busy_after_ms`, answer the clients behind it with BUSY."""
         waited_ms = self._runtime.monotonic_ms() - self._running_since_ms
         if self.refusals.busy or not 0 < self.busy_after_ms <= waited_ms:
             return
@@ -220,13 +220,13 @@ class Running(Writing):
         self.refusals.refuse_all(busy_text(program))
         # A client with a command in the running batch gets its other replies after that one.
         behind = {id(item[0]) for batch in self._proposed for item in batch.items}
-        for item in self._waiting_reads.take_all():
+        for item in self._read_queue.pop_all():
             client, _, argvs, *_ = item
             if client is None or id(client) in behind:
-                self._waiting_reads.add(item, self._batch.serial - 1)
+                self._read_queue.add(item, self._batch.serial - 1)
             else:
                 self._refuse_as_busy(client, argvs)
-                self._read_done(client)
+                self._release_barrier(client)
         batch = self._batch
         items, batch.items, batch.runs_first = batch.items, [], True  # the payload still has them
         for item in items:
@@ -240,18 +240,18 @@ class Running(Writing):
                 self._refuse_as_busy(client, argvs)
             client.batch_serial = 0
             if kind == AWAITED_READ:
-                self._read_done(client)
+                self._release_barrier(client)
 
     def _refuse_as_busy(self, client: Client, argvs: list[Argv]) -> None:
         self._reply_all(client, [CommandError(self.refusals.busy) for _ in argvs])
 
     def _lose_state(self, run: BatchRun) -> None:
-        """Another entry has taken the place of a batch that ran, so the keyspace is wrong."""
+        """Discard a speculative run whose entry was overwritten: the keyspace is now wrong."""
         self._run = None
         self.lost_state = self.raft.lost_state = True
 
     def _deliver(self, run: BatchRun) -> None:
-        """Send the replies and messages of a batch that ran before, and is committed now."""
+        """Send the replies and Pub/Sub messages of a speculative run that is now committed."""
         audience = self._runtime.audience
         for outcome in run.outcomes:
             client, *_, kind, _ = outcome.item
@@ -265,12 +265,12 @@ class Running(Writing):
             if kind in (LOGGED, COMPOSED):
                 client.written_index = run.index
             replies = outcome.replies
-            if replies and type(replies[0]) is LaterReply:  # a transaction's, and so the only one
+            if replies and type(replies[0]) is LaterReply:  # a transaction has one reply
                 replies = [replies[0].finish()]
             if replies:
-                self._end_unparked(client, replies[0])
+                self._finish_reblocking(client, replies[0])
                 self._reply_all(client, replies)
             if outcome.parked is not None:
-                self._park(client, *outcome.parked)
+                self._block(client, *outcome.parked)
             if kind == AWAITED_READ:
-                self._read_done(client)
+                self._release_barrier(client)

@@ -1,11 +1,14 @@
-"""Batches that go through another node, at both of its ends (`forwarding.py`)."""
+"""Write forwarding in replicated mode: followers send batches, and the leader proposes them.
+
+The messages and their sequence numbers are in `protocol/forward.py`.
+"""
 
 from respkv.commands.table import WRITE
 from respkv.consensus.raft import FOLLOWER
 from respkv.entry import FORWARDED, Entry
 from respkv.replica.apply.forwarded_results import Results, encode_items, read_items
 from respkv.replica.batch import AWAITED_READ, LOCAL, Batch
-from respkv.replica.core.execution import Running
+from respkv.replica.core.execution import Executor
 from respkv.replica.protocol.forward import (
     BEGUN,
     LOST_REFUSAL,
@@ -18,16 +21,16 @@ from respkv.replica.protocol.forward import (
 )
 
 
-class HandingOn(Running):
-    """Hands a follower's batches to the leader, and takes those of followers."""
+class Forwarder(Executor):
+    """Forwards a follower's batches to the leader, and accepts followers' batches as the leader."""
 
     def forward_as(self, start: int) -> None:
-        """Take clients' commands as a follower too; `start`: how often this node was started."""
+        """Accept writes as a follower too, and forward them. `start`: this node's start count."""
         self._forwarding = Forwarding(self.raft.node_id, start)
         self._redirects = False
 
     def _forward(self, batch: Batch) -> bool:
-        """Send a batch to the leader; return False while none is known that would take it."""
+        """Send a batch to the leader; return False while no leader would accept it."""
         forwarding, raft = self._forwarding, self.raft
         if (
             forwarding is None
@@ -42,9 +45,9 @@ class HandingOn(Running):
         return True
 
     def _separate_reads(self) -> None:
-        """Cut batches in which reads are among scripts, as this node has collected them as leader.
+        """Split queued batches that mix reads and scripts, as only a leader collects them.
 
-        The next leader runs all of a batch with scripts, and reads are answered here.
+        The next leader runs the whole of a batch with scripts, but reads are answered on this node.
         """
         mixed = [
             batch
@@ -53,7 +56,7 @@ class HandingOn(Running):
         ]
         for batch in mixed:
             at = self._proposed.index(batch)
-            parts = batch.separated()
+            parts = batch.split_reads_from_scripts()
             self.pending_bytes += sum([part.payload_bytes for part in parts]) - batch.payload_bytes
             del self._proposed[at]
             for part in reversed(parts):
@@ -73,8 +76,8 @@ class HandingOn(Running):
             )
         )
 
-    def _forward_again(self) -> None:
-        """Send all that the leader has not answered again: some of it may have been lost."""
+    def _resend_forwarded(self) -> None:
+        """Retransmit all batches that the leader has not answered: some may have been lost."""
         forwarding, raft = self._forwarding, self.raft
         if forwarding is not None and raft.role == FOLLOWER and raft.leader_id:
             for number in forwarding.given_up if self.applied_term == raft.term else ():
@@ -86,13 +89,13 @@ class HandingOn(Running):
                     self._send_forward(batch, forwarding)
 
     def take_forward(self, message: Forward) -> None:
-        """Take a batch of a follower's clients; nothing is done with one that comes twice."""
+        """Accept or refuse a batch that a follower has forwarded; duplicates are ignored."""
         forwarding = self._forwarding
         if forwarding is None or message.term != self._leading_term:
             return
         if forwarding.takes(message):
             if self.refusals.flags & WRITE and message.payload:
-                forwarding.refuse(message, self.refusals.text(WRITE, b""))
+                forwarding.refuse(message, self.refusals.error_line_for(WRITE, b""))
             else:
                 self._arrived.append(message)
                 self._log_writer.touch(self)
@@ -101,23 +104,23 @@ class HandingOn(Running):
             self._answer_forward(message, REFUSED, refusal)
 
     def take_forward_answer(self, answer: ForwardAnswer) -> None:
-        """Learn what the leader says of a batch before its commit."""
+        """Handle the leader's notice that a forwarded batch has begun, ended or been refused."""
         forwarding = self._forwarding
         if forwarding is None or answer.start != forwarding.start:
             return
         for batch in self._proposed:
             if (batch.term, batch.number) == (answer.term, answer.number):
-                batch.may_have_ended_leader = answer.said == BEGUN
+                batch.may_have_crashed_leader = answer.said == BEGUN
                 if answer.said == REFUSED:
-                    self._refuse_for_good(batch, answer.text)
+                    self._refuse_in_flight(batch, answer.text)
                     self._log_writer.touch(self)
 
     def _queue_arrived(self) -> None:
-        """Put followers' batches behind those that are proposed already."""
+        """Queue the followers' batches behind those that are queued already."""
         arrived, self._arrived = self._arrived, []
         for message in arrived:
             if message.term != self._leading_term:
-                continue  # its sender knows the next leader by now, or soon
+                continue  # its sender will resend it to the next leader
             batch = Batch(self._batch.serial - 1)
             batch.origin = message
             batch.payload_bytes = len(message.payload)
@@ -131,14 +134,14 @@ class HandingOn(Running):
             if self._has_unproposed or not self._propose(batch):
                 self._has_unproposed = True
 
-    def _refuse_for_good(self, batch: Batch, text: bytes) -> None:
-        """Have the clients of a batch hear an error: it will not be applied, here or elsewhere."""
+    def _refuse_in_flight(self, batch: Batch, error_line: bytes) -> None:
+        """Refuse an in-flight batch that is certain not to be applied, here or elsewhere."""
         if batch.number and self._forwarding is not None:
             self._forwarding.answered()
-        batch.refuse(text)
+        batch.refuse(error_line)
 
-    def _own(self, entry: Entry) -> Batch | None:
-        """Return the batch that an entry was made of if this node proposed it: it is the first."""
+    def _match_own_batch(self, entry: Entry) -> Batch | None:
+        """Return this node's batch behind an entry, if any: it is the head of the queue."""
         if not self._proposed or self._proposed[0].term != entry.term:
             return None
         if self._proposed[0].index == entry.index:
@@ -150,20 +153,20 @@ class HandingOn(Running):
         if (origin.node, origin.start) != (sent.node, sent.start):
             return None
         while self._proposed and 0 < self._proposed[0].number < origin.number:
-            # The leader takes them in turn, so it has refused this one, and its answer was lost.
-            self._refuse_for_good(self._proposed[0], LOST_REFUSAL)
+            # The leader accepts batches in order, so it refused this one and the answer was lost.
+            self._refuse_in_flight(self._proposed[0], LOST_REFUSAL)
             self._resolve_unproposed()
         if not self._proposed or self._proposed[0].number != origin.number:
             return None
         self._proposed[0].results = origin
         return self._proposed[0]
 
-    def _take_own(self, entry: Entry) -> Batch | None:
-        """Return the batch that an entry was made of, if this node proposed it.
+    def _pop_own_batch(self, entry: Entry) -> Batch | None:
+        """Return this node's batch behind an entry, if any, and remove it from the queue.
 
-        It is removed, unless the rest of it is in a later entry.
+        The batch stays queued if the rest of it is in a later entry.
         """
-        batch = self._own(entry)
+        batch = self._match_own_batch(entry)
         if batch is None:
             return None
         if batch.results is not None:
@@ -175,8 +178,8 @@ class HandingOn(Running):
         self.pending_bytes -= batch.payload_bytes
         return batch
 
-    def _take_results(self, batch: Batch, origin: Origin, index: int) -> None:
-        """Answer the clients of a forwarded batch that the leader has run."""
+    def _deliver_forwarded_results(self, batch: Batch, origin: Origin, index: int) -> None:
+        """Answer the clients of a forwarded batch with the results that its entry carries."""
         results = Results(origin.results)
         items = batch.items
         done = 0
@@ -189,29 +192,29 @@ class HandingOn(Running):
                 if client is not None:
                     client.written_index = index
                     if parked is not None:
-                        self._park(client, *parked)
+                        self._block(client, *parked)
                     elif replies:
-                        self._end_unparked(client, replies[0])
+                        self._finish_reblocking(client, replies[0])
                         self._reply_all(client, replies)
                     if kind == AWAITED_READ:
-                        self._read_done(client)
+                        self._release_barrier(client)
             else:
                 break  # the rest is in a later entry
             done += 1
         del items[:done]
 
-    def _take_back_lost(self, term: int) -> None:
-        """An entry of `term` is applied: what was proposed before and is not applied never will be.
+    def _requeue_lost(self, term: int) -> None:
+        """Requeue the in-flight batches of terms before `term`, now that `term` has been applied.
 
-        It begins anew, here or at another leader. A script that the last leader may have died of
-        does not.
+        They can no longer commit, so they are proposed again, here or through the new leader. A
+        batch whose script may have crashed the previous leader is refused instead.
         """
         for batch in self._proposed:
             if not 0 < batch.term < term:
                 continue
             if batch.origin is not None or batch.is_abandoned:
                 batch.items, batch.origin = [], None
-            elif batch.may_have_ended_leader:
+            elif batch.may_have_crashed_leader:
                 batch.refuse(LOST_WITH_SCRIPT)
             batch.term = batch.index = batch.number = 0
             batch.results = None
@@ -223,7 +226,7 @@ class HandingOn(Running):
         self._log_writer.touch(self)
 
     def _drop_arrived(self) -> None:
-        """Forget followers' batches that this node has not proposed: it leads no more."""
+        """Drop the followers' batches that are not proposed yet: this replica no longer leads."""
         self._arrived = []
         for batch in self._proposed:
             if batch.origin is not None and not batch.term:

@@ -1,8 +1,8 @@
-"""Log time: the clock a leader stamps its entries with, and judges expiry by.
+"""Log time: the clock by which a leader timestamps its entries and decides expiry.
 
 Log time measures elapsed time. It never goes back, and it does not follow a jump of a wall clock:
-a key that has expired stays expired, and the others keep their remaining time. The replicated
-*clock offset* turns log time into Unix time. When cluster time jumps, the leader logs a new offset.
+an expired key stays expired, and other keys keep their remaining TTL. The replicated *clock offset*
+converts log time to Unix time. When cluster time jumps, the leader logs a new offset.
 """
 
 import logging
@@ -21,17 +21,18 @@ logger = logging.getLogger("respkv")
 # A smaller difference from cluster time is slewed away, and a larger one becomes a new offset. Two
 # leaders whose clocks both agree with a third node's may differ by this much.
 SLEW_MAX_MS: Final = 2 * SKEW_MAX_MS
-AGREEMENT_WAIT_MS: Final = 2_000  # how long a leader holds writes for the clocks of other nodes
+AGREEMENT_WAIT_MS: Final = 2_000  # how long a new leader holds writes for peers' clock readings
 
 
 class LogClock:
     """One replica's clock for log time.
 
-    It is *set* once in a process, from the wall clocks, which accounts for downtime. From then on
-    it advances by the monotonic clock, on followers too, so that a new leader needs no wall clock.
-    It runs at 9/10 or 11/10 speed to remove a small difference from cluster time.
+    The clock is *set* once per process, from the wall clocks, which accounts for downtime. From
+    then on it advances by the monotonic clock, on followers too, so that a new leader needs no wall
+    clock. It runs at 9/10 or 11/10 speed to slew away a small difference from cluster time.
 
-    Older semantics have no offset. There every new leader sets its clock, and slews any difference.
+    Before `CLOCK_OFFSET_SEMANTICS` there is no offset: every new leader sets its clock, and slews
+    any difference.
     """
 
     def __init__(self, clock: Clock, partition: int, raft: Raft) -> None:
@@ -64,7 +65,7 @@ class LogClock:
         return self._tenths_ms // 10
 
     def follow(self, keyspace: Keyspace, is_current: bool) -> None:
-        """Advance on a follower, once a tick. `is_current`: it has applied its leader's log."""
+        """Advance a follower's clock, once a tick. `is_current`: the leader's log is applied."""
         self._offset_ms = keyspace.clock_offset_ms
         if not self._has_offsets():
             self.is_set = False
@@ -72,11 +73,11 @@ class LogClock:
             self._set(self.now_ms())
         elif is_current and self.cluster_time.is_agreed:
             estimate_ms = self._estimate_ms()
-            if estimate_ms >= self._raft.log_time_ms - SLEW_MAX_MS:  # else an offset is to come
+            if estimate_ms >= self._raft.log_time_ms - SLEW_MAX_MS:  # else an offset is due
                 self._set(estimate_ms)
 
     def begin_term(self) -> None:
-        """This replica has become the leader."""
+        """Prepare the clock for a term in which this replica leads."""
         self._offset_index = 0
         self._inherited_index = self._raft.last_index - 1
         self._leads_since_ms = self._clock.monotonic_ms()
@@ -86,9 +87,9 @@ class LogClock:
             self._set(self.now_ms())
 
     def lead(self, keyspace: Keyspace, applied_index: int) -> bool:
-        """Return whether this leader may stamp entries; call it before each, and once a tick.
+        """Return whether this leader may timestamp entries; call before each, and once a tick.
 
-        Proposes a new offset if cluster time has jumped, so that the next entry already has it.
+        Proposes a new offset if cluster time has jumped, so that the next entry already uses it.
         """
         raft = self._raft
         if applied_index >= self._offset_index:
@@ -99,7 +100,7 @@ class LogClock:
                 return False
             self._set(self._estimate_ms())
         now_ms = self.now_ms()
-        self._remember(now_ms)
+        self._persist_origin(now_ms)
         jump_ms = self.cluster_time.now_ms() - self._offset_ms - now_ms
         if (
             abs(jump_ms) > SLEW_MAX_MS
@@ -131,9 +132,9 @@ class LogClock:
         return self._clock.monotonic_ms() - self._leads_since_ms < AGREEMENT_WAIT_MS
 
     def _estimate_ms(self) -> int:
-        """Return log time by the wall clocks, unless they have jumped since the last process.
+        """Estimate log time from the wall clocks, unless they jumped since the previous process.
 
-        Only the monotonic clock tells such a jump from downtime, and only until the machine boots.
+        Only the monotonic clock distinguishes such a jump from downtime, and only until a reboot.
         """
         last_ms = self._raft.log_time_ms
         by_wall_ms = self.cluster_time.estimate_ms(last_ms + self._offset_ms) - self._offset_ms
@@ -146,14 +147,14 @@ class LogClock:
         return by_wall_ms
 
     def _set(self, now_ms: int) -> None:
-        """Run on from `now_ms`, or from the last entry's time if that is later."""
+        """Set the clock to `now_ms`, or to the last entry's time if that is later."""
         now_ms = max(now_ms, self._raft.log_time_ms)
         if not self.is_set or now_ms != self._tenths_ms // 10:
             self._tenths_ms = 10 * now_ms
             self._monotonic_ms = self._clock.monotonic_ms()
         self.is_set = True
-        self._remember(now_ms)
+        self._persist_origin(now_ms)
 
-    def _remember(self, now_ms: int) -> None:
-        """Leave the next process on this machine the means to measure its downtime."""
+    def _persist_origin(self, now_ms: int) -> None:
+        """Store the clock's origin in the apply marks, for the next process to measure downtime."""
         self.marks[LOG_TIME_ORIGIN] = max(0, now_ms - self._monotonic_ms)

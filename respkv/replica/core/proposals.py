@@ -1,4 +1,6 @@
-"""The batch of this turn: what is put into it, by clients and by the replica itself."""
+"""Batching: collects this turn's client commands and internal commands into one proposal."""
+
+from typing import Final
 
 from respkv.commands.table import Command
 from respkv.replica.batch import (
@@ -15,9 +17,11 @@ from respkv.replica.client import Client
 from respkv.replica.core.state import ReplicaState
 from respkv.wire.run import encode_command
 
+PRINCIPAL_SEMANTICS: Final = 4  # payloads name their principal with RESPKV.AUTHOR
 
-class Collecting(ReplicaState):
-    """Collects a batch; `_propose` gets it into the log."""
+
+class Proposals(ReplicaState):
+    """Collects the current batch; `_propose` appends it to the log."""
 
     def _join_batch(
         self, client: Client | None, handler: Handler, argvs: list[Argv], kind: int, db: int = -1
@@ -26,7 +30,7 @@ class Collecting(ReplicaState):
         if kind in (READ, AWAITED_READ) and argvs[0]:
             runs_first = is_script(argvs)
             if self._leading_term == 0 and runs_first != batch.runs_first and batch.items:
-                batch = self._cut_batch()
+                batch = self._seal_batch()
             batch.runs_first |= runs_first
         if client is not None:
             is_replayed = kind in (LOGGED, COMPOSED) and not batch.runs_first
@@ -39,27 +43,27 @@ class Collecting(ReplicaState):
             batch.since = self.keyspace.usage.clock()
         self._log_writer.touch(self)
 
-    def _continue_as(self, client: Client) -> None:
-        """Make the payload continue in a client's database, and as its user."""
+    def _log_client_context(self, client: Client) -> None:
+        """Log SELECT and RESPKV.AUTHOR if the database or the principal has changed."""
         batch = self._batch
         if client.db != batch.payload_db:
             batch.select(client.db)
-        if client.author is not batch.author and self.raft.semantics >= 4:
-            batch.sign(client.author)
+        if client.author is not batch.author and self.raft.semantics >= PRINCIPAL_SEMANTICS:
+            batch.log_principal(client.author)
 
     def _log(self, command: Command, *arguments: bytes) -> None:
-        """Log one of the replica's own commands."""
+        """Add an internal command (RESPKV.*) to the current batch."""
         argv = [command.name, *arguments]
         self._batch.log(encode_command(argv))
         self._join_batch(None, command.handler, [argv], LOGGED)
 
-    def _cut_batch(self) -> Batch:
-        """Propose the collected batch (or let it fail in its turn) and begin the next."""
+    def _seal_batch(self) -> Batch:
+        """Queue the current batch, propose it if possible, and return the new current batch."""
         batch = self._batch
         self._batch = Batch(batch.serial + 1)
         self._proposed.append(batch)
         self.pending_bytes += batch.payload_bytes
-        # A batch of LOCAL items needs no entry, and only waits for its turn.
+        # A batch of LOCAL items needs no entry: it only waits for the batches before it.
         if batch.needs_entry() and (self._has_unproposed or not self._propose(batch)):
             self._has_unproposed = True
         self._log_writer.touch(self)
@@ -67,32 +71,32 @@ class Collecting(ReplicaState):
 
     @property
     def is_evicting(self) -> bool:
-        """Whether keys that `evict` logged have not gone yet."""
+        """Whether an eviction that `evict` logged is not applied yet."""
         return self._evict_serial > self._done_serial
 
     def evict(self, victims: list[tuple[int, bytes]]) -> None:
-        """Have an entry remove keys, given with their databases, unless they change before it."""
+        """Log the eviction of (database, key) pairs; a key that changes before then stays."""
         keyspace = self.keyspace
         by_database: dict[int, list[bytes]] = {}
         for db, key in victims:
             pairs = by_database.setdefault(db, [])
             pairs += (key, b"%d" % keyspace.counter(db, key))
         for db, pairs in by_database.items():
-            self._log(self._evict, b"%d" % db, *pairs)
+            self._log(self._evict_command, b"%d" % db, *pairs)
             self._evict_serial = self._batch.serial
 
     def keep_databases(self, count: int) -> None:
-        """Log how many databases there are from here on."""
-        self._log(self._databases, b"%d" % count)
+        """Log the number of databases, which holds from this entry on."""
+        self._log(self._databases_command, b"%d" % count)
 
-    def keep_register(self, version: int, text: str) -> None:
-        """Log a new version of the cluster's register; only the metadata group has one."""
-        self._log(self._register, b"%d" % version, text.encode())
+    def keep_register(self, version: int, document: str) -> None:
+        """Log a new version of the cluster topology; only the metadata group stores one."""
+        self._log(self._topology_command, b"%d" % version, document.encode())
 
     def _propose(self, batch: Batch) -> bool:
-        """Get a batch into the log; return whether those behind it may follow now."""
+        """Propose or forward a batch; return whether the batches behind it may follow now."""
         raise NotImplementedError
 
     def _resolve_unproposed(self) -> None:
-        """Answer, in their turn, batches that will have no entry."""
+        """Answer the batches at the head of the queue that will never get an entry."""
         raise NotImplementedError

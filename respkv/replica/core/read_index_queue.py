@@ -1,43 +1,43 @@
-"""Reads that wait for a quorum to confirm who leads, in rounds (ReadIndex, thesis section 6.4)."""
+"""Reads that wait for a quorum to confirm the leader (ReadIndex, Raft thesis section 6.4)."""
 
 from typing import Final
 
 from respkv.replica.batch import Item
 
-LATE_TICKS: Final = 3  # a question to the leader, or its answer, may have been lost
+LATE_TICKS: Final = 3  # after this, a ReadIndex request or its response is presumed lost
 
 
 class ReadRound:
-    """Reads that share one confirmation."""
+    """The reads that share one ReadIndex confirmation."""
 
     def __init__(self, number: int, items: list[Item], batch_serial: int, since: float) -> None:
         self.number = number
         self.items = items
-        self.since = since  # when the first came, by the clock of `Usage`
+        self.since = since  # arrival of the first read, by the clock of `CommandStats`
         self.batch_serial = batch_serial  # the clients' own earlier writes come first
         self.read_index = 0
 
 
-class WaitingReads:
-    """Reads without a round yet, then those of open rounds, then those of confirmed ones."""
+class ReadIndexQueue:
+    """A FIFO of reads in three stages: no round yet, round open, round confirmed."""
 
     def __init__(self) -> None:
-        self.since = 0.0  # when the first without a round came
-        self._unasked: list[Item] = []
-        self._unasked_after_serial = 0
+        self.since = 0.0  # arrival of the first read that has no round yet
+        self._unassigned: list[Item] = []
+        self._unassigned_after_serial = 0
         self._open: list[ReadRound] = []
-        self._ticks = 0  # since a round was begun or confirmed
+        self._ticks = 0  # since a round was last confirmed, while any is open
         self._confirmed: list[ReadRound] = []
 
     def add(self, item: Item, after_serial: int) -> None:
         """Queue an item for the next round; it also waits for its client's last batch."""
-        self._unasked.append(item)
-        if after_serial > self._unasked_after_serial:
-            self._unasked_after_serial = after_serial
+        self._unassigned.append(item)
+        if after_serial > self._unassigned_after_serial:
+            self._unassigned_after_serial = after_serial
 
-    def any_unasked(self) -> bool:
+    def has_unassigned(self) -> bool:
         """Return whether there are reads that no round was started for."""
-        return bool(self._unasked)
+        return bool(self._unassigned)
 
     def is_late(self) -> bool:
         """Count a tick; return whether no open round has been confirmed for some ticks."""
@@ -46,14 +46,16 @@ class WaitingReads:
 
     def round_began(self, number: int) -> None:
         """Put all reads queued so far into this round."""
-        self._open.append(ReadRound(number, self._unasked, self._unasked_after_serial, self.since))
-        self._unasked = []
-        self._unasked_after_serial = 0
+        self._open.append(
+            ReadRound(number, self._unassigned, self._unassigned_after_serial, self.since)
+        )
+        self._unassigned = []
+        self._unassigned_after_serial = 0
 
     def round_confirmed(self, number: int, read_index: int) -> None:
-        """The reads of a round, and of all before it, may be served once `read_index` is applied.
+        """Confirm a round and all earlier ones, to be served once `read_index` is applied.
 
-        The answer to an earlier round may have been lost, and the reads keep their order.
+        The response to an earlier round may have been lost, and the reads must keep their order.
         """
         while self._open and self._open[0].number <= number:
             confirmed = self._open.pop(0)
@@ -61,8 +63,8 @@ class WaitingReads:
             confirmed.read_index = read_index
             self._confirmed.append(confirmed)
 
-    def take_served(self, applied_index: int, done_serial: int) -> ReadRound | None:
-        """Return the next round whose reads may be served now."""
+    def pop_servable(self, applied_index: int, done_serial: int) -> ReadRound | None:
+        """Remove and return the next round whose reads may be served now, if any."""
         if not self._confirmed:
             return None
         first = self._confirmed[0]
@@ -70,11 +72,11 @@ class WaitingReads:
             return None
         return self._confirmed.pop(0)
 
-    def take_all(self) -> list[Item]:
+    def pop_all(self) -> list[Item]:
         """Remove and return all reads, oldest rounds first."""
         rounds = self._confirmed + self._open
-        items = [item for round_ in rounds for item in round_.items] + self._unasked
+        items = [item for round_ in rounds for item in round_.items] + self._unassigned
         self._confirmed.clear()
         self._open.clear()
-        self._unasked, self._unasked_after_serial = [], 0
+        self._unassigned, self._unassigned_after_serial = [], 0
         return items

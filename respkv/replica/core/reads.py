@@ -1,4 +1,4 @@
-"""Reads: at once, in a lease, after a round with the other voters, or within a batch."""
+"""The read path: linearizable reads on a sole voter, under a lease, by ReadIndex or in a batch."""
 
 from contextlib import suppress
 from functools import partial
@@ -11,28 +11,28 @@ from respkv.keyspace.keyspace import Watched
 from respkv.replica.apply.transaction import Watch, checked, execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, count_commands
 from respkv.replica.client import Client
-from respkv.replica.core.blocking import Waits
+from respkv.replica.core.blocking import BlockingCalls
 from respkv.wire.reply import Reply
 
-LONG_ON_FOLLOWER: Final = b"ERR a script that takes long is run by the leader only: send READWRITE"
-# A voter counts its promise in ticks, and the first of them may come at once. Its clock
-# may also run an eighth faster than this one's.
+LONG_ON_FOLLOWER: Final = b"ERR long-running scripts run only on the leader; send READWRITE"
+# A voter counts its promise not to vote in ticks, and the first tick may come at once. Its clock
+# may also run an eighth faster than the leader's.
 LEASE_MS: Final = (PROMISE_TICKS - 1) * TICK_MS * 4 // 5
 
 
-class Reading(Waits):
-    """Answers reads."""
+class ReadPath(BlockingCalls):
+    """Serves reads, each after its client's earlier commands."""
 
     def begin_input(self) -> None:
-        """Commands that arrived together follow: the clock is read once for all of them."""
+        """Start a group of commands that arrived together: they share one clock reading."""
         self._time_read = False
 
     def submit_read(self, client: Client, command: Command, argvs: list[Argv]) -> None:
-        """Answer a run of a command that only reads: linearizable, after the client's writes."""
+        """Answer a run of a read-only command: linearizable, and after the client's writes."""
         handler = command.handler
         if (
-            not self._reads_at_once
-            or client.reads_pending
+            not self._reads_without_quorum
+            or client.barriers
             or client.batch_serial > self._done_serial
         ):
             if not (self.raft.offers_lease and self._read_in_lease(client, handler, argvs)):
@@ -58,19 +58,19 @@ class Reading(Waits):
                     keyspace.usage.fail(handler, argv)
                 if ends is not None:
                     ends.append(keyspace.usage.clock())
-        except Exception:  # log time is behind, or a bug: `_submit_read` tells them apart
+        except Exception:  # log time is behind, or a bug: `_submit_read` distinguishes them
             remaining = argvs[len(replies) :]
         if replies:
             keyspace.usage.took(handler, argvs, len(replies), began, client, ends)
             self._reply_all(client, replies)
         if keyspace.changed:
-            self._tell_changed(client)
+            self._notify_changes(client)
         if remaining:
             self._submit_read(client, handler, remaining)
 
     def submit_stale_read(self, client: Client, handler: Handler, argvs: list[Argv]) -> None:
-        """Answer from what is applied here, which may be old; expiry is judged at log time."""
-        if client.reads_pending:
+        """Answer from the locally applied state, which may be stale; expiry follows log time."""
+        if client.barriers:
             client.hold(lambda: self.submit_stale_read(client, handler, argvs))
             return
         db, author = client.db, client.author
@@ -86,7 +86,7 @@ class Reading(Waits):
             except TakesLong:
                 return CommandError(LONG_ON_FOLLOWER)
 
-        # What the client wrote while this replica was leading comes first.
+        # The client's writes from when this replica was the leader come first.
         if client.batch_serial > self._done_serial:
             self._join_batch(client, read, argvs, LOCAL)
         else:
@@ -97,8 +97,8 @@ class Reading(Waits):
         self._submit_read(client, Watch(watches, client.db).run, [argv], awaited=True)
 
     def answer(self, client: Client, reply: Reply) -> None:
-        """Send a reply that is known already, after those to the client's earlier commands."""
-        if client.reads_pending:
+        """Send a reply that is already known, after those to the client's earlier commands."""
+        if client.barriers:
             client.hold(lambda: self.answer(client, reply))
         elif client.batch_serial <= self._done_serial:
             if not client.replies:
@@ -108,7 +108,7 @@ class Reading(Waits):
             self._join_batch(client, lambda _, __: reply, [[]], LOCAL)
 
     def ask_for_copies(self) -> None:
-        """Have the leader tell what all nodes hold, for clients that wait for more copies."""
+        """Ask the leader which entries all replicas hold, for clients in WAIT on a follower."""
         if self._leading_term == 0:
             with suppress(NotLeader):
                 self.raft.ask_read_index()
@@ -128,7 +128,7 @@ class Reading(Waits):
             client.reads_followers and self._forwarding is not None and self.follows and not awaited
         ):
             self.submit_stale_read(client, handler, argvs)
-        elif client.reads_pending:
+        elif client.barriers:
             self._await_round(client, handler, argvs, awaited)
         elif client.batch_serial == self._batch.serial:
             # The client has a write in this batch: the read runs after it, and is not logged.
@@ -147,7 +147,7 @@ class Reading(Waits):
         self, client: Client, handler: Handler, argvs: list[Argv], db: int, awaited: bool
     ) -> None:
         if awaited:
-            client.reads_pending += 1
+            client.barriers += 1
         self._join_batch(client, handler, argvs, AWAITED_READ if awaited else READ, db)
 
     def _read_now(
@@ -172,17 +172,17 @@ class Reading(Waits):
             # A key has expired by this clock but not by log time, which only an entry can move.
             remaining = argvs[len(replies) :]
         except TakesLong:
-            remaining = argvs[len(replies) :]  # in a batch it can pause, and others are served
+            remaining = argvs[len(replies) :]  # in a batch, the script can be paused
         if replies:
             keyspace.usage.took(handler, argvs, len(replies), began, client, ends)
             self._reply_all(client, replies)
         if keyspace.changed:
-            self._tell_changed(client)
+            self._notify_changes(client)
         if remaining:
             self._read_in_batch(client, handler, remaining, db, awaited)
 
     def _read_in_lease(self, client: Client, handler: Handler, argvs: list[Argv]) -> bool:
-        """Answer at once while no other node can lead; return False when that is not certain.
+        """Serve reads under the leader lease; return False if the lease may not be valid.
 
         The clock is read again afterwards, as the process may have been suspended meanwhile.
         """
@@ -213,23 +213,23 @@ class Reading(Waits):
         keyspace.usage.took(handler, argvs, len(replies), began, client)
         self._reply_all(client, replies)
         if keyspace.changed:
-            self._tell_changed(client)
+            self._notify_changes(client)
         return True
 
     def _await_round(
         self, client: Client, handler: Handler, argvs: list[Argv], awaited: bool
     ) -> None:
         kind = AWAITED_READ if awaited else READ
-        if not self._waiting_reads.any_unasked():
-            self._waiting_reads.since = self.keyspace.usage.clock()
-        self._waiting_reads.add(
+        if not self._read_queue.has_unassigned():
+            self._read_queue.since = self.keyspace.usage.clock()
+        self._read_queue.add(
             (client, handler, argvs, client.db, kind, client.author), client.batch_serial
         )
-        client.reads_pending += 1
+        client.barriers += 1
         self._log_writer.touch(self)
 
     def _start_round(self) -> None:
-        if not self._waiting_reads.any_unasked() and not self._renews_lease:
+        if not self._read_queue.has_unassigned() and not self._renews_lease:
             return
         self._renews_lease = False
         self._round_began_ms = self._runtime.monotonic_ms()
@@ -239,15 +239,15 @@ class Reading(Waits):
             else:
                 number = self.raft.ask_read_index()
         except NotReady:
-            return  # its term's first entry is not committed yet; the round starts after it
+            return  # the round starts once the term's first entry is committed
         except NotLeader:
-            self._fail_reads()
+            self._move_reads_to_batch()
             return
-        self._waiting_reads.round_began(number)
+        self._read_queue.round_began(number)
 
     def _serve_reads(self) -> None:
         while not self.is_ahead:
-            round_ = self._waiting_reads.take_served(self.applied_index, self._done_serial)
+            round_ = self._read_queue.pop_servable(self.applied_index, self._done_serial)
             if round_ is None:
                 return
             self.keyspace.usage.waited("read", count_commands(round_.items), round_.since)
@@ -260,23 +260,23 @@ class Reading(Waits):
                     self._read_in_batch(client, handler, argvs, db, awaited)
                 else:
                     self._read_now(client, handler, argvs, db, awaited)
-                self._read_done(client)
+                self._release_barrier(client)
 
-    def _fail_reads(self) -> None:
-        """Put all reads that wait behind their clients' open commands: a quorum may never confirm.
+    def _move_reads_to_batch(self) -> None:
+        """Move all reads that wait for ReadIndex into the batch: a quorum may never confirm them.
 
-        Those that are confirmed go with them, else later ones of the same client would overtake.
+        Confirmed reads move too, so that no later read of the same client overtakes an earlier one.
         """
-        for client, handler, argvs, db, _, _ in self._waiting_reads.take_all():
+        for client, handler, argvs, db, _, _ in self._read_queue.pop_all():
             if client is not None:
                 self._join_batch(client, handler, argvs, AWAITED_READ, db)
 
     def _redirect_all(self, client: Client, argvs: list[Argv]) -> None:
-        """Send the client to the leader, once one is known."""
+        """Redirect the client to the leader, as soon as one is known."""
         if self.raft.leader_id:
             for argv in argvs:
                 self.answer(client, self._redirection(client, argv))
-        elif client.reads_pending:
+        elif client.barriers:
             client.hold(lambda: self._redirect_all(client, argvs))
         else:
             self._join_batch(client, self._redirecting(client), argvs, READ)

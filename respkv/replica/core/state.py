@@ -1,4 +1,4 @@
-"""What every part of a replica knows, and how it answers clients."""
+"""The state that all parts of a replica share, and the delivery of replies."""
 
 from collections import deque
 
@@ -10,14 +10,14 @@ from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.blocked import WaiterId
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.keyspace import Keyspace
-from respkv.replica.admission import Refusals, Weighing
+from respkv.replica.admission import CostEstimator, Refusals
 from respkv.replica.apply.poison_entries import FatalEntries
 from respkv.replica.apply.speculative_run import BatchRun
 from respkv.replica.batch import Argv, Batch, Handler
 from respkv.replica.client import Client
-from respkv.replica.core.blocked_call import ParkedCall
+from respkv.replica.core.blocked_call import BlockedClientCall
 from respkv.replica.core.log_clock import LogClock
-from respkv.replica.core.read_index_queue import WaitingReads
+from respkv.replica.core.read_index_queue import ReadIndexQueue
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.log_writer import LogWriter, Writer
 from respkv.replica.protocol.forward import Forward, Forwarding
@@ -26,7 +26,7 @@ from respkv.wire.reply import Reply
 
 
 class ReplicaState(Writer):
-    """The state that all layers of `Replica` share; see the module's text."""
+    """The state that all parts of `Replica` share."""
 
     def __init__(
         self,
@@ -46,62 +46,62 @@ class ReplicaState(Writer):
         self.refusals = Refusals()
         self.pending_bytes = 0
         self.log_clock = LogClock(runtime, partition, raft)
-        self.snapshot_index = raft.log.base_index  # a durable snapshot covers the log up to here
+        self.snapshot_index = raft.log.base_index  # a durable snapshot covers up to here
         self._snapshot_peers: list[int] = []
         self._runtime = runtime
         self._log_writer = log_writer
         self._sole_voter = raft.voters == [raft.node_id]
-        self._leading_term = 0  # the term this replica leads in, 0 when it does not lead
-        # Where every node takes every command, a follower hands its clients' commands on.
+        self._leading_term = 0  # the term in which this replica leads; 0 if it does not
+        # Set in replicated mode, where a follower forwards its clients' writes to the leader.
         self._forwarding: Forwarding | None = None
-        self._redirects = True  # clients are sent to the leader
-        self._arrived: list[Forward] = []  # from followers, for the next entries
+        self._redirects = True  # clients are redirected to the leader
+        self._arrived: list[Forward] = []  # followers' batches, not queued yet
         self._batch = Batch(1)
-        self._has_older = False  # batches of an earlier term are open: they come first
+        self._has_older = False  # batches of an earlier term are in flight
         self._without_leader_since_ms = runtime.monotonic_ms()
-        self.hold_ms = 1_500  # how long a proposal may stay open without a leader
-        self._known_leader = (0, 0)  # and its term, as last told to `peers`
+        self.hold_ms = 1_500  # how long commands wait while there is no leader
+        self._known_leader = (0, 0)  # (leader, term), as last reported to `peers`
         self._done_serial = 0
         self._proposed: deque[Batch] = deque()
-        self._without_room: deque[tuple[Client, int, int]] = deque()  # a write's size and weight
-        self._has_unproposed = False  # some of these batches have no entry yet
+        self._backpressured: deque[tuple[Client, int, int]] = deque()  # with size and cost
+        self._has_unproposed = False  # some queued batches still need an entry
         self._committed: deque[Entry] = deque()  # the next few entries after `applied_index`
         self.wants_pause = False  # see `is_paused`
-        # The batch that runs, or has run and is not committed: the keyspace is ahead of the log.
+        # The speculative run that is executing or uncommitted: the keyspace is ahead of the log.
         self._run: BatchRun | None = None
         self._run_began_ms = 0  # or resumed
         self._running_since_ms = 0
-        self.busy_after_ms = 5_000  # clients get BUSY once a script has run so long; 0: never
-        self._awaits_record = False  # of a leader's snapshot that this replica goes on from
-        self.lost_state = False  # another entry was committed instead: the keyspace is rebuilt
+        self.busy_after_ms = 5_000  # clients get BUSY once a script has run this long; 0: never
+        self._awaits_record = False  # an installed snapshot is not yet recorded in the WAL
+        self.lost_state = False  # the keyspace is wrong, and must be rebuilt or replaced
         self.keyspaces_replaced = 0  # by a snapshot or a rebuild
         self._libraries_before_run = Libraries()
         self.fatal = FatalEntries(partition, raft)
-        self._waiting_reads = WaitingReads()
-        self._weighing = Weighing()
+        self._read_queue = ReadIndexQueue()
+        self._cost_estimator = CostEstimator()
         self._round_began_ms = 0
         self._renews_lease = False
-        self.lease_reads = 0  # runs of commands answered without a round
-        self._parked: dict[WaiterId, ParkedCall] = {}
-        self._gone: set[int] = set()  # other nodes that are not reached
+        self.lease_reads = 0  # runs of commands answered under the lease, without a round
+        self._blocked: dict[WaiterId, BlockedClientCall] = {}
+        self._unreachable: set[int] = set()  # node ids
         self._unresponsive: list[int] = []  # followers, as of the last tick
-        self._tokens_made = 0
-        self._closed_calls: list[WaiterId] = []  # in `_parked` until the next tick
-        self._unlogged_ends: list[tuple[Command, Argv]] = []  # of calls; their batch got no entry
-        self._unparked: dict[Client, ParkedCall] = {}  # on their way to be parked again
+        self._token_count = 0
+        self._closed_calls: list[WaiterId] = []  # in `_blocked` until the next tick
+        self._unlogged_unblocks: list[tuple[Command, Argv]] = []  # their batch got no entry
+        self._reblocking: dict[Client, BlockedClientCall] = {}  # dropped, and submitted again
         self.sweeps = True  # DEBUG SET-ACTIVE-EXPIRE
-        self.script_marks: ScriptMarks | None = None  # for scripts that entries hold
+        self.script_marks: ScriptMarks | None = None  # for old entries that hold scripts
         self._sweep_serial = 0
-        self._reads_at_once = False  # a sole voter that serves: no quorum to ask
+        self._reads_without_quorum = False  # a serving sole voter needs no ReadIndex round
         self._time_read = False  # whether `keyspace.leader_ms` is set for this input
-        self._sweep: Command = _internal(b"RESPKV.SWEEP")
+        self._sweep_command: Command = _internal(b"RESPKV.SWEEP")
         self._evict_serial = 0
-        self._evict: Command = _internal(b"RESPKV.EVICT")
-        self._unpark: Command = _internal(b"RESPKV.UNPARK")
-        self._caller: Command = _internal(b"RESPKV.CALLER")
-        self._cancel: Command = _internal(b"RESPKV.CANCEL")
-        self._databases: Command = _internal(b"RESPKV.DATABASES")
-        self._register: Command = _internal(b"RESPKV.REGISTER")
+        self._evict_command: Command = _internal(b"RESPKV.EVICT")
+        self._unblock_command: Command = _internal(b"RESPKV.UNPARK")
+        self._caller_command: Command = _internal(b"RESPKV.CALLER")
+        self._cancel_command: Command = _internal(b"RESPKV.CANCEL")
+        self._databases_command: Command = _internal(b"RESPKV.DATABASES")
+        self._topology_command: Command = _internal(b"RESPKV.REGISTER")
 
     @property
     def leads(self) -> bool:
@@ -115,9 +115,9 @@ class ReplicaState(Writer):
 
     @property
     def is_paused(self) -> bool:
-        """Whether nothing changes the keyspace, as a snapshot of it is being written.
+        """Whether applying is paused, because a snapshot of the live keyspace is being written.
 
-        The pause begins once a batch that has run ahead of the log is committed or lost.
+        The pause begins once a speculative run, if there is one, is committed or lost.
         """
         return self.wants_pause and self._run is None
 
@@ -133,10 +133,9 @@ class ReplicaState(Writer):
 
     @property
     def follows(self) -> bool:
-        """Whether this replica hears a leader, and has applied an entry of that leader's term.
+        """Whether this follower has a live leader and has applied an entry of that leader's term.
 
-        Its state then lags by the time that replication takes, and at most an election timeout
-        more.
+        Its state then lags by the replication delay, plus at most one election timeout.
         """
         raft = self.raft
         return (
@@ -148,10 +147,10 @@ class ReplicaState(Writer):
         )
 
     def copies(self, index: int) -> int:
-        """Return how many followers are known to hold the log up to an applied `index` on disk.
+        """Return how many followers are known to have persisted the log up to an applied `index`.
 
-        A majority holds every applied entry, and this replica may be one of that majority. A
-        follower knows of no others before all hold the entry.
+        A majority holds every applied entry, and this replica may be part of that majority. A
+        follower learns of no further replicas until all of them hold the entry.
         """
         if self._leading_term == 0 and index <= self.raft.held_by_all:
             return len(self.raft.voters) - 1
@@ -161,17 +160,17 @@ class ReplicaState(Writer):
     def is_idle(self, client: Client) -> bool:
         """Return whether every command of the client has been answered."""
         return (
-            not client.reads_pending
+            not client.barriers
             and client.batch_serial <= self._done_serial
-            and not client.is_parked
+            and not client.is_blocked
         )
 
     def send(self, message: Message) -> None:
-        """Send a message that had to wait for the log to be durable."""
+        """Send a Raft message that had to wait for the WAL sync."""
         self.peers.send(message)
 
     def persisted(self, term: int, index: int) -> bool:
-        """The log is durable here up to (term, index); return whether `flush` has work since."""
+        """Tell Raft that the log is durable up to (term, index); return whether to `flush`."""
         return self.raft.persisted(term, index)
 
     def _reply_all(self, client: Client, replies: list[Reply]) -> None:
@@ -183,26 +182,26 @@ class ReplicaState(Writer):
         return CommandError(self.peers.redirection(client, self.raft.leader_id, argv))
 
     def _redirecting(self, client: Client) -> Handler:
-        """Return a handler that redirects a read when its turn comes."""
+        """Return a handler that redirects a read, to the leader known when the handler runs."""
         return lambda _, argv: self._redirection(client, argv)
 
-    def _tell_changed(self, client: Client | None) -> None:
+    def _notify_changes(self, client: Client | None) -> None:
         changed = self.keyspace.changed
         if changed:
             self.keyspace.changed = []
             self._runtime.audience.keys_changed(client, changed)
 
-    def _read_done(self, client: Client) -> None:
-        client.reads_pending -= 1
-        while client.held and not client.reads_pending:
+    def _release_barrier(self, client: Client) -> None:
+        client.barriers -= 1
+        while client.held and not client.barriers:
             held, client.held = client.held, []
             selected_db = client.db
             for position, (db, submit) in enumerate(held):
                 client.db = db
                 submit()
                 client.db = selected_db
-                if client.reads_pending:
-                    # Whatever this one held again is already in `client.held`; the rest follows.
+                if client.barriers:
+                    # Submissions that this one deferred are in `client.held`; the rest follows.
                     client.held.extend(held[position + 1 :])
                     break
 

@@ -1,4 +1,4 @@
-"""Writes: taken into the batch, made to wait for room, or refused."""
+"""The write path: a write joins the current batch, waits under backpressure, or is refused."""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -11,31 +11,31 @@ from respkv.commands.table import BLOCKING, RUNS_FIRST, WEIGHED, WRITE, Command,
 from respkv.errors import CommandError, Discarded, Huge
 from respkv.replica.admission import (
     BATCH_BYTES_MAX,
-    NOTED_BYTES,
     OUT_OF_MEMORY,
     PENDING_BYTES_MAX,
+    RECORDED_WRITE_BYTES,
     TOO_LARGE,
     TOO_LARGE_TO_LOG,
-    UNPACKED_TIMES,
+    UNPACKED_FACTOR,
     WEIGHT_MAX,
 )
 from respkv.replica.apply.effects_log import encode_watched
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.batch import COMPOSED, LOGGED, Argv, database_number, select_in_transaction
 from respkv.replica.client import Client
-from respkv.replica.core.reads import Reading
+from respkv.replica.core.reads import ReadPath
 from respkv.wire.run import encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
 
-ENTRY_BYTES_MAX: Final = 1 << 20  # a batch is cut here; one larger command travels alone
+ENTRY_BYTES_MAX: Final = 1 << 20  # a batch is sealed here; a larger command is sent alone
 
 
-class Writing(Reading):
-    """Takes writes."""
+class WritePath(ReadPath):
+    """Admits writes and transactions into the current batch."""
 
     def submit_write(self, client: Client, command: Command, argvs: list[Argv], raw: bytes) -> None:
         """Queue a run of a command that may change the keyspace; `raw` is its RESP form."""
-        if client.reads_pending:
+        if client.barriers:
             client.hold(partial(self.submit_write, client, command, argvs, raw))
             return
         if self._redirects:
@@ -46,27 +46,27 @@ class Writing(Reading):
             self.answer(client, reply_for(b"GONE"))
             return
         if (
-            command.flags & self.refusals.flags and not self.refusals.excepts(command.flags)
+            command.flags & self.refusals.flags and not self.refusals.exempts(command.flags)
         ) or self._is_full(len(raw)):
             self._refuse_write(client, command, argvs, raw)
             return
         if self.keyspace.limits.refuses_huge and self._refuses_huge(client, command, argvs):
             return
         if command.flags & WEIGHED:
-            if not self._takes_weight(client, command, argvs, raw):
+            if not self._admit_cost(client, command, argvs, raw):
                 return
-        elif len(raw) > NOTED_BYTES and len(argvs[0]) > 1:
-            self._note_weight(client.db, argvs[0][1], UNPACKED_TIMES * len(raw))
+        elif len(raw) > RECORDED_WRITE_BYTES and len(argvs[0]) > 1:
+            self._record_cost(client.db, argvs[0][1], UNPACKED_FACTOR * len(raw))
         batch = self._batch
         if batch.payload_bytes + len(raw) > ENTRY_BYTES_MAX and batch.payload:
-            batch = self._cut_batch()
+            batch = self._seal_batch()
         if command.flags & RUNS_FIRST:
             if self._leading_term == 0 and batch.has_reads():
-                batch = self._cut_batch()
+                batch = self._seal_batch()
             batch.runs_first = True
             batch.items.append((client, command.handler, argvs, client.db, COMPOSED, client.author))
         else:
-            self._continue_as(client)
+            self._log_client_context(client)
             batch.items.append((client, command.handler, argvs, client.db, LOGGED, batch.author))
             batch.payload.append(raw)
         batch.payload_bytes += len(raw)
@@ -75,7 +75,7 @@ class Writing(Reading):
             batch.since = self.keyspace.usage.clock()
             self._log_writer.touch(self)
         if may_block:
-            self._note_submitted(client, argvs, raw, 0)
+            self._record_submitted(client, argvs, raw, 0)
 
     def submit_transaction(
         self,
@@ -85,14 +85,14 @@ class Writing(Reading):
         argv: Argv,
         changes_db: bool = False,
     ) -> None:
-        """Queue MULTI ... EXEC; `raws` are the RESP forms of its keyspace commands that it logs.
+        """Queue MULTI ... EXEC; `raws` are the RESP forms of the commands to log.
 
-        Empty `raws` means that nothing in it writes: it is one read.
+        With empty `raws` and no scripts, the transaction writes nothing and runs as one read.
         """
         if not raws and not transaction.runs_first:
             self._submit_read(client, transaction, [argv])
             return
-        if client.reads_pending:
+        if client.barriers:
             client.hold(
                 lambda: self.submit_transaction(client, transaction, raws, argv, changes_db)
             )
@@ -119,10 +119,10 @@ class Writing(Reading):
         if (self._batch.payload_bytes + size > ENTRY_BYTES_MAX and self._batch.payload) or (
             self._leading_term == 0 and transaction.runs_first and self._batch.has_reads()
         ):
-            self._cut_batch()
+            self._seal_batch()
         batch = self._batch
         batch.runs_first |= transaction.runs_first
-        self._continue_as(client)
+        self._log_client_context(client)
         batch.log(b"*1\r\n$5\r\nMULTI\r\n")
         for watched in transaction.watches:
             batch.log(encode_watched(watched))
@@ -134,7 +134,7 @@ class Writing(Reading):
         self._join_batch(client, transaction, [argv], COMPOSED)
 
     def _refuses_huge(self, client: Client, command: Command, argvs: list[Argv]) -> bool:
-        """Return whether a run has a huge command; then all of the run has been seen to."""
+        """Return whether a run contains a huge command; if so, the whole run has been handled."""
         keyspace, db = self.keyspace, client.db
         if max([elements_of(keyspace, db, command, argv) for argv in argvs]) <= LONG_ITEMS:
             return False
@@ -155,11 +155,13 @@ class Writing(Reading):
 
     def _is_full(self, size: int) -> bool:
         waiting = self.pending_bytes + self._batch.payload_bytes
-        return waiting + size > PENDING_BYTES_MAX and self._is_full_of_many(size)
+        return waiting + size > PENDING_BYTES_MAX and self._is_full_after_capping(size)
 
-    def _is_full_of_many(self, size: int) -> bool:
-        """A sole voter counts at most half of the limit for one command. So even the largest can be
-        written, and others while it waits. Followers would miss heartbeats behind such a command.
+    def _is_full_after_capping(self, size: int) -> bool:
+        """Return whether the queue is still full if a sole voter caps each size at half the limit.
+
+        The cap lets even the largest command be written, and others while it is pending. There is
+        no cap with followers, which would miss heartbeats behind such a command.
         """
         if not self._sole_voter:
             return True
@@ -168,30 +170,28 @@ class Writing(Reading):
             return True
         return sum([min(each, PENDING_BYTES_MAX // 2) for each in sizes]) > PENDING_BYTES_MAX
 
-    def _takes_weight(
-        self, client: Client, command: Command, argvs: list[Argv], raw: bytes
-    ) -> bool:
-        """Weigh a command's result; return False if it is submitted again, alone or later."""
+    def _admit_cost(self, client: Client, command: Command, argvs: list[Argv], raw: bytes) -> bool:
+        """Charge a command's estimated cost; return False if it is resubmitted, alone or later."""
         if len(argvs) > 1:
             self._submit_each(client, command, argvs)
             return False
-        weight, key = self._weighing.weigh(self.keyspace, client.db, command, argvs[0])
-        if not self._has_weight_left(weight):
-            self._wait_for_room(
-                client, len(raw), weight, lambda: self.submit_write(client, command, argvs, raw)
+        cost, key = self._cost_estimator.estimate(self.keyspace, client.db, command, argvs[0])
+        if not self._has_cost_budget(cost):
+            self._apply_backpressure(
+                client, len(raw), cost, lambda: self.submit_write(client, command, argvs, raw)
             )
             return False
-        self._batch.weight += weight
-        self._note_weight(client.db, key, weight)
+        self._batch.cost += cost
+        self._record_cost(client.db, key, cost)
         return True
 
-    def _note_weight(self, db: int, key: bytes, weight: int) -> None:
-        self._weighing.note(self._batch.serial, self._done_serial, db, key, weight)
+    def _record_cost(self, db: int, key: bytes, cost: int) -> None:
+        self._cost_estimator.record(self._batch.serial, self._done_serial, db, key, cost)
 
-    def _has_weight_left(self, weight: int) -> bool:
-        """Whether a command of this weight may join those under way; alone it always may."""
-        under_way = sum([batch.weight for batch in self._proposed]) + self._batch.weight
-        return not under_way or under_way + weight <= WEIGHT_MAX
+    def _has_cost_budget(self, cost: int) -> bool:
+        """Return whether a command of this cost may join those in flight; alone it always may."""
+        in_flight = sum([batch.cost for batch in self._proposed]) + self._batch.cost
+        return not in_flight or in_flight + cost <= WEIGHT_MAX
 
     def _submit_each(self, client: Client, command: Command, argvs: list[Argv]) -> None:
         for argv in argvs:
@@ -201,7 +201,7 @@ class Writing(Reading):
         self, client: Client, command: Command, argvs: list[Argv], raw: bytes
     ) -> None:
         if len(argvs) > 1 and len(raw) > PENDING_BYTES_MAX:
-            self._submit_each(client, command, argvs)  # perhaps one of them alone is too large
+            self._submit_each(client, command, argvs)  # perhaps only one of them is too large
         else:
             self._refuse(
                 client,
@@ -214,32 +214,32 @@ class Writing(Reading):
     def _refuse(
         self, client: Client, argvs: list[Argv], flags: int, size: int, submit: Callable[[], None]
     ) -> None:
-        """Answer a write with the reason for its refusal, or submit it again when there is room."""
+        """Refuse a write with an error, or apply backpressure if the queue is merely full."""
         otherwise = b""
         if size > BATCH_BYTES_MAX:
             otherwise = TOO_LARGE_TO_LOG
         elif size > PENDING_BYTES_MAX and not self._sole_voter:
             otherwise = TOO_LARGE
-        text = self.refusals.text(flags, otherwise)
-        if text:
+        error_line = self.refusals.error_line_for(flags, otherwise)
+        if error_line:
             for _ in argvs:
-                self.answer(client, CommandError(text))
+                self.answer(client, CommandError(error_line))
             return
-        self._wait_for_room(client, size, 0, submit)
+        self._apply_backpressure(client, size, 0, submit)
 
-    def _wait_for_room(
-        self, client: Client, size: int, weight: int, submit: Callable[[], None]
+    def _apply_backpressure(
+        self, client: Client, size: int, cost: int, submit: Callable[[], None]
     ) -> None:
-        client.reads_pending += 1  # the client's next commands wait behind it
+        client.barriers += 1  # the client's next commands wait behind it
         client.hold(submit)
-        self._without_room.append((client, size, weight))
+        self._backpressured.append((client, size, cost))
 
-    def _give_room(self) -> None:
-        """Submit the writes that there is room for now, or all if this replica leads no more."""
-        waiting = self._without_room
+    def _resume_backpressured(self) -> None:
+        """Resubmit the writes that fit now, or all of them if clients are being redirected."""
+        waiting = self._backpressured
         while waiting:
-            client, size, weight = waiting[0]
-            if not self._redirects and (self._is_full(size) or not self._has_weight_left(weight)):
+            client, size, cost = waiting[0]
+            if not self._redirects and (self._is_full(size) or not self._has_cost_budget(cost)):
                 return
             waiting.popleft()
-            self._read_done(client)
+            self._release_barrier(client)

@@ -1,4 +1,4 @@
-"""The product's replica as simulated nodes have it: its partition's invariants see what it does."""
+"""The replica of simulated nodes: the product's `Replica`, instrumented with invariant checks."""
 
 from typing import TYPE_CHECKING
 
@@ -8,7 +8,7 @@ from respkv.node.routing.reply_order import Stream
 from respkv.replica.apply.speculative_run import BatchRun
 from respkv.replica.batch import Handler
 from respkv.replica.client import Client
-from respkv.replica.core.blocked_call import ParkedCall, is_unparked
+from respkv.replica.core.blocked_call import BlockedClientCall, was_dropped
 from respkv.replica.replica import Replica
 from respkv.simulation.violation import Violation
 from tests.simulation.model.connection import ObservedConnection
@@ -17,15 +17,15 @@ if TYPE_CHECKING:
     from tests.simulation.model.invariants import PartitionInvariants
     from tests.simulation.model.node import SimulatedNode
 
-DIGEST_EVERY = 8  # entries: a digest costs as much as applying some ten of them
-COMPLETIONS_AFTER_TRUNCATION = 3  # are looked at: the first may belong to what was truncated
+DIGEST_EVERY = 8  # entries: a digest costs as much as applying about ten of them
+COMPLETIONS_AFTER_TRUNCATION = 3  # syncs checked: the first may cover the truncated entries
 
 
 class WatchedReplica(Replica):
-    """It is watched before it takes part."""
+    """A `Replica` that reports to its partition's invariants; call `watch` before using it."""
 
     def watch(self, node: "SimulatedNode", invariants: "PartitionInvariants") -> None:
-        """Show them everything from now on."""
+        """Report all further activity to `invariants`."""
         self._host = node
         self._invariants = invariants
         self._truncations = self.raft.truncations
@@ -40,7 +40,7 @@ class WatchedReplica(Replica):
         return applied
 
     def _check_open_batches(self) -> None:
-        """They wait in the order of the log, in one term, and none for what is decided."""
+        """Check that in-flight batches are in log order, of one term, and not yet decided."""
         term = numbered = 0
         has_gap = False
         for batch in self._proposed:
@@ -49,13 +49,13 @@ class WatchedReplica(Replica):
                 continue
             term = term or batch.term
             if has_gap or batch.term != term or term < self.applied_term:
-                raise Violation(f"node {self._host.id} has a batch of {batch.term} out of turn")
+                raise Violation(f"node {self._host.id} has a batch of {batch.term} out of order")
             numbered += batch.number > 0
         if self._forwarding is not None and self._forwarding.unanswered != numbered:
-            raise Violation(f"node {self._host.id} miscounts what it has handed on")
+            raise Violation(f"node {self._host.id} miscounts its forwarded batches")
 
     def persisted(self, term: int, index: int) -> bool:
-        """What it takes for durable has to be on the disk."""
+        """After a truncation, check that the entries Raft counts as durable are on the disk."""
         has_work = super().persisted(term, index)
         if self.raft.truncations != self._truncations:
             self._truncations = self.raft.truncations
@@ -65,10 +65,10 @@ class WatchedReplica(Replica):
             self._invariants.check_durable(self._host, self)
         return has_work
 
-    # --- batches that run before they are logged ---------------------------------------------
+    # --- speculative execution ---------------------------------------------------------------
 
     def _log_run(self, run: BatchRun) -> bool:
-        self._host.simulation.troubles.batch_ran(self._host, bool(self._waiting_reads._open))
+        self._host.simulation.troubles.batch_ran(self._host, bool(self._read_queue._open))
         return super()._log_run(run)
 
     def _read_in_lease(self, client: Client, handler: Handler, argvs: list[list[bytes]]) -> bool:
@@ -84,9 +84,9 @@ class WatchedReplica(Replica):
         super()._read_now(client, handler, argvs, db, awaited)
 
     def _check_committed(self) -> None:
-        """Users notice a dirty read only if the batch is lost, and has written that very key."""
+        """Fail on any dirty read: clients notice one only if a lost batch wrote the key read."""
         if self.is_ahead:
-            raise Violation(f"node {self._host.id} reads what is not committed")
+            raise Violation(f"node {self._host.id} reads uncommitted state")
 
     def _deliver(self, run: BatchRun) -> None:
         self._host.world.count("batches that ran first")
@@ -97,31 +97,31 @@ class WatchedReplica(Replica):
         self._host.world.count("states lost")
         super()._lose_state(run)
 
-    def _go_on_from(self, keyspace: Keyspace, index: int, term: int) -> None:
+    def _replace_keyspace(self, keyspace: Keyspace, index: int, term: int) -> None:
         self._host.world.count("states made anew", self.lost_state)
-        super()._go_on_from(keyspace, index, term)
+        super()._replace_keyspace(keyspace, index, term)
 
-    # --- what the clients of other nodes do not lose with a leader ---------------------------
+    # --- failover of forwarded batches and blocked calls -------------------------------------
 
-    def _take_back_lost(self, term: int) -> None:
+    def _requeue_lost(self, term: int) -> None:
         lost = [batch for batch in self._proposed if batch.number and batch.term < term]
         self._host.world.count("batches of a lost leader handed on", len(lost))
-        super()._take_back_lost(term)
+        super()._requeue_lost(term)
 
-    def _answer_parked(self) -> None:
-        """A call that a new leader has dropped is not served until it is parked again.
+    def _answer_blocked(self) -> None:
+        """Tell the checker that a call dropped by a new leader has lost its place in the queue.
 
-        That may be never: its timeout may pass before its node learns of the new leader.
+        The call may never block again: its timeout may pass before its node learns of the leader.
         """
         for waiter_id, reply in self.keyspace.waiters.answered:
-            call = self._parked.get(waiter_id)
-            if call is not None and is_unparked(reply):
-                # A Stream in cluster mode, where this node has been elected again.
+            call = self._blocked.get(waiter_id)
+            if call is not None and was_dropped(reply):
+                # In cluster mode, a `PartitionClient`: this node has been re-elected.
                 client = call.client.connection if isinstance(call.client, Stream) else call.client
                 if isinstance(client, ObservedConnection):
                     client.lose_place()
-        super()._answer_parked()
+        super()._answer_blocked()
 
-    def _park_again(self, call: ParkedCall, left_ms: int) -> None:
+    def _reblock(self, call: BlockedClientCall, left_ms: int) -> None:
         self._host.world.count("waits that another leader took over")
-        super()._park_again(call, left_ms)
+        super()._reblock(call, left_ms)
