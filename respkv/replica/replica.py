@@ -90,15 +90,14 @@ class Replica(Forwarder):
             return
         self._awaits_record = True
         self._resolve_unproposed()
-        while self._proposed and self._proposed[0].may_be_in_snapshot(index, term):
+        while self.proposals.sealed and self.proposals.sealed[0].may_be_in_snapshot(index, term):
             # This node cannot tell whether the snapshot includes these batches.
-            batch = self._proposed.popleft()
-            self.pending_bytes -= batch.payload_bytes
+            batch = self.proposals.pop()
             self._save_unblock_commands(batch)
             batch.abandon()
             if batch.number and self._forwarding is not None:
                 self._forwarding.give_up(batch.number)
-            self._done_serial = batch.serial
+            self.proposals.mark_done(batch)
             self._resolve_unproposed()
         if term > self.applied_term:
             self._requeue_lost(term)
@@ -185,7 +184,7 @@ class Replica(Forwarder):
             if not (self._forwarding.is_full and self.raft.leader_id):
                 self._propose_batch()
         elif self._log_writer.syncing:
-            if self._batch.items or self._has_unproposed or self._arrived:
+            if self.proposals.current.items or self.proposals.has_unproposed or self._arrived:
                 self._log_writer.touch_when_synced(self)
         else:
             self._propose_batch()
@@ -205,13 +204,13 @@ class Replica(Forwarder):
             self._resume_backpressured()
         self._resolve_unproposed()
         self._compact_memory()
-        if self._has_unproposed and self._may_speculate() and not self._log_writer.syncing:
+        if self.proposals.has_unproposed and self._may_speculate() and not self._log_writer.syncing:
             self._log_writer.touch(self)
         if (
             self._forwarding is not None
             and not self._forwarding.is_full
             and self._leading_term == 0
-            and (self._batch.items or self._has_unproposed)
+            and (self.proposals.current.items or self.proposals.has_unproposed)
         ):
             self._propose_batch()  # commands that arrived while the window was full
         self._reads_without_quorum = self._sole_voter and self.serving and not self.is_ahead
@@ -230,7 +229,12 @@ class Replica(Forwarder):
     @property
     def is_settled(self) -> bool:
         """Whether every command that this replica has accepted is applied."""
-        return not (self._proposed or self._arrived or self._batch.items or self._backpressured)
+        return not (
+            self.proposals.sealed
+            or self._arrived
+            or self.proposals.current.items
+            or self._backpressured
+        )
 
     def take_snapshot_peers(self) -> list[int]:
         """Remove and return the followers that need a snapshot: their next entry is compacted."""
@@ -255,15 +259,15 @@ class Replica(Forwarder):
     def _propose_batch(self) -> None:
         if self.raft.is_handing_over:
             return  # until the leadership transfer completes or is aborted
-        if self._has_unproposed and not self._redirects:
+        if self.proposals.has_unproposed and not self._redirects:
             if self._leading_term == 0:
-                self._separate_reads()
-            waiting = [batch for batch in self._proposed if not batch.term and batch.needs_entry()]
+                self.proposals.split_mixed()
+            waiting = self.proposals.unproposed()
             # `all` stops at the first batch that still has to wait.
-            self._has_unproposed = not all(map(self._propose, waiting))
+            self.proposals.has_unproposed = not all(map(self._propose, waiting))
         if self._arrived:
             self._queue_arrived()
-        if self._batch.items:
+        if self.proposals.current.items:
             self._seal_batch()
             self._resolve_unproposed()
 
@@ -271,7 +275,11 @@ class Replica(Forwarder):
         """Propose or forward a batch; return whether the batches behind it may follow now."""
         if not self._leading_term:
             return self._forward(batch)
-        if self._leading_term != self.raft.term or self._has_older or self._is_running():
+        if (
+            self._leading_term != self.raft.term
+            or self.proposals.has_older_term
+            or self._is_running()
+        ):
             return False
         if not self.log_clock.lead(self.keyspace, self.applied_index):
             return False
@@ -314,7 +322,7 @@ class Replica(Forwarder):
         self._leading_term = leading_term
         if leading_term:
             self.log_clock.begin_term()
-            self._has_older = any([batch.term for batch in self._proposed])
+            self.proposals.begin_leading()
             if self._forwarding is not None:
                 self._forwarding.begin_leading()
         else:
@@ -322,7 +330,7 @@ class Replica(Forwarder):
             self._drop_arrived()
         self._redirects = not leading_term and self._forwarding is None
         self._move_reads_to_batch()
-        if self._batch.items:
+        if self.proposals.current.items:
             self._seal_batch()
         self._resolve_unproposed()
 
@@ -404,7 +412,7 @@ class Replica(Forwarder):
         if batch is not None and batch.results is not None:
             has_rest = batch.results.has_rest
         if batch is not None and not (has_rest or batch.is_part):
-            self._done_serial = batch.serial
+            self.proposals.mark_done(batch)
             self.keyspace.usage.waited("write", count_commands(batch.items), batch.since)
             if batch.serial == self._sweep_serial:
                 self._sweep_if_due()
@@ -431,15 +439,14 @@ class Replica(Forwarder):
 
     def _resolve_unproposed(self) -> None:
         """Answer the batches at the head of the queue that will never get an entry."""
-        while self._proposed and self._proposed[0].term == 0:
-            batch = self._proposed[0]
+        while self.proposals.sealed and self.proposals.sealed[0].term == 0:
+            batch = self.proposals.sealed[0]
             if batch.needs_entry() and self._may_yet_be_logged():
                 return
-            self._proposed.popleft()
-            self.pending_bytes -= batch.payload_bytes
+            self.proposals.pop()
             self._refuse_batch(batch)
             if not batch.is_part:
-                self._done_serial = batch.serial
+                self.proposals.mark_done(batch)
 
     def _may_yet_be_logged(self) -> bool:
         """Return whether a queued batch may still get an entry, here or from a future leader."""
@@ -460,7 +467,7 @@ class Replica(Forwarder):
         """Abandon open proposals and blocked calls after `hold_ms` without a usable leader."""
         if (
             self._leading_term
-            or not (self._proposed or self._blocked)
+            or not (self.proposals.sealed or self._blocked)
             or (self._forwarding is not None and self.raft.leader_id)
             or not self._has_hold_expired()
         ):
@@ -472,7 +479,7 @@ class Replica(Forwarder):
         self._resolve_unproposed()
         if self._run is not None:
             self._run.abandon()
-        for batch in list(self._proposed):
+        for batch in list(self.proposals.sealed):
             if batch.term:
                 batch.abandon()
             else:
@@ -483,7 +490,7 @@ class Replica(Forwarder):
     def leave(self) -> None:
         """Close all clients that wait for this replica, which is being stopped or removed."""
         self.abandon_proposals()
-        items = [*self._read_queue.pop_all(), *self._batch.items]
+        items = [*self._read_queue.pop_all(), *self.proposals.current.items]
         for client in {*[item[0] for item in items], *[each[0] for each in self._backpressured]}:
             if client is not None:
                 client.close_unknown()
@@ -494,8 +501,8 @@ class Replica(Forwarder):
         deadline_ms = self.keyspace.next_deadline_ms()
         if (
             deadline_ms is not None
-            and self._sweep_serial <= self._done_serial
+            and self._sweep_serial <= self.proposals.done_serial
             and deadline_ms < self.log_clock.now_ms()
         ):
             self._log(self._sweep_command, b"%d" % SWEEP_KEYS)
-            self._sweep_serial = self._batch.serial
+            self._sweep_serial = self.proposals.current.serial

@@ -70,7 +70,7 @@ class BlockingCalls(Proposals):
             for (index, position), waiter in self.keyspace.waiters.by_id.items():
                 if waiter.node == node:
                     self._log(self._unblock_command, b"%d" % index, b"%d" % position, b"LOST")
-            for batch in self._proposed:  # which of their calls will block is not known yet
+            for batch in self.proposals.sealed:  # which of their calls will block is not known yet
                 if batch.index and batch.origin is not None and batch.origin.sender == node:
                     self._log(self._unblock_command, b"%d" % batch.index, b"-1", b"LOST")
 
@@ -84,7 +84,7 @@ class BlockingCalls(Proposals):
             start = 0 if self._forwarding is None else self._forwarding.start
             token = b"%x.%x.%x" % (self.raft.node_id, start, self._token_count)
             self._log(self._caller_command, token, b"%d" % left_ms)
-        client.submitted_call = SubmittedCall(argvs, raw, self._batch.serial, token)
+        client.submitted_call = SubmittedCall(argvs, raw, self.proposals.current.serial, token)
 
     def client_closed(self, client: Client) -> None:
         """Cancel the client's blocking command if it is not applied yet, and refuse later ones."""
@@ -93,13 +93,21 @@ class BlockingCalls(Proposals):
 
     def _cancel_submitted(self, client: Client, reason: bytes) -> None:
         call = client.submitted_call
-        if call is None or call.serial <= self._done_serial or call.cancelled_for == reason:
+        if (
+            call is None
+            or call.serial <= self.proposals.done_serial
+            or call.cancelled_for == reason
+        ):
             return
         call.cancelled_for = reason
         # A new command in the current batch arrived before the close. As in Redis, it pops an
         # element that is there already: a client that has only half-closed gets the reply.
         is_reblocking = client in self._reblocking
-        for batch in [*self._proposed, self._batch] if is_reblocking else self._proposed:
+        for batch in (
+            [*self.proposals.sealed, self.proposals.current]
+            if is_reblocking
+            else self.proposals.sealed
+        ):
             if not batch.term:
                 self._withdraw(batch, client, call)
         if call.token and not self._redirects:
@@ -120,8 +128,8 @@ class BlockingCalls(Proposals):
 
     def answer_after_batch(self, client: Client) -> None:
         """Hold the client's next reply until everything submitted so far is applied."""
-        if self._batch.items:
-            client.batch_serial = self._batch.serial
+        if self.proposals.current.items:
+            client.batch_serial = self.proposals.current.serial
 
     def _log_unblock(self, call: BlockedClientCall) -> None:
         """Log the end of a blocked call; on a deposed leader, the next term drops the call."""
@@ -191,7 +199,7 @@ class BlockingCalls(Proposals):
             raise InvariantViolation(f"a blocked call has an unknown command: {argv[0]!r}")
         self._log_client_context(call.client)
         argvs, raw = [argv], encode_command(argv)
-        self._batch.log(raw)
+        self.proposals.current.log(raw)
         self._join_batch(call.client, command.handler, argvs, LOGGED)
         self._record_submitted(call.client, argvs, raw, left_ms)
 

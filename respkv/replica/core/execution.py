@@ -150,8 +150,7 @@ class Executor(WritePath):
         if (entry.term, entry.index) != (run.term, run.index):
             raise InvariantViolation(f"a batch that ran as {run.term}.{run.index} became {entry}")
         batch.term, batch.index = entry.term, entry.index
-        self.pending_bytes += effects.bytes - batch.payload_bytes
-        batch.payload_bytes = effects.bytes
+        self.proposals.resize(batch, effects.bytes)
         items = run.take_rest()
         if not items:
             return True
@@ -159,8 +158,7 @@ class Executor(WritePath):
         rest.items, rest.runs_first = items, True
         if origin is not None:
             rest.origin, rest.versions = origin, batch.versions[len(run.outcomes) :]
-        self._proposed.insert(self._proposed.index(batch) + 1, rest)
-        self._has_unproposed = True
+        self.proposals.insert_rest(batch, rest)
         return False
 
     def _answer_forward(self, message: Forward, status: int, error_line: bytes = b"") -> None:
@@ -219,15 +217,15 @@ class Executor(WritePath):
         program = None if self._run is None else self._run.run.program
         self.refusals.refuse_all(busy_text(program))
         # A client with a command in the running batch gets its other replies after that one.
-        behind = {id(item[0]) for batch in self._proposed for item in batch.items}
+        behind = {id(item[0]) for batch in self.proposals.sealed for item in batch.items}
         for item in self._read_queue.pop_all():
             client, _, argvs, *_ = item
             if client is None or id(client) in behind:
-                self._read_queue.add(item, self._batch.serial - 1)
+                self._read_queue.add(item, self.proposals.current.serial - 1)
             else:
                 self._refuse_as_busy(client, argvs)
                 self._release_barrier(client)
-        batch = self._batch
+        batch = self.proposals.current
         items, batch.items, batch.runs_first = batch.items, [], True  # the payload still has them
         for item in items:
             client, handler, argvs, _, kind, _ = item

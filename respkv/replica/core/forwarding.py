@@ -44,24 +44,6 @@ class Forwarder(Executor):
         self._send_forward(batch, forwarding)
         return True
 
-    def _separate_reads(self) -> None:
-        """Split queued batches that mix reads and scripts, as only a leader collects them.
-
-        The next leader runs the whole of a batch with scripts, but reads are answered on this node.
-        """
-        mixed = [
-            batch
-            for batch in self._proposed
-            if batch.runs_first and not batch.term and batch.origin is None and batch.has_reads()
-        ]
-        for batch in mixed:
-            at = self._proposed.index(batch)
-            parts = batch.split_reads_from_scripts()
-            self.pending_bytes += sum([part.payload_bytes for part in parts]) - batch.payload_bytes
-            del self._proposed[at]
-            for part in reversed(parts):
-                self._proposed.insert(at, part)
-
     def _send_forward(self, batch: Batch, forwarding: Forwarding) -> None:
         payload = encode_items(batch.items) if batch.runs_first else b"".join(batch.payload)
         self.peers.send(
@@ -84,7 +66,7 @@ class Forwarder(Executor):
                 empty = Batch(0)
                 empty.term, empty.number = raft.term, number
                 self._send_forward(empty, forwarding)
-            for batch in self._proposed:
+            for batch in self.proposals.sealed:
                 if batch.number and batch.term == raft.term:
                     self._send_forward(batch, forwarding)
 
@@ -108,7 +90,7 @@ class Forwarder(Executor):
         forwarding = self._forwarding
         if forwarding is None or answer.start != forwarding.start:
             return
-        for batch in self._proposed:
+        for batch in self.proposals.sealed:
             if (batch.term, batch.number) == (answer.term, answer.number):
                 batch.may_have_crashed_leader = answer.said == BEGUN
                 if answer.said == REFUSED:
@@ -121,7 +103,7 @@ class Forwarder(Executor):
         for message in arrived:
             if message.term != self._leading_term:
                 continue  # its sender will resend it to the next leader
-            batch = Batch(self._batch.serial - 1)
+            batch = Batch(self.proposals.current.serial - 1)
             batch.origin = message
             batch.payload_bytes = len(message.payload)
             if message.runs_first:
@@ -129,10 +111,8 @@ class Forwarder(Executor):
                 batch.items, batch.versions = read_items(message.payload)
             else:
                 batch.payload.append(message.payload)
-            self._proposed.append(batch)
-            self.pending_bytes += batch.payload_bytes
-            if self._has_unproposed or not self._propose(batch):
-                self._has_unproposed = True
+            self.proposals.append(batch)
+            self._propose_in_order(batch)
 
     def _refuse_in_flight(self, batch: Batch, error_line: bytes) -> None:
         """Refuse an in-flight batch that is certain not to be applied, here or elsewhere."""
@@ -142,24 +122,24 @@ class Forwarder(Executor):
 
     def _match_own_batch(self, entry: Entry) -> Batch | None:
         """Return this node's batch behind an entry, if any: it is the head of the queue."""
-        if not self._proposed or self._proposed[0].term != entry.term:
+        if not self.proposals.sealed or self.proposals.sealed[0].term != entry.term:
             return None
-        if self._proposed[0].index == entry.index:
-            return self._proposed[0]
+        if self.proposals.sealed[0].index == entry.index:
+            return self.proposals.sealed[0]
         sent = self._forwarding
-        if sent is None or entry.kind != FORWARDED or not self._proposed[0].number:
+        if sent is None or entry.kind != FORWARDED or not self.proposals.sealed[0].number:
             return None
         origin = Origin(entry.payload)
         if (origin.node, origin.start) != (sent.node, sent.start):
             return None
-        while self._proposed and 0 < self._proposed[0].number < origin.number:
+        while self.proposals.sealed and 0 < self.proposals.sealed[0].number < origin.number:
             # The leader accepts batches in order, so it refused this one and the answer was lost.
-            self._refuse_in_flight(self._proposed[0], LOST_REFUSAL)
+            self._refuse_in_flight(self.proposals.sealed[0], LOST_REFUSAL)
             self._resolve_unproposed()
-        if not self._proposed or self._proposed[0].number != origin.number:
+        if not self.proposals.sealed or self.proposals.sealed[0].number != origin.number:
             return None
-        self._proposed[0].results = origin
-        return self._proposed[0]
+        self.proposals.sealed[0].results = origin
+        return self.proposals.sealed[0]
 
     def _pop_own_batch(self, entry: Entry) -> Batch | None:
         """Return this node's batch behind an entry, if any, and remove it from the queue.
@@ -174,9 +154,7 @@ class Forwarder(Executor):
                 return batch
             if self._forwarding is not None:
                 self._forwarding.answered()
-        self._proposed.popleft()
-        self.pending_bytes -= batch.payload_bytes
-        return batch
+        return self.proposals.pop()
 
     def _deliver_forwarded_results(self, batch: Batch, origin: Origin, index: int) -> None:
         """Answer the clients of a forwarded batch with the results that its entry carries."""
@@ -209,7 +187,7 @@ class Forwarder(Executor):
         They can no longer commit, so they are proposed again, here or through the new leader. A
         batch whose script may have crashed the previous leader is refused instead.
         """
-        for batch in self._proposed:
+        for batch in self.proposals.sealed:
             if not 0 < batch.term < term:
                 continue
             if batch.origin is not None or batch.is_abandoned:
@@ -219,8 +197,8 @@ class Forwarder(Executor):
             batch.term = batch.index = batch.number = 0
             batch.results = None
             self._withdraw_cancelled(batch)
-            self._has_unproposed = True
-        self._has_older = any([0 < batch.term < self._leading_term for batch in self._proposed])
+            self.proposals.has_unproposed = True
+        self.proposals.recheck_older_term(self._leading_term)
         if self._forwarding is not None:
             self._forwarding.begin_term()
         self._log_writer.touch(self)
@@ -228,6 +206,6 @@ class Forwarder(Executor):
     def _drop_arrived(self) -> None:
         """Drop the followers' batches that are not proposed yet: this replica no longer leads."""
         self._arrived = []
-        for batch in self._proposed:
+        for batch in self.proposals.sealed:
             if batch.origin is not None and not batch.term:
                 batch.items, batch.origin = [], None

@@ -26,7 +26,7 @@ class Proposals(ReplicaState):
     def _join_batch(
         self, client: Client | None, handler: Handler, argvs: list[Argv], kind: int, db: int = -1
     ) -> None:
-        batch = self._batch
+        batch = self.proposals.current
         if kind in (READ, AWAITED_READ) and argvs[0]:
             runs_first = is_script(argvs)
             if self._leading_term == 0 and runs_first != batch.runs_first and batch.items:
@@ -45,7 +45,7 @@ class Proposals(ReplicaState):
 
     def _log_client_context(self, client: Client) -> None:
         """Log SELECT and RESPKV.AUTHOR if the database or the principal has changed."""
-        batch = self._batch
+        batch = self.proposals.current
         if client.db != batch.payload_db:
             batch.select(client.db)
         if client.author is not batch.author and self.raft.semantics >= PRINCIPAL_SEMANTICS:
@@ -54,25 +54,27 @@ class Proposals(ReplicaState):
     def _log(self, command: Command, *arguments: bytes) -> None:
         """Add an internal command (RESPKV.*) to the current batch."""
         argv = [command.name, *arguments]
-        self._batch.log(encode_command(argv))
+        self.proposals.current.log(encode_command(argv))
         self._join_batch(None, command.handler, [argv], LOGGED)
 
     def _seal_batch(self) -> Batch:
         """Queue the current batch, propose it if possible, and return the new current batch."""
-        batch = self._batch
-        self._batch = Batch(batch.serial + 1)
-        self._proposed.append(batch)
-        self.pending_bytes += batch.payload_bytes
+        batch = self.proposals.seal()
         # A batch of LOCAL items needs no entry: it only waits for the batches before it.
-        if batch.needs_entry() and (self._has_unproposed or not self._propose(batch)):
-            self._has_unproposed = True
+        if batch.needs_entry():
+            self._propose_in_order(batch)
         self._log_writer.touch(self)
-        return self._batch
+        return self.proposals.current
+
+    def _propose_in_order(self, batch: Batch) -> None:
+        """Propose the newest sealed batch, unless an earlier one still needs an entry."""
+        if self.proposals.has_unproposed or not self._propose(batch):
+            self.proposals.has_unproposed = True
 
     @property
     def is_evicting(self) -> bool:
         """Whether an eviction that `evict` logged is not applied yet."""
-        return self._evict_serial > self._done_serial
+        return self._evict_serial > self.proposals.done_serial
 
     def evict(self, victims: list[tuple[int, bytes]]) -> None:
         """Log the eviction of (database, key) pairs; a key that changes before then stays."""
@@ -83,7 +85,7 @@ class Proposals(ReplicaState):
             pairs += (key, b"%d" % keyspace.counter(db, key))
         for db, pairs in by_database.items():
             self._log(self._evict_command, b"%d" % db, *pairs)
-            self._evict_serial = self._batch.serial
+            self._evict_serial = self.proposals.current.serial
 
     def keep_databases(self, count: int) -> None:
         """Log the number of databases, which holds from this entry on."""

@@ -33,7 +33,7 @@ class ReadPath(BlockingCalls):
         if (
             not self._reads_without_quorum
             or client.barriers
-            or client.batch_serial > self._done_serial
+            or client.batch_serial > self.proposals.done_serial
         ):
             if not (self.raft.offers_lease and self._read_in_lease(client, handler, argvs)):
                 self._submit_read(client, handler, argvs)
@@ -87,7 +87,7 @@ class ReadPath(BlockingCalls):
                 return CommandError(LONG_ON_FOLLOWER)
 
         # The client's writes from when this replica was the leader come first.
-        if client.batch_serial > self._done_serial:
+        if client.batch_serial > self.proposals.done_serial:
             self._join_batch(client, read, argvs, LOCAL)
         else:
             self._reply_all(client, [read(None, argv) for argv in argvs])
@@ -100,7 +100,7 @@ class ReadPath(BlockingCalls):
         """Send a reply that is already known, after those to the client's earlier commands."""
         if client.barriers:
             client.hold(lambda: self.answer(client, reply))
-        elif client.batch_serial <= self._done_serial:
+        elif client.batch_serial <= self.proposals.done_serial:
             if not client.replies:
                 self._runtime.replies_ready(client)
             client.reply(reply)
@@ -130,12 +130,12 @@ class ReadPath(BlockingCalls):
             self.submit_stale_read(client, handler, argvs)
         elif client.barriers:
             self._await_round(client, handler, argvs, awaited)
-        elif client.batch_serial == self._batch.serial:
+        elif client.batch_serial == self.proposals.current.serial:
             # The client has a write in this batch: the read runs after it, and is not logged.
             self._read_in_batch(client, handler, argvs, client.db, awaited)
         elif (
             self._sole_voter
-            and client.batch_serial <= self._done_serial
+            and client.batch_serial <= self.proposals.done_serial
             and self.serving
             and not self.is_ahead
         ):
@@ -247,7 +247,7 @@ class ReadPath(BlockingCalls):
 
     def _serve_reads(self) -> None:
         while not self.is_ahead:
-            round_ = self._read_queue.pop_servable(self.applied_index, self._done_serial)
+            round_ = self._read_queue.pop_servable(self.applied_index, self.proposals.done_serial)
             if round_ is None:
                 return
             self.keyspace.usage.waited("read", count_commands(round_.items), round_.since)
@@ -255,7 +255,7 @@ class ReadPath(BlockingCalls):
                 if client is None:
                     continue
                 awaited = kind == AWAITED_READ
-                if client.batch_serial > self._done_serial:
+                if client.batch_serial > self.proposals.done_serial:
                     # An earlier read of this client waits for log time to move: stay behind it.
                     self._read_in_batch(client, handler, argvs, db, awaited)
                 else:

@@ -13,10 +13,11 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.admission import CostEstimator, Refusals
 from respkv.replica.apply.poison_entries import FatalEntries
 from respkv.replica.apply.speculative_run import BatchRun
-from respkv.replica.batch import Argv, Batch, Handler
+from respkv.replica.batch import Argv, Handler
 from respkv.replica.client import Client
 from respkv.replica.core.blocked_call import BlockedClientCall
 from respkv.replica.core.log_clock import LogClock
+from respkv.replica.core.proposal_queue import ProposalQueue
 from respkv.replica.core.read_index_queue import ReadIndexQueue
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.log_writer import LogWriter, Writer
@@ -44,7 +45,7 @@ class ReplicaState(Writer):
         self.keyspace = keyspace
         self.applied_index, self.applied_term = applied
         self.refusals = Refusals()
-        self.pending_bytes = 0
+        self.proposals = ProposalQueue()
         self.log_clock = LogClock(runtime, partition, raft)
         self.snapshot_index = raft.log.base_index  # a durable snapshot covers up to here
         self._snapshot_peers: list[int] = []
@@ -56,15 +57,10 @@ class ReplicaState(Writer):
         self._forwarding: Forwarding | None = None
         self._redirects = True  # clients are redirected to the leader
         self._arrived: list[Forward] = []  # followers' batches, not queued yet
-        self._batch = Batch(1)
-        self._has_older = False  # batches of an earlier term are in flight
         self._without_leader_since_ms = runtime.monotonic_ms()
         self.hold_ms = 1_500  # how long commands wait while there is no leader
         self._known_leader = (0, 0)  # (leader, term), as last reported to `peers`
-        self._done_serial = 0
-        self._proposed: deque[Batch] = deque()
         self._backpressured: deque[tuple[Client, int, int]] = deque()  # with size and cost
-        self._has_unproposed = False  # some queued batches still need an entry
         self._committed: deque[Entry] = deque()  # the next few entries after `applied_index`
         self.wants_pause = False  # see `is_paused`
         # The speculative run that is executing or uncommitted: the keyspace is ahead of the log.
@@ -102,6 +98,11 @@ class ReplicaState(Writer):
         self._cancel_command: Command = _internal(b"RESPKV.CANCEL")
         self._databases_command: Command = _internal(b"RESPKV.DATABASES")
         self._topology_command: Command = _internal(b"RESPKV.REGISTER")
+
+    @property
+    def pending_bytes(self) -> int:
+        """The payload bytes of the batches that are sealed and not yet answered."""
+        return self.proposals.pending_bytes
 
     @property
     def leads(self) -> bool:
@@ -161,7 +162,7 @@ class ReplicaState(Writer):
         """Return whether every command of the client has been answered."""
         return (
             not client.barriers
-            and client.batch_serial <= self._done_serial
+            and client.batch_serial <= self.proposals.done_serial
             and not client.is_blocked
         )
 

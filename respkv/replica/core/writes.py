@@ -57,7 +57,7 @@ class WritePath(ReadPath):
                 return
         elif len(raw) > RECORDED_WRITE_BYTES and len(argvs[0]) > 1:
             self._record_cost(client.db, argvs[0][1], UNPACKED_FACTOR * len(raw))
-        batch = self._batch
+        batch = self.proposals.current
         if batch.payload_bytes + len(raw) > ENTRY_BYTES_MAX and batch.payload:
             batch = self._seal_batch()
         if command.flags & RUNS_FIRST:
@@ -116,11 +116,16 @@ class WritePath(ReadPath):
                 lambda: self.submit_transaction(client, transaction, raws, argv, changes_db),
             )
             return
-        if (self._batch.payload_bytes + size > ENTRY_BYTES_MAX and self._batch.payload) or (
-            self._leading_term == 0 and transaction.runs_first and self._batch.has_reads()
+        if (
+            self.proposals.current.payload_bytes + size > ENTRY_BYTES_MAX
+            and self.proposals.current.payload
+        ) or (
+            self._leading_term == 0
+            and transaction.runs_first
+            and self.proposals.current.has_reads()
         ):
             self._seal_batch()
-        batch = self._batch
+        batch = self.proposals.current
         batch.runs_first |= transaction.runs_first
         self._log_client_context(client)
         batch.log(b"*1\r\n$5\r\nMULTI\r\n")
@@ -154,7 +159,8 @@ class WritePath(ReadPath):
         return count > LONG_ITEMS
 
     def _is_full(self, size: int) -> bool:
-        waiting = self.pending_bytes + self._batch.payload_bytes
+        proposals = self.proposals
+        waiting = proposals.pending_bytes + proposals.current.payload_bytes
         return waiting + size > PENDING_BYTES_MAX and self._is_full_after_capping(size)
 
     def _is_full_after_capping(self, size: int) -> bool:
@@ -165,7 +171,11 @@ class WritePath(ReadPath):
         """
         if not self._sole_voter:
             return True
-        sizes = [size, self._batch.payload_bytes, *[each.payload_bytes for each in self._proposed]]
+        sizes = [
+            size,
+            self.proposals.current.payload_bytes,
+            *[each.payload_bytes for each in self.proposals.sealed],
+        ]
         if sum(sizes) > BATCH_BYTES_MAX:
             return True
         return sum([min(each, PENDING_BYTES_MAX // 2) for each in sizes]) > PENDING_BYTES_MAX
@@ -181,16 +191,18 @@ class WritePath(ReadPath):
                 client, len(raw), cost, lambda: self.submit_write(client, command, argvs, raw)
             )
             return False
-        self._batch.cost += cost
+        self.proposals.current.cost += cost
         self._record_cost(client.db, key, cost)
         return True
 
     def _record_cost(self, db: int, key: bytes, cost: int) -> None:
-        self._cost_estimator.record(self._batch.serial, self._done_serial, db, key, cost)
+        self._cost_estimator.record(
+            self.proposals.current.serial, self.proposals.done_serial, db, key, cost
+        )
 
     def _has_cost_budget(self, cost: int) -> bool:
         """Return whether a command of this cost may join those in flight; alone it always may."""
-        in_flight = sum([batch.cost for batch in self._proposed]) + self._batch.cost
+        in_flight = self.proposals.pending_cost()
         return not in_flight or in_flight + cost <= WEIGHT_MAX
 
     def _submit_each(self, client: Client, command: Command, argvs: list[Argv]) -> None:

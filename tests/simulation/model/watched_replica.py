@@ -34,16 +34,35 @@ class WatchedReplica(Replica):
     def _apply(self, entry: Entry) -> int:
         self._invariants.check_entry(self._host, self, entry)
         applied = super()._apply(entry)
+        self._check_proposal_queue()
         self._check_open_batches()
         if entry.index % DIGEST_EVERY == 0:
             self._invariants.state_seen(self._host, entry.index, self.keyspace.digest())
         return applied
 
+    def _check_proposal_queue(self) -> None:
+        """Check invariants 1, 2, 4 and 5 of `ProposalQueue`; `_check_open_batches` checks 3."""
+        queue, node = self.proposals, self._host.id
+        payload_bytes, serial = 0, queue.done_serial
+        for batch in queue.sealed:
+            payload_bytes += batch.payload_bytes
+            if batch.serial < serial:
+                raise Violation(f"node {node} has batch {batch.serial} behind {serial}")
+            serial = batch.serial
+            if not queue.has_unproposed and not batch.term and batch.needs_entry():
+                raise Violation(f"node {node} has forgotten to propose batch {serial}")
+            if not queue.has_older_term and 0 < batch.term < self._leading_term:
+                raise Violation(f"node {node} overlooks a batch of the earlier term {batch.term}")
+        if queue.current.serial <= serial:
+            raise Violation(f"node {node} collects batch {queue.current.serial} after {serial}")
+        if queue.pending_bytes != payload_bytes:
+            raise Violation(f"node {node} counts {queue.pending_bytes} of {payload_bytes} bytes")
+
     def _check_open_batches(self) -> None:
         """Check that in-flight batches are in log order, of one term, and not yet decided."""
         term = numbered = 0
         has_gap = False
-        for batch in self._proposed:
+        for batch in self.proposals.sealed:
             if not batch.term:
                 has_gap = has_gap or batch.needs_entry()
                 continue
@@ -104,7 +123,7 @@ class WatchedReplica(Replica):
     # --- failover of forwarded batches and blocked calls -------------------------------------
 
     def _requeue_lost(self, term: int) -> None:
-        lost = [batch for batch in self._proposed if batch.number and batch.term < term]
+        lost = [batch for batch in self.proposals.sealed if batch.number and batch.term < term]
         self._host.world.count("batches of a lost leader handed on", len(lost))
         super()._requeue_lost(term)
 

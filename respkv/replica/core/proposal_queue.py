@@ -1,0 +1,103 @@
+"""The proposal queue: a replica's batches, from the one being collected to the oldest unanswered."""
+
+from collections import deque
+
+from respkv.replica.batch import Batch
+
+
+class ProposalQueue:
+    """The batch being collected (`current`), and the FIFO of unanswered batches (`sealed`).
+
+    Invariants, which the simulator checks after every entry that is applied:
+
+    1. `pending_bytes` is the sum of the sealed batches' `payload_bytes`. Backpressure and
+       `maxmemory` rely on it, so only this class adds, removes or resizes sealed batches.
+    2. Serials never decrease from `done_serial` through `sealed`, and `current` has the highest.
+       So one comparison with `done_serial` tells whether a client's batches are answered. The
+       parts of a split batch share a serial, and a follower's batch reuses the last sealed one.
+    3. The in-flight batches are of one term, and no batch that still needs an entry is ahead of
+       one. Entries are matched to batches by order, so otherwise a client would get the replies
+       of other commands.
+    4. `has_unproposed` is set while a sealed batch still needs an entry. New batches then queue
+       behind that batch instead of being proposed, which preserves 3.
+    5. On a leader, `has_older_term` is set while batches of an earlier term are in flight. The
+       leader then proposes nothing, which also preserves 3.
+    """
+
+    def __init__(self) -> None:
+        self.current = Batch(1)
+        self.sealed: deque[Batch] = deque()
+        self.done_serial = 0  # all batches up to this serial are answered
+        self.pending_bytes = 0
+        self.has_unproposed = False
+        self.has_older_term = False
+
+    def seal(self) -> Batch:
+        """Queue the current batch and return it; a new current batch takes its place."""
+        batch = self.current
+        self.current = Batch(batch.serial + 1)
+        self.append(batch)
+        return batch
+
+    def append(self, batch: Batch) -> None:
+        """Queue a complete batch behind all sealed ones."""
+        self.sealed.append(batch)
+        self.pending_bytes += batch.payload_bytes
+
+    def pop(self) -> Batch:
+        """Remove and return the oldest batch; call `mark_done` once its clients are answered."""
+        batch = self.sealed.popleft()
+        self.pending_bytes -= batch.payload_bytes
+        return batch
+
+    def mark_done(self, batch: Batch) -> None:
+        """Record that the clients of all batches up to this one are answered."""
+        self.done_serial = batch.serial
+
+    def resize(self, batch: Batch, payload_bytes: int) -> None:
+        """Change the size of a sealed batch, once a speculative run has produced its payload."""
+        self.pending_bytes += payload_bytes - batch.payload_bytes
+        batch.payload_bytes = payload_bytes
+
+    def insert_rest(self, batch: Batch, rest: Batch) -> None:
+        """Queue the items that did not fit into a batch's entry directly behind that batch."""
+        self._insert(self.sealed.index(batch) + 1, rest)
+        self.has_unproposed = True
+
+    def split_mixed(self) -> None:
+        """Split the unproposed batches that mix reads and scripts, before they are forwarded.
+
+        Only a leader collects such batches. The next leader would run the whole of a batch with
+        scripts, but reads are answered on this node.
+        """
+        mixed = [
+            batch
+            for batch in self.sealed
+            if batch.runs_first and not batch.term and batch.origin is None and batch.has_reads()
+        ]
+        for batch in mixed:
+            position = self.sealed.index(batch)
+            del self.sealed[position]
+            self.pending_bytes -= batch.payload_bytes
+            for part in reversed(batch.split_reads_from_scripts()):
+                self._insert(position, part)
+
+    def unproposed(self) -> list[Batch]:
+        """Return the sealed batches that still need an entry, oldest first."""
+        return [batch for batch in self.sealed if not batch.term and batch.needs_entry()]
+
+    def pending_cost(self) -> int:
+        """Return the estimated cost of all batches, the current one included."""
+        return sum([batch.cost for batch in self.sealed]) + self.current.cost
+
+    def begin_leading(self) -> None:
+        """Start a term as the leader: all batches in flight are of earlier terms."""
+        self.has_older_term = any([batch.term for batch in self.sealed])
+
+    def recheck_older_term(self, leading_term: int) -> None:
+        """Update `has_older_term` after lost batches were requeued."""
+        self.has_older_term = any([0 < batch.term < leading_term for batch in self.sealed])
+
+    def _insert(self, position: int, batch: Batch) -> None:
+        self.sealed.insert(position, batch)
+        self.pending_bytes += batch.payload_bytes
