@@ -19,6 +19,16 @@ LOCAL: Final = 2  # runs on the connection, not on the keyspace (PING, CLIENT, e
 AWAITED_READ: Final = 3  # a read that its client's later commands wait for
 COMPOSED: Final = 4  # a script or transaction: the commands that it calls are logged instead
 
+# Batch states; DESIGN.md has the diagram. A batch ends when it is popped from the proposal queue.
+COLLECTING: Final = 0  # the current batch, which new commands join
+QUEUED: Final = 1  # sealed, and waiting to be proposed or, if it needs no entry, answered
+ANNOUNCING: Final = 2  # a follower's batch: the notice that its scripts start is being sent
+ANNOUNCED: Final = 3  # that notice has left, so the scripts may start
+RUNNING: Final = 4  # executing speculatively on the leader
+PROPOSED: Final = 5  # in this node's log, at `term` and `index`
+SENT: Final = 6  # forwarded to the leader of `term`, as batch `number`
+REFUSED: Final = 7  # will never be applied; its commands get `refusal`
+
 Argv = list[bytes]
 Handler = Callable[[Any, Argv], Reply]
 # (client or None if no reply is due, handler, commands of that handler, database, kind, principal)
@@ -31,10 +41,14 @@ def count_commands(items: list[Item]) -> int:
 
 
 class Batch:
-    """Items in execution order, and their payload. `term` and `index` are 0 until proposed."""
+    """Items in execution order, their payload, and the batch's `state` on its way into the log.
 
-    def __init__(self, serial: int) -> None:
+    `term` is nonzero exactly while the batch `is_in_flight`.
+    """
+
+    def __init__(self, serial: int, state: int) -> None:
         self.serial = serial
+        self.state = state
         self.items: list[Item] = []
         self.payload: list[bytes] = []
         self.payload_bytes = 0
@@ -51,16 +65,32 @@ class Batch:
         # Write forwarding; see core/forwarding.py.
         self.number = 0  # on a follower: its sequence number at the leader of `term`
         self.may_have_crashed_leader = False  # the leader began its scripts, and did not finish
-        # On a follower: the origin header of its committed entry
-        self.results: Origin | None = None
+        self.results: Origin | None = None  # on a follower: the header of its committed entry
         self.origin: Forward | None = None  # on the leader: the follower's message that carried it
-        self.waits_for_turn = False  # the notice that its scripts start is being sent
-        self.is_announced = False  # that notice has left
         self.versions: list[int] = []  # on the leader: the RESP version of each item's client
+
+    @property
+    def is_in_flight(self) -> bool:
+        """Whether the batch may commit: it is in this node's log, or was sent to the leader."""
+        return self.state in (PROPOSED, SENT)
+
+    def mark_proposed(self, term: int, index: int) -> None:
+        """Record that the batch is in this node's log."""
+        self.state, self.term, self.index = PROPOSED, term, index
+
+    def mark_sent(self, term: int, number: int) -> None:
+        """Record that the batch is forwarded to the leader of `term`."""
+        self.state, self.term, self.number = SENT, term, number
+
+    def requeue(self) -> None:
+        """Reset an in-flight batch that can no longer commit, so that it is proposed again."""
+        self.state = QUEUED
+        self.term = self.index = self.number = 0
+        self.results = None
 
     def needs_entry(self) -> bool:
         """Return whether the batch needs a log entry: it is not refused, and not all LOCAL."""
-        if self.refusal:
+        if self.state == REFUSED:
             return False
         return self.origin is not None or any(item[4] != LOCAL for item in self.items)
 
@@ -79,7 +109,7 @@ class Batch:
         for item in self.items:
             is_read = item[4] in (READ, AWAITED_READ) and not is_script(item[2])
             if not parts or parts[-1].runs_first == is_read:
-                parts.append(Batch(self.serial))
+                parts.append(Batch(self.serial, QUEUED))
                 parts[-1].runs_first = not is_read
                 parts[-1].is_part = True
             parts[-1].items.append(item)
@@ -88,12 +118,14 @@ class Batch:
 
     def may_be_in_snapshot(self, index: int, term: int) -> bool:
         """Return whether a snapshot up to (index, term) may include the batch's entry."""
-        return self.index <= index if self.index else 0 < self.term <= term
+        if self.state == PROPOSED:
+            return self.index <= index
+        return self.state == SENT and self.term <= term
 
     def refuse(self, error_line: bytes) -> None:
         """Refuse the batch: its commands get this error line when it reaches the queue's head."""
-        self.refusal = error_line
-        self.term = self.number = 0
+        self.state, self.refusal = REFUSED, error_line
+        self.term = self.index = self.number = 0
 
     def abandon(self) -> None:
         """Close the batch's clients; its logged commands still apply if the entry is committed."""

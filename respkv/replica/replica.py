@@ -22,7 +22,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.log.apply_marks import APPLIED, APPLYING, COMMITTED, DIFFERS
 from respkv.replica.apply.replay import apply_entry
 from respkv.replica.apply.transaction import execute
-from respkv.replica.batch import AWAITED_READ, LOCAL, Batch, count_commands
+from respkv.replica.batch import AWAITED_READ, LOCAL, REFUSED, SENT, Batch, count_commands
 from respkv.replica.core.forwarding import Forwarder
 from respkv.replica.protocol.forward import with_origin
 
@@ -95,7 +95,7 @@ class Replica(Forwarder):
             batch = self.proposals.pop()
             self._save_unblock_commands(batch)
             batch.abandon()
-            if batch.number and self._forwarding is not None:
+            if batch.state == SENT and self._forwarding is not None:
                 self._forwarding.give_up(batch.number)
             self.proposals.mark_done(batch)
             self._resolve_unproposed()
@@ -293,7 +293,7 @@ class Replica(Forwarder):
             entry = self.raft.propose(self.log_clock.now_ms(), payload, kind, node)
         except (NotLeader, NotReady):
             return False
-        batch.term, batch.index = entry.term, entry.index
+        batch.mark_proposed(entry.term, entry.index)
         return True
 
     def _drain_raft(self) -> None:
@@ -428,7 +428,7 @@ class Replica(Forwarder):
             for argv in argvs:
                 if kind == LOCAL:
                     reply = execute(handler, client, argv)
-                elif batch.refusal:
+                elif batch.state == REFUSED:
                     reply = CommandError(batch.refusal)
                 else:
                     reply = self._redirection(client, argv)
@@ -439,7 +439,7 @@ class Replica(Forwarder):
 
     def _resolve_unproposed(self) -> None:
         """Answer the batches at the head of the queue that will never get an entry."""
-        while self.proposals.sealed and self.proposals.sealed[0].term == 0:
+        while self.proposals.sealed and not self.proposals.sealed[0].is_in_flight:
             batch = self.proposals.sealed[0]
             if batch.needs_entry() and self._may_yet_be_logged():
                 return
@@ -480,7 +480,7 @@ class Replica(Forwarder):
         if self._run is not None:
             self._run.abandon()
         for batch in list(self.proposals.sealed):
-            if batch.term:
+            if batch.is_in_flight:
                 batch.abandon()
             else:
                 self._refuse_batch(batch)

@@ -9,7 +9,7 @@ from respkv.commands.common.blocking import Parked, reply_for
 from respkv.commands.table import lookup
 from respkv.errors import InvariantViolation
 from respkv.keyspace.blocked import CALLER_SEMANTICS
-from respkv.replica.batch import LOGGED, Argv, Batch
+from respkv.replica.batch import LOGGED, PROPOSED, Argv, Batch
 from respkv.replica.client import Client, SubmittedCall
 from respkv.replica.core.blocked_call import BlockedClientCall, was_dropped
 from respkv.replica.core.proposals import Proposals
@@ -71,7 +71,8 @@ class BlockingCalls(Proposals):
                 if waiter.node == node:
                     self._log(self._unblock_command, b"%d" % index, b"%d" % position, b"LOST")
             for batch in self.proposals.sealed:  # which of their calls will block is not known yet
-                if batch.index and batch.origin is not None and batch.origin.sender == node:
+                origin = batch.origin
+                if batch.state == PROPOSED and origin is not None and origin.sender == node:
                     self._log(self._unblock_command, b"%d" % batch.index, b"-1", b"LOST")
 
     def _record_submitted(
@@ -108,7 +109,7 @@ class BlockingCalls(Proposals):
             if is_reblocking
             else self.proposals.sealed
         ):
-            if not batch.term:
+            if not batch.is_in_flight:
                 self._withdraw(batch, client, call)
         if call.token and not self._redirects:
             self._log(self._cancel_command, call.token, reason)

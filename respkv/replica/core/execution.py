@@ -11,7 +11,19 @@ from respkv.replica.apply.forwarded_results import encode_results
 from respkv.replica.apply.speculative_run import BatchRun
 from respkv.replica.apply.transaction import LaterReply, answer_to, checked, execute
 from respkv.replica.apply.unblock import serve_ready
-from respkv.replica.batch import AWAITED_READ, COMPOSED, LOCAL, LOGGED, Argv, Batch, Item
+from respkv.replica.batch import (
+    ANNOUNCED,
+    ANNOUNCING,
+    AWAITED_READ,
+    COMPOSED,
+    LOCAL,
+    LOGGED,
+    QUEUED,
+    RUNNING,
+    Argv,
+    Batch,
+    Item,
+)
 from respkv.replica.client import Client
 from respkv.replica.core.writes import ENTRY_BYTES_MAX, WritePath
 from respkv.replica.protocol.forward import BEGUN, ENDED, Forward, ForwardAnswer, with_origin
@@ -98,6 +110,7 @@ class Executor(WritePath):
         if self._libraries_before_run.version != self.keyspace.libraries.version:
             self._libraries_before_run = self.keyspace.libraries.copy()
         raft.is_held = True
+        batch.state = RUNNING
         self._run = BatchRun(
             batch,
             self.keyspace,
@@ -149,12 +162,12 @@ class Executor(WritePath):
         entry = self.raft.propose(self.keyspace.now_ms, payload, kind, node)
         if (entry.term, entry.index) != (run.term, run.index):
             raise InvariantViolation(f"a batch that ran as {run.term}.{run.index} became {entry}")
-        batch.term, batch.index = entry.term, entry.index
+        batch.mark_proposed(entry.term, entry.index)
         self.proposals.resize(batch, effects.bytes)
         items = run.take_rest()
         if not items:
             return True
-        rest = Batch(batch.serial)
+        rest = Batch(batch.serial, QUEUED)
         rest.items, rest.runs_first = items, True
         if origin is not None:
             rest.origin, rest.versions = origin, batch.versions[len(run.outcomes) :]
@@ -179,17 +192,17 @@ class Executor(WritePath):
 
         If the scripts crash this process, that node then does not send them to the next leader.
         """
-        if batch.origin is None or batch.is_announced:
+        if batch.origin is None or batch.state in (ANNOUNCED, RUNNING):
             return True
 
         def mark_announced() -> Steps[None]:
-            batch.is_announced = True
+            batch.state = ANNOUNCED
             self._log_writer.touch(self)
             return
             yield 0
 
-        if not batch.waits_for_turn:
-            batch.waits_for_turn = True
+        if batch.state == QUEUED:
+            batch.state = ANNOUNCING
             self._answer_forward(batch.origin, BEGUN)
             self._runtime.run_steps(mark_announced())  # starts after this turn's messages left
         return False

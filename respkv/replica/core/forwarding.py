@@ -7,7 +7,7 @@ from respkv.commands.table import WRITE
 from respkv.consensus.raft import FOLLOWER
 from respkv.entry import FORWARDED, Entry
 from respkv.replica.apply.forwarded_results import Results, encode_items, read_items
-from respkv.replica.batch import AWAITED_READ, LOCAL, Batch
+from respkv.replica.batch import AWAITED_READ, LOCAL, QUEUED, SENT, Batch
 from respkv.replica.core.execution import Executor
 from respkv.replica.protocol.forward import (
     BEGUN,
@@ -40,7 +40,7 @@ class Forwarder(Executor):
             or self.lost_state
         ):
             return False
-        batch.term, batch.number = raft.term, forwarding.next_number()
+        batch.mark_sent(raft.term, forwarding.next_number())
         self._send_forward(batch, forwarding)
         return True
 
@@ -63,11 +63,11 @@ class Forwarder(Executor):
         forwarding, raft = self._forwarding, self.raft
         if forwarding is not None and raft.role == FOLLOWER and raft.leader_id:
             for number in forwarding.given_up if self.applied_term == raft.term else ():
-                empty = Batch(0)
-                empty.term, empty.number = raft.term, number
+                empty = Batch(0, QUEUED)
+                empty.mark_sent(raft.term, number)
                 self._send_forward(empty, forwarding)
             for batch in self.proposals.sealed:
-                if batch.number and batch.term == raft.term:
+                if batch.state == SENT and batch.term == raft.term:
                     self._send_forward(batch, forwarding)
 
     def take_forward(self, message: Forward) -> None:
@@ -103,7 +103,7 @@ class Forwarder(Executor):
         for message in arrived:
             if message.term != self._leading_term:
                 continue  # its sender will resend it to the next leader
-            batch = Batch(self.proposals.current.serial - 1)
+            batch = Batch(self.proposals.current.serial - 1, QUEUED)
             batch.origin = message
             batch.payload_bytes = len(message.payload)
             if message.runs_first:
@@ -116,7 +116,7 @@ class Forwarder(Executor):
 
     def _refuse_in_flight(self, batch: Batch, error_line: bytes) -> None:
         """Refuse an in-flight batch that is certain not to be applied, here or elsewhere."""
-        if batch.number and self._forwarding is not None:
+        if batch.state == SENT and self._forwarding is not None:
             self._forwarding.answered()
         batch.refuse(error_line)
 
@@ -127,7 +127,7 @@ class Forwarder(Executor):
         if self.proposals.sealed[0].index == entry.index:
             return self.proposals.sealed[0]
         sent = self._forwarding
-        if sent is None or entry.kind != FORWARDED or not self.proposals.sealed[0].number:
+        if sent is None or entry.kind != FORWARDED or self.proposals.sealed[0].state != SENT:
             return None
         origin = Origin(entry.payload)
         if (origin.node, origin.start) != (sent.node, sent.start):
@@ -188,14 +188,13 @@ class Forwarder(Executor):
         batch whose script may have crashed the previous leader is refused instead.
         """
         for batch in self.proposals.sealed:
-            if not 0 < batch.term < term:
+            if not batch.is_in_flight or batch.term >= term:
                 continue
+            batch.requeue()
             if batch.origin is not None or batch.is_abandoned:
                 batch.items, batch.origin = [], None
             elif batch.may_have_crashed_leader:
                 batch.refuse(LOST_WITH_SCRIPT)
-            batch.term = batch.index = batch.number = 0
-            batch.results = None
             self._withdraw_cancelled(batch)
             self.proposals.has_unproposed = True
         self.proposals.recheck_older_term(self._leading_term)
@@ -207,5 +206,5 @@ class Forwarder(Executor):
         """Drop the followers' batches that are not proposed yet: this replica no longer leads."""
         self._arrived = []
         for batch in self.proposals.sealed:
-            if batch.origin is not None and not batch.term:
+            if batch.origin is not None and not batch.is_in_flight:
                 batch.items, batch.origin = [], None

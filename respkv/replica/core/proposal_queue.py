@@ -2,7 +2,7 @@
 
 from collections import deque
 
-from respkv.replica.batch import Batch
+from respkv.replica.batch import COLLECTING, QUEUED, Batch
 
 
 class ProposalQueue:
@@ -25,7 +25,7 @@ class ProposalQueue:
     """
 
     def __init__(self) -> None:
-        self.current = Batch(1)
+        self.current = Batch(1, COLLECTING)
         self.sealed: deque[Batch] = deque()
         self.done_serial = 0  # all batches up to this serial are answered
         self.pending_bytes = 0
@@ -35,7 +35,8 @@ class ProposalQueue:
     def seal(self) -> Batch:
         """Queue the current batch and return it; a new current batch takes its place."""
         batch = self.current
-        self.current = Batch(batch.serial + 1)
+        self.current = Batch(batch.serial + 1, COLLECTING)
+        batch.state = QUEUED
         self.append(batch)
         return batch
 
@@ -73,7 +74,10 @@ class ProposalQueue:
         mixed = [
             batch
             for batch in self.sealed
-            if batch.runs_first and not batch.term and batch.origin is None and batch.has_reads()
+            if batch.runs_first
+            and not batch.is_in_flight
+            and batch.origin is None
+            and batch.has_reads()
         ]
         for batch in mixed:
             position = self.sealed.index(batch)
@@ -84,7 +88,7 @@ class ProposalQueue:
 
     def unproposed(self) -> list[Batch]:
         """Return the sealed batches that still need an entry, oldest first."""
-        return [batch for batch in self.sealed if not batch.term and batch.needs_entry()]
+        return [batch for batch in self.sealed if not batch.is_in_flight and batch.needs_entry()]
 
     def pending_cost(self) -> int:
         """Return the estimated cost of all batches, the current one included."""
@@ -92,7 +96,7 @@ class ProposalQueue:
 
     def begin_leading(self) -> None:
         """Start a term as the leader: all batches in flight are of earlier terms."""
-        self.has_older_term = any([batch.term for batch in self.sealed])
+        self.has_older_term = any([batch.is_in_flight for batch in self.sealed])
 
     def recheck_older_term(self, leading_term: int) -> None:
         """Update `has_older_term` after lost batches were requeued."""

@@ -6,7 +6,7 @@ from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.node.routing.reply_order import Stream
 from respkv.replica.apply.speculative_run import BatchRun
-from respkv.replica.batch import Handler
+from respkv.replica.batch import COLLECTING, PROPOSED, REFUSED, SENT, Batch, Handler
 from respkv.replica.client import Client
 from respkv.replica.core.blocked_call import BlockedClientCall, was_dropped
 from respkv.replica.replica import Replica
@@ -19,6 +19,17 @@ if TYPE_CHECKING:
 
 DIGEST_EVERY = 8  # entries: a digest costs as much as applying about ten of them
 COMPLETIONS_AFTER_TRUNCATION = 3  # syncs checked: the first may cover the truncated entries
+
+
+def _fits_state(batch: Batch) -> bool:
+    """Return whether the fields of a sealed batch agree with its state."""
+    return (
+        batch.state != COLLECTING
+        and batch.is_in_flight == (batch.term != 0)
+        and (batch.state == PROPOSED) == (batch.index != 0)
+        and (batch.state == SENT) == (batch.number != 0)
+        and (batch.state == REFUSED) == (batch.refusal != b"")
+    )
 
 
 class WatchedReplica(Replica):
@@ -49,6 +60,8 @@ class WatchedReplica(Replica):
             if batch.serial < serial:
                 raise Violation(f"node {node} has batch {batch.serial} behind {serial}")
             serial = batch.serial
+            if not _fits_state(batch):
+                raise Violation(f"node {node} has batch {serial} in the wrong state {batch.state}")
             if not queue.has_unproposed and not batch.term and batch.needs_entry():
                 raise Violation(f"node {node} has forgotten to propose batch {serial}")
             if not queue.has_older_term and 0 < batch.term < self._leading_term:
