@@ -14,7 +14,7 @@ EACH_COMMAND = {  # compiled with optimization
     "node/runtime/": ("asyncio_runtime",),
     "replica/": ("batch", "client"),
     "replica/apply/": ("replay",),
-    "replica/core/": ("execution", "proposal_queue", "proposals", "reads", "state", "writes"),
+    "replica/core/": ("base", "execution", "proposal_queue", "reads", "writes"),
     "wire/": ("digits", "reply", "request", "run", "scan", "split"),
 }
 OTHERS = {

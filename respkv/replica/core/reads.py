@@ -6,12 +6,15 @@ from typing import Final
 
 from respkv.commands.table import Command
 from respkv.consensus.election_timer import PROMISE_TICKS, TICK_MS
+from respkv.consensus.raft import Raft
 from respkv.errors import CommandError, LogTimeBehind, NotLeader, NotReady, TakesLong, TryAgain
-from respkv.keyspace.keyspace import Watched
+from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.replica.apply.transaction import Watch, checked, execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, count_commands
 from respkv.replica.client import Client
-from respkv.replica.core.blocking import BlockingCalls
+from respkv.replica.core.base import ReplicaBase
+from respkv.replica.log_writer import LogWriter
+from respkv.replica.runtime import Peers, Runtime
 from respkv.wire.reply import Reply
 
 LONG_ON_FOLLOWER: Final = b"ERR long-running scripts run only on the leader; send READWRITE"
@@ -20,8 +23,25 @@ LONG_ON_FOLLOWER: Final = b"ERR long-running scripts run only on the leader; sen
 LEASE_MS: Final = (PROMISE_TICKS - 1) * TICK_MS * 4 // 5
 
 
-class ReadPath(BlockingCalls):
+class ReadPath(ReplicaBase):
     """Serves reads, each after its client's earlier commands."""
+
+    def __init__(
+        self,
+        partition: int,
+        raft: Raft,
+        keyspace: Keyspace,
+        applied: tuple[int, int],
+        log_writer: LogWriter,
+        runtime: Runtime,
+        peers: Peers,
+    ) -> None:
+        super().__init__(partition, raft, keyspace, applied, log_writer, runtime, peers)
+        self._reads_without_quorum = False  # a serving sole voter needs no ReadIndex round
+        self._time_read = False  # whether `keyspace.leader_ms` is set for this input
+        self._round_began_ms = 0
+        self._renews_lease = False
+        self.lease_reads = 0  # runs of commands answered under the lease, without a round
 
     def begin_input(self) -> None:
         """Start a group of commands that arrived together: they share one clock reading."""
@@ -62,9 +82,9 @@ class ReadPath(BlockingCalls):
             remaining = argvs[len(replies) :]
         if replies:
             keyspace.usage.took(handler, argvs, len(replies), began, client, ends)
-            self._reply_all(client, replies)
+            self.reply_all(client, replies)
         if keyspace.changed:
-            self._notify_changes(client)
+            self.notify_changes(client)
         if remaining:
             self._submit_read(client, handler, remaining)
 
@@ -88,9 +108,9 @@ class ReadPath(BlockingCalls):
 
         # The client's writes from when this replica was the leader come first.
         if client.batch_serial > self.proposals.done_serial:
-            self._join_batch(client, read, argvs, LOCAL)
+            self.join_batch(client, read, argvs, LOCAL)
         else:
-            self._reply_all(client, [read(None, argv) for argv in argvs])
+            self.reply_all(client, [read(None, argv) for argv in argvs])
 
     def submit_watch(self, client: Client, watches: list[Watched], argv: Argv) -> None:
         """Answer WATCH; later commands of the client wait until `watches` has its keys."""
@@ -102,17 +122,22 @@ class ReadPath(BlockingCalls):
             client.hold(lambda: self.answer(client, reply))
         elif client.batch_serial <= self.proposals.done_serial:
             if not client.replies:
-                self._runtime.replies_ready(client)
+                self.runtime.replies_ready(client)
             client.reply(reply)
         else:
-            self._join_batch(client, lambda _, __: reply, [[]], LOCAL)
+            self.join_batch(client, lambda _, __: reply, [[]], LOCAL)
+
+    def answer_after_batch(self, client: Client) -> None:
+        """Hold the client's next reply until everything submitted so far is applied."""
+        if self.proposals.current.items:
+            client.batch_serial = self.proposals.current.serial
 
     def ask_for_copies(self) -> None:
         """Ask the leader which entries all replicas hold, for clients in WAIT on a follower."""
-        if self._leading_term == 0:
+        if self.leading_term == 0:
             with suppress(NotLeader):
                 self.raft.ask_read_index()
-                self._log_writer.touch(self)
+                self.log_writer.touch(self)
 
     def _submit_read(
         self, client: Client, handler: Handler, argvs: list[Argv], awaited: bool = False
@@ -122,11 +147,9 @@ class ReadPath(BlockingCalls):
         elif self.refusals.busy:
             for _ in argvs:
                 self.answer(client, CommandError(self.refusals.busy))
-        elif self._redirects:
+        elif self.redirects:
             self._redirect_all(client, argvs)
-        elif (
-            client.reads_followers and self._forwarding is not None and self.follows and not awaited
-        ):
+        elif client.reads_followers and self.forwards_writes and self.follows and not awaited:
             self.submit_stale_read(client, handler, argvs)
         elif client.barriers:
             self._await_round(client, handler, argvs, awaited)
@@ -134,7 +157,7 @@ class ReadPath(BlockingCalls):
             # The client has a write in this batch: the read runs after it, and is not logged.
             self._read_in_batch(client, handler, argvs, client.db, awaited)
         elif (
-            self._sole_voter
+            self.is_sole_voter
             and client.batch_serial <= self.proposals.done_serial
             and self.serving
             and not self.is_ahead
@@ -148,7 +171,7 @@ class ReadPath(BlockingCalls):
     ) -> None:
         if awaited:
             client.barriers += 1
-        self._join_batch(client, handler, argvs, AWAITED_READ if awaited else READ, db)
+        self.join_batch(client, handler, argvs, AWAITED_READ if awaited else READ, db)
 
     def _read_now(
         self, client: Client, handler: Handler, argvs: list[Argv], db: int, awaited: bool
@@ -175,9 +198,9 @@ class ReadPath(BlockingCalls):
             remaining = argvs[len(replies) :]  # in a batch, the script can be paused
         if replies:
             keyspace.usage.took(handler, argvs, len(replies), began, client, ends)
-            self._reply_all(client, replies)
+            self.reply_all(client, replies)
         if keyspace.changed:
-            self._notify_changes(client)
+            self.notify_changes(client)
         if remaining:
             self._read_in_batch(client, handler, remaining, db, awaited)
 
@@ -191,7 +214,7 @@ class ReadPath(BlockingCalls):
             not self.serving
             or self.is_ahead
             or not self.is_idle(client)
-            or self._runtime.monotonic_ms() >= from_ms + LEASE_MS
+            or self.runtime.monotonic_ms() >= from_ms + LEASE_MS
         ):
             return False
         keyspace = self.keyspace
@@ -203,38 +226,38 @@ class ReadPath(BlockingCalls):
             replies = [execute(handler, keyspace, argv) for argv in argvs]
         except (LogTimeBehind, TakesLong):
             return False
-        now_ms = self._runtime.monotonic_ms()
+        now_ms = self.runtime.monotonic_ms()
         if now_ms >= from_ms + LEASE_MS:
             return False
         if min(now_ms - from_ms, now_ms - self._round_began_ms) > LEASE_MS // 2:
             self._renews_lease = True
-            self._log_writer.touch(self)
+            self.log_writer.touch(self)
         self.lease_reads += 1
         keyspace.usage.took(handler, argvs, len(replies), began, client)
-        self._reply_all(client, replies)
+        self.reply_all(client, replies)
         if keyspace.changed:
-            self._notify_changes(client)
+            self.notify_changes(client)
         return True
 
     def _await_round(
         self, client: Client, handler: Handler, argvs: list[Argv], awaited: bool
     ) -> None:
         kind = AWAITED_READ if awaited else READ
-        if not self._read_queue.has_unassigned():
-            self._read_queue.since = self.keyspace.usage.clock()
-        self._read_queue.add(
+        if not self.read_queue.has_unassigned():
+            self.read_queue.since = self.keyspace.usage.clock()
+        self.read_queue.add(
             (client, handler, argvs, client.db, kind, client.author), client.batch_serial
         )
         client.barriers += 1
-        self._log_writer.touch(self)
+        self.log_writer.touch(self)
 
     def _start_round(self) -> None:
-        if not self._read_queue.has_unassigned() and not self._renews_lease:
+        if not self.read_queue.has_unassigned() and not self._renews_lease:
             return
         self._renews_lease = False
-        self._round_began_ms = self._runtime.monotonic_ms()
+        self._round_began_ms = self.runtime.monotonic_ms()
         try:
-            if self._leading_term or self._forwarding is None:
+            if self.leading_term or not self.forwards_writes:
                 number = self.raft.read_index(self._round_began_ms)
             else:
                 number = self.raft.ask_read_index()
@@ -243,11 +266,11 @@ class ReadPath(BlockingCalls):
         except NotLeader:
             self._move_reads_to_batch()
             return
-        self._read_queue.round_began(number)
+        self.read_queue.round_began(number)
 
     def _serve_reads(self) -> None:
         while not self.is_ahead:
-            round_ = self._read_queue.pop_servable(self.applied_index, self.proposals.done_serial)
+            round_ = self.read_queue.pop_servable(self.applied_index, self.proposals.done_serial)
             if round_ is None:
                 return
             self.keyspace.usage.waited("read", count_commands(round_.items), round_.since)
@@ -260,16 +283,16 @@ class ReadPath(BlockingCalls):
                     self._read_in_batch(client, handler, argvs, db, awaited)
                 else:
                     self._read_now(client, handler, argvs, db, awaited)
-                self._release_barrier(client)
+                self.release_barrier(client)
 
     def _move_reads_to_batch(self) -> None:
         """Move all reads that wait for ReadIndex into the batch: a quorum may never confirm them.
 
         Confirmed reads move too, so that no later read of the same client overtakes an earlier one.
         """
-        for client, handler, argvs, db, _, _ in self._read_queue.pop_all():
+        for client, handler, argvs, db, _, _ in self.read_queue.pop_all():
             if client is not None:
-                self._join_batch(client, handler, argvs, AWAITED_READ, db)
+                self.join_batch(client, handler, argvs, AWAITED_READ, db)
 
     def _redirect_all(self, client: Client, argvs: list[Argv]) -> None:
         """Redirect the client to the leader, as soon as one is known."""
@@ -279,4 +302,4 @@ class ReadPath(BlockingCalls):
         elif client.barriers:
             client.hold(lambda: self._redirect_all(client, argvs))
         else:
-            self._join_batch(client, self._redirecting(client), argvs, READ)
+            self.join_batch(client, self._redirecting(client), argvs, READ)

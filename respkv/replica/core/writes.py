@@ -1,5 +1,6 @@
 """The write path: a write joins the current batch, waits under backpressure, or is refused."""
 
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -8,7 +9,9 @@ from typing import Final
 from respkv.commands.common.blocking import is_blocking, reply_for
 from respkv.commands.cost import elements_of
 from respkv.commands.table import BLOCKING, RUNS_FIRST, WEIGHED, WRITE, Command, resolve_logged
+from respkv.consensus.raft import Raft
 from respkv.errors import CommandError, Discarded, Huge
+from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.admission import (
     BATCH_BYTES_MAX,
     OUT_OF_MEMORY,
@@ -18,12 +21,16 @@ from respkv.replica.admission import (
     TOO_LARGE_TO_LOG,
     UNPACKED_FACTOR,
     WEIGHT_MAX,
+    CostEstimator,
 )
 from respkv.replica.apply.effects_log import encode_watched
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.batch import COMPOSED, LOGGED, Argv, database_number, select_in_transaction
 from respkv.replica.client import Client
+from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.reads import ReadPath
+from respkv.replica.log_writer import LogWriter
+from respkv.replica.runtime import Peers, Runtime
 from respkv.wire.run import encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
 
@@ -33,12 +40,27 @@ ENTRY_BYTES_MAX: Final = 1 << 20  # a batch is sealed here; a larger command is 
 class WritePath(ReadPath):
     """Admits writes and transactions into the current batch."""
 
+    def __init__(
+        self,
+        partition: int,
+        raft: Raft,
+        keyspace: Keyspace,
+        applied: tuple[int, int],
+        log_writer: LogWriter,
+        runtime: Runtime,
+        peers: Peers,
+    ) -> None:
+        super().__init__(partition, raft, keyspace, applied, log_writer, runtime, peers)
+        self._blocked = BlockedClients(self.proposals)
+        self._cost_estimator = CostEstimator()
+        self._backpressured: deque[tuple[Client, int, int]] = deque()  # with size and cost
+
     def submit_write(self, client: Client, command: Command, argvs: list[Argv], raw: bytes) -> None:
         """Queue a run of a command that may change the keyspace; `raw` is its RESP form."""
         if client.barriers:
             client.hold(partial(self.submit_write, client, command, argvs, raw))
             return
-        if self._redirects:
+        if self.redirects:
             self._redirect_all(client, argvs)
             return
         may_block = command.flags & BLOCKING != 0 and is_blocking(command, argvs[0])
@@ -61,21 +83,21 @@ class WritePath(ReadPath):
         if batch.payload_bytes + len(raw) > ENTRY_BYTES_MAX and batch.payload:
             batch = self._seal_batch()
         if command.flags & RUNS_FIRST:
-            if self._leading_term == 0 and batch.has_reads():
+            if self.leading_term == 0 and batch.has_reads():
                 batch = self._seal_batch()
             batch.runs_first = True
             batch.items.append((client, command.handler, argvs, client.db, COMPOSED, client.author))
         else:
-            self._log_client_context(client)
+            self.log_client_context(client)
             batch.items.append((client, command.handler, argvs, client.db, LOGGED, batch.author))
             batch.payload.append(raw)
         batch.payload_bytes += len(raw)
         client.batch_serial = batch.serial
         if len(batch.items) == 1:
             batch.since = self.keyspace.usage.clock()
-            self._log_writer.touch(self)
+            self.log_writer.touch(self)
         if may_block:
-            self._record_submitted(client, argvs, raw, 0)
+            self._blocked.record_submitted(self, client, argvs, raw, 0)
 
     def submit_transaction(
         self,
@@ -97,7 +119,7 @@ class WritePath(ReadPath):
                 lambda: self.submit_transaction(client, transaction, raws, argv, changes_db)
             )
             return
-        if self._redirects:
+        if self.redirects:
             self._redirect_all(client, [argv])
             return
         if self.refusals.growth and transaction.may_grow:
@@ -120,14 +142,12 @@ class WritePath(ReadPath):
             self.proposals.current.payload_bytes + size > ENTRY_BYTES_MAX
             and self.proposals.current.payload
         ) or (
-            self._leading_term == 0
-            and transaction.runs_first
-            and self.proposals.current.has_reads()
+            self.leading_term == 0 and transaction.runs_first and self.proposals.current.has_reads()
         ):
             self._seal_batch()
         batch = self.proposals.current
         batch.runs_first |= transaction.runs_first
-        self._log_client_context(client)
+        self.log_client_context(client)
         batch.log(b"*1\r\n$5\r\nMULTI\r\n")
         for watched in transaction.watches:
             batch.log(encode_watched(watched))
@@ -136,7 +156,7 @@ class WritePath(ReadPath):
         batch.log(b"*1\r\n$4\r\nEXEC\r\n")
         if changes_db:
             batch.payload_db = -1
-        self._join_batch(client, transaction, [argv], COMPOSED)
+        self.join_batch(client, transaction, [argv], COMPOSED)
 
     def _refuses_huge(self, client: Client, command: Command, argvs: list[Argv]) -> bool:
         """Return whether a run contains a huge command; if so, the whole run has been handled."""
@@ -169,7 +189,7 @@ class WritePath(ReadPath):
         The cap lets even the largest command be written, and others while it is pending. There is
         no cap with followers, which would miss heartbeats behind such a command.
         """
-        if not self._sole_voter:
+        if not self.is_sole_voter:
             return True
         sizes = [
             size,
@@ -230,7 +250,7 @@ class WritePath(ReadPath):
         otherwise = b""
         if size > BATCH_BYTES_MAX:
             otherwise = TOO_LARGE_TO_LOG
-        elif size > PENDING_BYTES_MAX and not self._sole_voter:
+        elif size > PENDING_BYTES_MAX and not self.is_sole_voter:
             otherwise = TOO_LARGE
         error_line = self.refusals.error_line_for(flags, otherwise)
         if error_line:
@@ -251,7 +271,7 @@ class WritePath(ReadPath):
         waiting = self._backpressured
         while waiting:
             client, size, cost = waiting[0]
-            if not self._redirects and (self._is_full(size) or not self._has_cost_budget(cost)):
+            if not self.redirects and (self._is_full(size) or not self._has_cost_budget(cost)):
                 return
             waiting.popleft()
-            self._release_barrier(client)
+            self.release_barrier(client)

@@ -1,15 +1,21 @@
 """The replica of simulated nodes: the product's `Replica`, instrumented with invariant checks."""
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
+from respkv.consensus.raft import Raft
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.node.routing.reply_order import Stream
 from respkv.replica.apply.speculative_run import BatchRun
 from respkv.replica.batch import COLLECTING, PROPOSED, REFUSED, SENT, Batch, Handler
 from respkv.replica.client import Client
+from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.blocked_call import BlockedClientCall, was_dropped
+from respkv.replica.core.blocking import BlockedClients
+from respkv.replica.core.execution import Executor
+from respkv.replica.log_writer import LogWriter
 from respkv.replica.replica import Replica
+from respkv.replica.runtime import Peers, Runtime
 from respkv.simulation.violation import Violation
 from tests.simulation.model.connection import ObservedConnection
 
@@ -34,6 +40,20 @@ def _fits_state(batch: Batch) -> bool:
 
 class WatchedReplica(Replica):
     """A `Replica` that reports to its partition's invariants; call `watch` before using it."""
+
+    def __init__(
+        self,
+        partition: int,
+        raft: Raft,
+        keyspace: Keyspace,
+        applied: tuple[int, int],
+        log_writer: LogWriter,
+        runtime: Runtime,
+        peers: Peers,
+    ) -> None:
+        super().__init__(partition, raft, keyspace, applied, log_writer, runtime, peers)
+        self._blocked = WatchedBlockedClients(self.proposals)
+        self._executor = WatchedExecutor(runtime, self._blocked)
 
     def watch(self, node: "SimulatedNode", invariants: "PartitionInvariants") -> None:
         """Report all further activity to `invariants`."""
@@ -64,7 +84,7 @@ class WatchedReplica(Replica):
                 raise Violation(f"node {node} has batch {serial} in the wrong state {batch.state}")
             if not queue.has_unproposed and not batch.term and batch.needs_entry():
                 raise Violation(f"node {node} has forgotten to propose batch {serial}")
-            if not queue.has_older_term and 0 < batch.term < self._leading_term:
+            if not queue.has_older_term and 0 < batch.term < self.leading_term:
                 raise Violation(f"node {node} overlooks a batch of the earlier term {batch.term}")
         if queue.current.serial <= serial:
             raise Violation(f"node {node} collects batch {queue.current.serial} after {serial}")
@@ -83,7 +103,7 @@ class WatchedReplica(Replica):
             if has_gap or batch.term != term or term < self.applied_term:
                 raise Violation(f"node {self._host.id} has a batch of {batch.term} out of order")
             numbered += batch.number > 0
-        if self._forwarding is not None and self._forwarding.unanswered != numbered:
+        if self._forwarder is not None and self._forwarder.window.unanswered != numbered:
             raise Violation(f"node {self._host.id} miscounts its forwarded batches")
 
     def persisted(self, term: int, index: int) -> bool:
@@ -98,10 +118,6 @@ class WatchedReplica(Replica):
         return has_work
 
     # --- speculative execution ---------------------------------------------------------------
-
-    def _log_run(self, run: BatchRun) -> bool:
-        self._host.simulation.troubles.batch_ran(self._host, bool(self._read_queue._open))
-        return super()._log_run(run)
 
     def _read_in_lease(self, client: Client, handler: Handler, argvs: list[list[bytes]]) -> bool:
         is_answered = super()._read_in_lease(client, handler, argvs)
@@ -120,40 +136,59 @@ class WatchedReplica(Replica):
         if self.is_ahead:
             raise Violation(f"node {self._host.id} reads uncommitted state")
 
-    def _deliver(self, run: BatchRun) -> None:
-        self._host.world.count("batches that ran first")
-        self._host.world.count("batches cut in two", run.has_rest)
-        super()._deliver(run)
-
-    def _lose_state(self, run: BatchRun) -> None:
+    def _lose_state(self) -> None:
         self._host.world.count("states lost")
-        super()._lose_state(run)
+        super()._lose_state()
 
     def _replace_keyspace(self, keyspace: Keyspace, index: int, term: int) -> None:
         self._host.world.count("states made anew", self.lost_state)
         super()._replace_keyspace(keyspace, index, term)
 
-    # --- failover of forwarded batches and blocked calls -------------------------------------
+    # --- failover of forwarded batches -------------------------------------------------------
 
     def _requeue_lost(self, term: int) -> None:
         lost = [batch for batch in self.proposals.sealed if batch.number and batch.term < term]
         self._host.world.count("batches of a lost leader handed on", len(lost))
         super()._requeue_lost(term)
 
-    def _answer_blocked(self) -> None:
+
+def _host_of(replica: ReplicaBase) -> "SimulatedNode":
+    return cast(WatchedReplica, replica)._host
+
+
+class WatchedExecutor(Executor):
+    """An `Executor` that counts speculative runs, and lets faults strike right after one."""
+
+    def _log_run(self, replica: ReplicaBase, run: BatchRun) -> bool:
+        host = _host_of(replica)
+        host.simulation.troubles.batch_ran(host, bool(replica.read_queue._open))
+        return super()._log_run(replica, run)
+
+    def deliver(self, replica: ReplicaBase, run: BatchRun) -> None:
+        """Count the committed run."""
+        world = _host_of(replica).world
+        world.count("batches that ran first")
+        world.count("batches cut in two", run.has_rest)
+        super().deliver(replica, run)
+
+
+class WatchedBlockedClients(BlockedClients):
+    """`BlockedClients` that report dropped calls to the checker of the serving order."""
+
+    def answer_unblocked(self, replica: ReplicaBase) -> None:
         """Tell the checker that a call dropped by a new leader has lost its place in the queue.
 
         The call may never block again: its timeout may pass before its node learns of the leader.
         """
-        for waiter_id, reply in self.keyspace.waiters.answered:
-            call = self._blocked.get(waiter_id)
+        for waiter_id, reply in replica.keyspace.waiters.answered:
+            call = self._calls.get(waiter_id)
             if call is not None and was_dropped(reply):
                 # In cluster mode, a `PartitionClient`: this node has been re-elected.
                 client = call.client.connection if isinstance(call.client, Stream) else call.client
                 if isinstance(client, ObservedConnection):
                     client.lose_place()
-        super()._answer_blocked()
+        super().answer_unblocked(replica)
 
-    def _reblock(self, call: BlockedClientCall, left_ms: int) -> None:
-        self._host.world.count("waits that another leader took over")
-        super()._reblock(call, left_ms)
+    def _reblock(self, replica: ReplicaBase, call: BlockedClientCall, left_ms: int) -> None:
+        _host_of(replica).world.count("waits that another leader took over")
+        super()._reblock(replica, call, left_ms)

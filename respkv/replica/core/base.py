@@ -1,0 +1,267 @@
+"""The base of `Replica`: its role, its keyspace, batching of commands, and delivery of replies.
+
+The components of a replica (`BlockedClients`, `Executor`, `Forwarder`) get this class as an
+argument, and never store it. The server freezes its heap and runs no full garbage collection, so a
+reference cycle would keep the keyspace of a deleted replica in memory for ever.
+"""
+
+from typing import Final
+
+from respkv.commands.table import Command, lookup
+from respkv.consensus.messages import Message
+from respkv.consensus.raft import Raft
+from respkv.errors import CommandError, InvariantViolation
+from respkv.keyspace.keyspace import Keyspace
+from respkv.replica.admission import Refusals
+from respkv.replica.apply.speculative_run import BatchRun
+from respkv.replica.batch import (
+    AWAITED_READ,
+    COMPOSED,
+    LOGGED,
+    READ,
+    Argv,
+    Batch,
+    Handler,
+    is_script,
+)
+from respkv.replica.client import Client
+from respkv.replica.core.log_clock import LogClock
+from respkv.replica.core.proposal_queue import ProposalQueue
+from respkv.replica.core.read_index_queue import ReadIndexQueue
+from respkv.replica.log_writer import LogWriter, Writer
+from respkv.replica.runtime import Peers, Runtime
+from respkv.wire.reply import Reply
+from respkv.wire.run import encode_command
+
+PRINCIPAL_SEMANTICS: Final = 4  # payloads name their principal with RESPKV.AUTHOR
+
+
+class ReplicaBase(Writer):
+    """The state and the operations that the read path, the write path and the components share."""
+
+    def __init__(
+        self,
+        partition: int,
+        raft: Raft,
+        keyspace: Keyspace,
+        applied: tuple[int, int],
+        log_writer: LogWriter,
+        runtime: Runtime,
+        peers: Peers,
+    ) -> None:
+        super().__init__(partition)
+        self.peers = peers
+        self.raft = raft
+        self.keyspace = keyspace
+        self.applied_index, self.applied_term = applied
+        self.refusals = Refusals()
+        self.proposals = ProposalQueue()
+        self.log_clock = LogClock(runtime, partition, raft)
+        self.runtime = runtime
+        self.log_writer = log_writer
+        self.is_sole_voter = raft.voters == [raft.node_id]
+        self.leading_term = 0  # the term in which this replica leads; 0 if it does not
+        self.forwards_writes = False  # replicated mode: a follower forwards writes to the leader
+        self.redirects = True  # clients are redirected to the leader
+        # The speculative run that is executing or uncommitted: the keyspace is ahead of the log.
+        self.speculative_run: BatchRun | None = None
+        self.lost_state = False  # the keyspace is wrong, and must be rebuilt or replaced
+        self.read_queue = ReadIndexQueue()
+        self._evict_serial = 0
+        self._evict_command: Command = internal_command(b"RESPKV.EVICT")
+        self._databases_command: Command = internal_command(b"RESPKV.DATABASES")
+        self._topology_command: Command = internal_command(b"RESPKV.REGISTER")
+
+    @property
+    def pending_bytes(self) -> int:
+        """The payload bytes of the batches that are sealed and not yet answered."""
+        return self.proposals.pending_bytes
+
+    @property
+    def leads(self) -> bool:
+        """Whether this replica leads its partition; it may not be `serving` yet."""
+        return self.leading_term != 0
+
+    @property
+    def serving(self) -> bool:
+        """Whether this leader has applied an entry of its own term, so its reads are current."""
+        return self.leading_term != 0 and self.applied_term == self.leading_term
+
+    @property
+    def is_ahead(self) -> bool:
+        """Whether the keyspace holds uncommitted changes, which no client may see."""
+        return self.speculative_run is not None or self.lost_state
+
+    @property
+    def follows(self) -> bool:
+        """Whether this follower has a live leader and has applied an entry of that leader's term.
+
+        Its state then lags by the replication delay, plus at most one election timeout.
+        """
+        raft = self.raft
+        return (
+            self.leading_term == 0
+            and raft.leader_id != 0
+            and self.applied_term == raft.term
+            and not self.is_ahead
+            and not self.refusals.busy
+        )
+
+    def is_script_running(self) -> bool:
+        """Return whether a long script is in mid-run, paused so that other clients are served."""
+        return self.speculative_run is not None and not self.speculative_run.is_logged
+
+    def copies(self, index: int) -> int:
+        """Return how many followers are known to have persisted the log up to an applied `index`.
+
+        A majority holds every applied entry, and this replica may be part of that majority. A
+        follower learns of no further replicas until all of them hold the entry.
+        """
+        if self.leading_term == 0 and index <= self.raft.held_by_all:
+            return len(self.raft.voters) - 1
+        majority = max([len(voters) // 2 for voters in self.raft.electorates])
+        return max(majority, self.raft.matching(index))
+
+    def is_idle(self, client: Client) -> bool:
+        """Return whether every command of the client has been answered."""
+        return (
+            not client.barriers
+            and client.batch_serial <= self.proposals.done_serial
+            and not client.is_blocked
+        )
+
+    def send(self, message: Message) -> None:
+        """Send a Raft message that had to wait for the WAL sync."""
+        self.peers.send(message)
+
+    def persisted(self, term: int, index: int) -> bool:
+        """Tell Raft that the log is durable up to (term, index); return whether to `flush`."""
+        return self.raft.persisted(term, index)
+
+    # --- replies -----------------------------------------------------------------------------
+
+    def reply_all(self, client: Client, replies: list[Reply]) -> None:
+        """Append replies to the client's buffer, which is sent before the turn ends."""
+        if not client.replies:
+            self.runtime.replies_ready(client)
+        client.reply_all(replies)
+
+    def _redirection(self, client: Client, argv: Argv) -> CommandError:
+        return CommandError(self.peers.redirection(client, self.raft.leader_id, argv))
+
+    def _redirecting(self, client: Client) -> Handler:
+        """Return a handler that redirects a read, to the leader known when the handler runs."""
+        return lambda _, argv: self._redirection(client, argv)
+
+    def notify_changes(self, client: Client | None) -> None:
+        """Report the keys changed since the last call to the notifier, as changes by `client`."""
+        changed = self.keyspace.changed
+        if changed:
+            self.keyspace.changed = []
+            self.runtime.audience.keys_changed(client, changed)
+
+    def release_barrier(self, client: Client) -> None:
+        """Remove one of the client's `barriers`; after the last, submit its held commands."""
+        client.barriers -= 1
+        while client.held and not client.barriers:
+            held, client.held = client.held, []
+            selected_db = client.db
+            for position, (db, submit) in enumerate(held):
+                client.db = db
+                submit()
+                client.db = selected_db
+                if client.barriers:
+                    # Submissions that this one deferred are in `client.held`; the rest follows.
+                    client.held.extend(held[position + 1 :])
+                    break
+
+    # --- batching ----------------------------------------------------------------------------
+
+    def join_batch(
+        self, client: Client | None, handler: Handler, argvs: list[Argv], kind: int, db: int = -1
+    ) -> None:
+        """Add an item to the current batch; `db` defaults to the client's database."""
+        batch = self.proposals.current
+        if kind in (READ, AWAITED_READ) and argvs[0]:
+            runs_first = is_script(argvs)
+            if self.leading_term == 0 and runs_first != batch.runs_first and batch.items:
+                batch = self._seal_batch()
+            batch.runs_first |= runs_first
+        if client is not None:
+            is_replayed = kind in (LOGGED, COMPOSED) and not batch.runs_first
+            author = batch.author if is_replayed else client.author
+            batch.items.append((client, handler, argvs, client.db if db < 0 else db, kind, author))
+            client.batch_serial = batch.serial
+        else:
+            batch.items.append((None, handler, argvs, 0, kind, batch.author))
+        if len(batch.items) == 1:
+            batch.since = self.keyspace.usage.clock()
+        self.log_writer.touch(self)
+
+    def log_client_context(self, client: Client) -> None:
+        """Log SELECT and RESPKV.AUTHOR if the database or the principal has changed."""
+        batch = self.proposals.current
+        if client.db != batch.payload_db:
+            batch.select(client.db)
+        if client.author is not batch.author and self.raft.semantics >= PRINCIPAL_SEMANTICS:
+            batch.log_principal(client.author)
+
+    def log_internal(self, command: Command, *arguments: bytes) -> None:
+        """Add an internal command (RESPKV.*) to the current batch."""
+        argv = [command.name, *arguments]
+        self.proposals.current.log(encode_command(argv))
+        self.join_batch(None, command.handler, [argv], LOGGED)
+
+    def _seal_batch(self) -> Batch:
+        """Queue the current batch, propose it if possible, and return the new current batch."""
+        batch = self.proposals.seal()
+        # A batch of LOCAL items needs no entry: it only waits for the batches before it.
+        if batch.needs_entry():
+            self.propose_in_order(batch)
+        self.log_writer.touch(self)
+        return self.proposals.current
+
+    def propose_in_order(self, batch: Batch) -> None:
+        """Propose the newest sealed batch, unless an earlier one still needs an entry."""
+        if self.proposals.has_unproposed or not self._propose(batch):
+            self.proposals.has_unproposed = True
+
+    @property
+    def is_evicting(self) -> bool:
+        """Whether an eviction that `evict` logged is not applied yet."""
+        return self._evict_serial > self.proposals.done_serial
+
+    def evict(self, victims: list[tuple[int, bytes]]) -> None:
+        """Log the eviction of (database, key) pairs; a key that changes before then stays."""
+        keyspace = self.keyspace
+        by_database: dict[int, list[bytes]] = {}
+        for db, key in victims:
+            pairs = by_database.setdefault(db, [])
+            pairs += (key, b"%d" % keyspace.counter(db, key))
+        for db, pairs in by_database.items():
+            self.log_internal(self._evict_command, b"%d" % db, *pairs)
+            self._evict_serial = self.proposals.current.serial
+
+    def keep_databases(self, count: int) -> None:
+        """Log the number of databases, which holds from this entry on."""
+        self.log_internal(self._databases_command, b"%d" % count)
+
+    def keep_register(self, version: int, document: str) -> None:
+        """Log a new version of the cluster topology; only the metadata group stores one."""
+        self.log_internal(self._topology_command, b"%d" % version, document.encode())
+
+    def _propose(self, batch: Batch) -> bool:
+        """Propose or forward a batch; return whether the batches behind it may follow now."""
+        raise NotImplementedError
+
+    def resolve_unproposed(self) -> None:
+        """Answer the batches at the head of the queue that will never get an entry."""
+        raise NotImplementedError
+
+
+def internal_command(name: bytes) -> Command:
+    """Return the table entry of an internal command (RESPKV.*)."""
+    command = lookup(name)
+    if command is None:
+        raise InvariantViolation(f"{name!r} is not declared")
+    return command
