@@ -154,11 +154,11 @@ class Batch:
             self.log(b"*2\r\n$6\r\nSELECT\r\n$%d\r\n%b\r\n" % (len(number), number))
             self.payload_db = db
 
-    def log_principal(self, author: Author) -> None:
+    def log_principal(self, principal: Author) -> None:
         """Append RESPKV.AUTHOR to the payload, unless this principal is in effect already."""
-        if author.version != self.author.version or author.name != self.author.name:
-            self.log(author.encode())
-            self.author = author
+        if principal.version != self.author.version or principal.name != self.author.name:
+            self.log(principal.encode())
+            self.author = principal
 
     def log(self, raw: bytes) -> None:
         """Append one command's RESP bytes to the payload."""

@@ -183,14 +183,16 @@ class ReplicaBase(Writer):
         """Add an item to the current batch; `db` defaults to the client's database."""
         batch = self.proposals.current
         if kind in (READ, AWAITED_READ) and argvs[0]:
-            runs_first = is_script(argvs)
-            if self.leading_term == 0 and runs_first != batch.runs_first and batch.items:
+            is_speculative = is_script(argvs)
+            if self.leading_term == 0 and is_speculative != batch.runs_first and batch.items:
                 batch = self._seal_batch()
-            batch.runs_first |= runs_first
+            batch.runs_first |= is_speculative
         if client is not None:
             is_replayed = kind in (LOGGED, COMPOSED) and not batch.runs_first
-            author = batch.author if is_replayed else client.author
-            batch.items.append((client, handler, argvs, client.db if db < 0 else db, kind, author))
+            principal = batch.author if is_replayed else client.author
+            batch.items.append(
+                (client, handler, argvs, client.db if db < 0 else db, kind, principal)
+            )
             client.batch_serial = batch.serial
         else:
             batch.items.append((None, handler, argvs, 0, kind, batch.author))

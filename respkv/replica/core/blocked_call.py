@@ -24,9 +24,9 @@ class BlockedClientCall:
     def __init__(
         self,
         client: Client,
-        waiter_id: WaiterId,
+        call_id: WaiterId,
         timeout_ms: int,
-        log_unblock: Callable[["BlockedClientCall"], None],
+        request_end: Callable[["BlockedClientCall"], None],
         argv: Argv,
         now_ms: int,
     ) -> None:
@@ -35,15 +35,15 @@ class BlockedClientCall:
         self.argv = argv
         self.is_over = self.was_served = False
         self.deadline_ms = now_ms + timeout_ms if timeout_ms else 0  # by the monotonic clock
-        self.waiter_id: WaiterId | None = waiter_id  # None while it is being blocked again
+        self.call_id: WaiterId | None = call_id  # None while it is being blocked again
         self.reason = b""  # why it is to end; a new leader may drop it before that is applied
-        self._log_unblock = log_unblock
+        self._request_end = request_end
 
-    def reblocked(self, waiter_id: WaiterId) -> None:
+    def reblocked(self, call_id: WaiterId) -> None:
         """Record that the call is blocked again, and log an end that was requested meanwhile."""
-        self.waiter_id = waiter_id
+        self.call_id = call_id
         if self.reason:
-            self._log_unblock(self)
+            self._request_end(self)
 
     def reblock_argv(self) -> Argv:
         """Return the command that blocks the call again; the original timeout keeps running."""
@@ -59,4 +59,4 @@ class BlockedClientCall:
         """Log an entry that unblocks the call, unless the call is over or its client is gone."""
         if not self.is_over and self.reason != b"GONE":
             self.reason = reason
-            self._log_unblock(self)
+            self._request_end(self)

@@ -63,8 +63,8 @@ class BlockedClients:
         while self._closed_calls:
             self._calls.pop(self._closed_calls.pop(), None)
         if self._unlogged_unblocks and replica.raft.leader_id:
-            ends, self._unlogged_unblocks = self._unlogged_unblocks, []
-            for command, argv in () if replica.redirects else ends:
+            saved, self._unlogged_unblocks = self._unlogged_unblocks, []
+            for command, argv in () if replica.redirects else saved:
                 replica.log_internal(command, *argv[1:])
         if replica.forwards_writes:
             self._drop_calls_of_unresponsive(replica)
@@ -98,15 +98,17 @@ class BlockedClients:
         If the node is alive, it blocks its calls again.
         """
         if replica.leading_term:
-            for (index, position), waiter in replica.keyspace.waiters.by_id.items():
-                if waiter.node == node:
-                    replica.log_internal(
-                        self._unblock_command, b"%d" % index, b"%d" % position, b"LOST"
-                    )
+            for (index, position), blocked_call in replica.keyspace.waiters.by_id.items():
+                if blocked_call.node == node:
+                    self._log_unblock(replica, index, position, b"LOST")
             for batch in self._proposals.sealed:  # which of their calls will block is not known yet
                 origin = batch.origin
                 if batch.state == PROPOSED and origin is not None and origin.sender == node:
-                    replica.log_internal(self._unblock_command, b"%d" % batch.index, b"-1", b"LOST")
+                    self._log_unblock(replica, batch.index, -1, b"LOST")
+
+    def _log_unblock(self, replica: ReplicaBase, index: int, position: int, reason: bytes) -> None:
+        """Log RESPKV.UNPARK for the call at a position of an entry; -1: all calls of the entry."""
+        replica.log_internal(self._unblock_command, b"%d" % index, b"%d" % position, reason)
 
     def record_submitted(
         self, replica: ReplicaBase, client: Client, argvs: list[Argv], raw: bytes, left_ms: int
@@ -135,12 +137,10 @@ class BlockedClients:
         call.cancelled_for = reason
         # A new command in the current batch arrived before the close. As in Redis, it pops an
         # element that is there already: a client that has only half-closed gets the reply.
-        is_reblocking = client in self._reblocking
-        for batch in (
-            [*self._proposals.sealed, self._proposals.current]
-            if is_reblocking
-            else self._proposals.sealed
-        ):
+        batches = list(self._proposals.sealed)
+        if client in self._reblocking:
+            batches.append(self._proposals.current)
+        for batch in batches:
             if not batch.is_in_flight:
                 self._withdraw(replica, batch, client, call)
         if call.token and not replica.redirects:
@@ -162,47 +162,45 @@ class BlockedClients:
         if not is_running and batch.withdraw(client, call, reply):
             self.finish_reblocking(client, reply)
 
-    def _log_unblock(self, replica: ReplicaBase, call: BlockedClientCall) -> None:
+    def _request_end(self, replica: ReplicaBase, call: BlockedClientCall) -> None:
         """Log the end of a blocked call; on a deposed leader, the next term drops the call."""
-        if call.waiter_id is None:
+        if call.call_id is None:
             self._cancel_submitted(replica, call.client, call.reason)
             return
         if call.reason == b"GONE":
             # If the entry being applied serves it, its client can still be sent the element.
-            self._closed_calls.append(call.waiter_id)
+            self._closed_calls.append(call.call_id)
         if not replica.redirects:
-            index, position = call.waiter_id
-            replica.log_internal(
-                self._unblock_command, b"%d" % index, b"%d" % position, call.reason
-            )
+            index, position = call.call_id
+            self._log_unblock(replica, index, position, call.reason)
 
     def block(
-        self, replica: ReplicaBase, client: Client | None, position: int, parked: Parked
+        self, replica: ReplicaBase, client: Client | None, position: int, blocked: Parked
     ) -> None:
         """Register the client whose call blocked at a position of the entry being applied."""
-        waiter_id = (replica.keyspace.index, position)
+        call_id = (replica.keyspace.index, position)
         if client is None:
             return
         call = self._reblocking.pop(client, None)
         if call is not None:
-            self._calls[waiter_id] = call
-            call.reblocked(waiter_id)
+            self._calls[call_id] = call
+            call.reblocked(call_id)
             client.park(call)
             return
-        waiter = replica.keyspace.waiters.by_id.get(waiter_id)
-        argv = [] if waiter is None else waiter.argv
+        blocked_call = replica.keyspace.waiters.by_id.get(call_id)
+        argv = [] if blocked_call is None else blocked_call.argv
         now_ms = replica.runtime.monotonic_ms()
         call = BlockedClientCall(
-            client, waiter_id, parked.timeout_ms, partial(self._log_unblock, replica), argv, now_ms
+            client, call_id, blocked.timeout_ms, partial(self._request_end, replica), argv, now_ms
         )
-        self._calls[waiter_id] = call
+        self._calls[call_id] = call
         client.is_blocked = True
         client.park(call)
 
     def answer_unblocked(self, replica: ReplicaBase) -> None:
         """Answer the calls that the keyspace has unblocked, and resubmit those it has dropped."""
-        for waiter_id, reply in replica.keyspace.waiters.answered:
-            call = self._calls.pop(waiter_id, None)
+        for call_id, reply in replica.keyspace.waiters.answered:
+            call = self._calls.pop(call_id, None)
             if call is None:
                 continue
             if was_dropped(reply) and not replica.redirects:
@@ -229,7 +227,7 @@ class BlockedClients:
 
     def _reblock(self, replica: ReplicaBase, call: BlockedClientCall, left_ms: int) -> None:
         """Resubmit a call that was dropped by a leader change or as that of a lost node."""
-        call.waiter_id = None
+        call.call_id = None
         self._reblocking[call.client] = call
         argv = call.reblock_argv()
         command = lookup(argv[0])

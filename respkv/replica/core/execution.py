@@ -29,12 +29,7 @@ from respkv.replica.core.base import ReplicaBase
 from respkv.replica.core.blocking import BlockedClients
 from respkv.replica.core.forwarding import answer_forward
 from respkv.replica.core.writes import ENTRY_BYTES_MAX
-from respkv.replica.protocol.forward import (
-    BEGUN,
-    ENDED,
-    Origin,
-    with_origin,
-)
+from respkv.replica.protocol.forward import BEGUN, ENDED, Origin, with_origin
 from respkv.replica.runtime import Runtime
 from respkv.steps import Steps
 from respkv.wire.reply import Reply
@@ -63,7 +58,7 @@ class Executor:
         keyspace = replica.keyspace
         ready = keyspace.waiters.ready
         keyspace.publish = self._runtime.audience.publish
-        for client, handler, argvs, db, kind, author in items:
+        for client, handler, argvs, db, kind, principal in items:
             if kind == LOCAL:
                 if client is not None:
                     for argv in argvs:
@@ -78,7 +73,7 @@ class Executor:
             replies: list[Reply] = []
             ends = keyspace.usage.ends_of(handler, argvs)
             began = keyspace.usage.clock()
-            run = checked(handler, author, keyspace)
+            run = checked(handler, principal, keyspace)
             for argv in argvs:
                 try:
                     replies.append(run(keyspace, argv))
@@ -238,11 +233,11 @@ class Executor:
 
     def deliver(self, replica: ReplicaBase, run: BatchRun) -> None:
         """Send the replies and Pub/Sub messages of a speculative run that is now committed."""
-        audience = self._runtime.audience
+        notifier = self._runtime.audience
         for outcome in run.outcomes:
             client, *_, kind, _ = outcome.item
             for channel, message, to_shard in outcome.messages:
-                audience.publish(channel, message, to_shard)
+                notifier.publish(channel, message, to_shard)
             if client is None:
                 continue
             if kind == LOCAL:
@@ -273,11 +268,11 @@ class Executor:
             if kind == LOCAL:
                 self.run_items(replica, [item])
             elif results:
-                replies, parked = results.take(item)
+                replies, blocked = results.take(item)
                 if client is not None:
                     client.written_index = index
-                    if parked is not None:
-                        self._blocked.block(replica, client, *parked)
+                    if blocked is not None:
+                        self._blocked.block(replica, client, *blocked)
                     elif replies:
                         self._blocked.finish_reblocking(client, replies[0])
                         replica.reply_all(client, replies)

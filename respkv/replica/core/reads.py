@@ -93,7 +93,7 @@ class ReadPath(ReplicaBase):
         if client.barriers:
             client.hold(lambda: self.submit_stale_read(client, handler, argvs))
             return
-        db, author = client.db, client.author
+        db, principal = client.db, client.author
 
         def read(_: object, argv: Argv) -> Reply:
             if self.is_ahead:
@@ -102,7 +102,7 @@ class ReadPath(ReplicaBase):
             self.keyspace.leader_ms = self.keyspace.now_ms
             self.keyspace.select(db)
             try:
-                return execute(checked(handler, author, self.keyspace), self.keyspace, argv)
+                return execute(checked(handler, principal, self.keyspace), self.keyspace, argv)
             except TakesLong:
                 return CommandError(LONG_ON_FOLLOWER)
 

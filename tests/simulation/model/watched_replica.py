@@ -180,8 +180,8 @@ class WatchedBlockedClients(BlockedClients):
 
         The call may never block again: its timeout may pass before its node learns of the leader.
         """
-        for waiter_id, reply in replica.keyspace.waiters.answered:
-            call = self._calls.get(waiter_id)
+        for call_id, reply in replica.keyspace.waiters.answered:
+            call = self._calls.get(call_id)
             if call is not None and was_dropped(reply):
                 # In cluster mode, a `PartitionClient`: this node has been re-elected.
                 client = call.client.connection if isinstance(call.client, Stream) else call.client
