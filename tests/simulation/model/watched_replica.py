@@ -1,15 +1,21 @@
-"""The product's replica as simulated nodes have it: its partition's invariants see what it does."""
+"""The replica of simulated nodes: the product's `Replica`, instrumented with invariant checks."""
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
+from respkv.consensus.raft import Raft
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.node.routing.reply_order import Stream
 from respkv.replica.apply.speculative_run import BatchRun
-from respkv.replica.batch import Handler
+from respkv.replica.batch import COLLECTING, PROPOSED, REFUSED, SENT, Batch, Handler
 from respkv.replica.client import Client
-from respkv.replica.core.blocked_call import ParkedCall, is_unparked
+from respkv.replica.core.base import ReplicaBase
+from respkv.replica.core.blocked_call import BlockedClientCall, was_dropped
+from respkv.replica.core.blocking import BlockedClients
+from respkv.replica.core.execution import Executor
+from respkv.replica.log_writer import LogWriter
 from respkv.replica.replica import Replica
+from respkv.replica.runtime import Peers, Runtime
 from respkv.simulation.violation import Violation
 from tests.simulation.model.connection import ObservedConnection
 
@@ -17,15 +23,40 @@ if TYPE_CHECKING:
     from tests.simulation.model.invariants import PartitionInvariants
     from tests.simulation.model.node import SimulatedNode
 
-DIGEST_EVERY = 8  # entries: a digest costs as much as applying some ten of them
-COMPLETIONS_AFTER_TRUNCATION = 3  # are looked at: the first may belong to what was truncated
+DIGEST_EVERY = 8  # entries: a digest costs as much as applying about ten of them
+COMPLETIONS_AFTER_TRUNCATION = 3  # syncs checked: the first may cover the truncated entries
+
+
+def _fits_state(batch: Batch) -> bool:
+    """Return whether the fields of a sealed batch agree with its state."""
+    return (
+        batch.state != COLLECTING
+        and batch.is_in_flight == (batch.term != 0)
+        and (batch.state == PROPOSED) == (batch.index != 0)
+        and (batch.state == SENT) == (batch.number != 0)
+        and (batch.state == REFUSED) == (batch.refusal != b"")
+    )
 
 
 class WatchedReplica(Replica):
-    """It is watched before it takes part."""
+    """A `Replica` that reports to its partition's invariants; call `watch` before using it."""
+
+    def __init__(
+        self,
+        partition: int,
+        raft: Raft,
+        keyspace: Keyspace,
+        applied: tuple[int, int],
+        log_writer: LogWriter,
+        runtime: Runtime,
+        peers: Peers,
+    ) -> None:
+        super().__init__(partition, raft, keyspace, applied, log_writer, runtime, peers)
+        self._blocked = WatchedBlockedClients(self.proposals)
+        self._executor = WatchedExecutor(runtime, self._blocked)
 
     def watch(self, node: "SimulatedNode", invariants: "PartitionInvariants") -> None:
-        """Show them everything from now on."""
+        """Report all further activity to `invariants`."""
         self._host = node
         self._invariants = invariants
         self._truncations = self.raft.truncations
@@ -34,28 +65,49 @@ class WatchedReplica(Replica):
     def _apply(self, entry: Entry) -> int:
         self._invariants.check_entry(self._host, self, entry)
         applied = super()._apply(entry)
+        self._check_proposal_queue()
         self._check_open_batches()
         if entry.index % DIGEST_EVERY == 0:
             self._invariants.state_seen(self._host, entry.index, self.keyspace.digest())
         return applied
 
+    def _check_proposal_queue(self) -> None:
+        """Check invariants 1, 2, 4 and 5 of `ProposalQueue`; `_check_open_batches` checks 3."""
+        queue, node = self.proposals, self._host.id
+        payload_bytes, serial = 0, queue.done_serial
+        for batch in queue.sealed:
+            payload_bytes += batch.payload_bytes
+            if batch.serial < serial:
+                raise Violation(f"node {node} has batch {batch.serial} behind {serial}")
+            serial = batch.serial
+            if not _fits_state(batch):
+                raise Violation(f"node {node} has batch {serial} in the wrong state {batch.state}")
+            if not queue.has_unproposed and not batch.term and batch.needs_entry():
+                raise Violation(f"node {node} has forgotten to propose batch {serial}")
+            if not queue.has_older_term and 0 < batch.term < self.leading_term:
+                raise Violation(f"node {node} overlooks a batch of the earlier term {batch.term}")
+        if queue.current.serial <= serial:
+            raise Violation(f"node {node} collects batch {queue.current.serial} after {serial}")
+        if queue.pending_bytes != payload_bytes:
+            raise Violation(f"node {node} counts {queue.pending_bytes} of {payload_bytes} bytes")
+
     def _check_open_batches(self) -> None:
-        """They wait in the order of the log, in one term, and none for what is decided."""
+        """Check that in-flight batches are in log order, of one term, and not yet decided."""
         term = numbered = 0
         has_gap = False
-        for batch in self._proposed:
+        for batch in self.proposals.sealed:
             if not batch.term:
                 has_gap = has_gap or batch.needs_entry()
                 continue
             term = term or batch.term
             if has_gap or batch.term != term or term < self.applied_term:
-                raise Violation(f"node {self._host.id} has a batch of {batch.term} out of turn")
+                raise Violation(f"node {self._host.id} has a batch of {batch.term} out of order")
             numbered += batch.number > 0
-        if self._forwarding is not None and self._forwarding.unanswered != numbered:
-            raise Violation(f"node {self._host.id} miscounts what it has handed on")
+        if self._forwarder is not None and self._forwarder.window.unanswered != numbered:
+            raise Violation(f"node {self._host.id} miscounts its forwarded batches")
 
     def persisted(self, term: int, index: int) -> bool:
-        """What it takes for durable has to be on the disk."""
+        """After a truncation, check that the entries Raft counts as durable are on the disk."""
         has_work = super().persisted(term, index)
         if self.raft.truncations != self._truncations:
             self._truncations = self.raft.truncations
@@ -65,11 +117,7 @@ class WatchedReplica(Replica):
             self._invariants.check_durable(self._host, self)
         return has_work
 
-    # --- batches that run before they are logged ---------------------------------------------
-
-    def _log_run(self, run: BatchRun) -> bool:
-        self._host.simulation.troubles.batch_ran(self._host, bool(self._waiting_reads._open))
-        return super()._log_run(run)
+    # --- speculative execution ---------------------------------------------------------------
 
     def _read_in_lease(self, client: Client, handler: Handler, argvs: list[list[bytes]]) -> bool:
         is_answered = super()._read_in_lease(client, handler, argvs)
@@ -84,44 +132,63 @@ class WatchedReplica(Replica):
         super()._read_now(client, handler, argvs, db, awaited)
 
     def _check_committed(self) -> None:
-        """Users notice a dirty read only if the batch is lost, and has written that very key."""
+        """Fail on any dirty read: clients notice one only if a lost batch wrote the key read."""
         if self.is_ahead:
-            raise Violation(f"node {self._host.id} reads what is not committed")
+            raise Violation(f"node {self._host.id} reads uncommitted state")
 
-    def _deliver(self, run: BatchRun) -> None:
-        self._host.world.count("batches that ran first")
-        self._host.world.count("batches cut in two", run.has_rest)
-        super()._deliver(run)
-
-    def _lose_state(self, run: BatchRun) -> None:
+    def _lose_state(self) -> None:
         self._host.world.count("states lost")
-        super()._lose_state(run)
+        super()._lose_state()
 
-    def _go_on_from(self, keyspace: Keyspace, index: int, term: int) -> None:
+    def _replace_keyspace(self, keyspace: Keyspace, index: int, term: int) -> None:
         self._host.world.count("states made anew", self.lost_state)
-        super()._go_on_from(keyspace, index, term)
+        super()._replace_keyspace(keyspace, index, term)
 
-    # --- what the clients of other nodes do not lose with a leader ---------------------------
+    # --- failover of forwarded batches -------------------------------------------------------
 
-    def _take_back_lost(self, term: int) -> None:
-        lost = [batch for batch in self._proposed if batch.number and batch.term < term]
+    def _requeue_lost(self, term: int) -> None:
+        lost = [batch for batch in self.proposals.sealed if batch.number and batch.term < term]
         self._host.world.count("batches of a lost leader handed on", len(lost))
-        super()._take_back_lost(term)
+        super()._requeue_lost(term)
 
-    def _answer_parked(self) -> None:
-        """A call that a new leader has dropped is not served until it is parked again.
 
-        That may be never: its timeout may pass before its node learns of the new leader.
+def _host_of(replica: ReplicaBase) -> "SimulatedNode":
+    return cast(WatchedReplica, replica)._host
+
+
+class WatchedExecutor(Executor):
+    """An `Executor` that counts speculative runs, and lets faults strike right after one."""
+
+    def _log_run(self, replica: ReplicaBase, run: BatchRun) -> bool:
+        host = _host_of(replica)
+        host.simulation.troubles.batch_ran(host, bool(replica.read_queue._open))
+        return super()._log_run(replica, run)
+
+    def deliver(self, replica: ReplicaBase, run: BatchRun) -> None:
+        """Count the committed run."""
+        world = _host_of(replica).world
+        world.count("batches that ran first")
+        world.count("batches cut in two", run.has_rest)
+        super().deliver(replica, run)
+
+
+class WatchedBlockedClients(BlockedClients):
+    """`BlockedClients` that report dropped calls to the checker of the serving order."""
+
+    def answer_unblocked(self, replica: ReplicaBase) -> None:
+        """Tell the checker that a call dropped by a new leader has lost its place in the queue.
+
+        The call may never block again: its timeout may pass before its node learns of the leader.
         """
-        for waiter_id, reply in self.keyspace.waiters.answered:
-            call = self._parked.get(waiter_id)
-            if call is not None and is_unparked(reply):
-                # A Stream in cluster mode, where this node has been elected again.
+        for call_id, reply in replica.keyspace.waiters.answered:
+            call = self._calls.get(call_id)
+            if call is not None and was_dropped(reply):
+                # In cluster mode, a `PartitionClient`: this node has been re-elected.
                 client = call.client.connection if isinstance(call.client, Stream) else call.client
                 if isinstance(client, ObservedConnection):
                     client.lose_place()
-        super()._answer_parked()
+        super().answer_unblocked(replica)
 
-    def _park_again(self, call: ParkedCall, left_ms: int) -> None:
-        self._host.world.count("waits that another leader took over")
-        super()._park_again(call, left_ms)
+    def _reblock(self, replica: ReplicaBase, call: BlockedClientCall, left_ms: int) -> None:
+        _host_of(replica).world.count("waits that another leader took over")
+        super()._reblock(replica, call, left_ms)
