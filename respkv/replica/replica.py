@@ -466,7 +466,7 @@ class Replica(WritePath):
         has_rest = run.has_rest if run is not None else False
         if batch is not None and batch.results is not None:
             has_rest = batch.results.has_rest
-        if batch is not None and not (has_rest or batch.is_part):
+        if batch is not None and not has_rest:
             self.proposals.mark_done(batch)
             self.keyspace.usage.waited("write", count_commands(batch.items), batch.since)
             if batch.serial == self._sweep_serial:
@@ -558,8 +558,7 @@ class Replica(WritePath):
                 return
             self.proposals.pop()
             self._refuse_batch(batch)
-            if not batch.is_part:
-                self.proposals.mark_done(batch)
+            self.proposals.mark_done(batch)
 
     def _may_yet_be_logged(self) -> bool:
         """Return whether a queued batch may still get an entry, here or from a future leader."""

@@ -52,8 +52,12 @@ class ProposalQueue:
         return batch
 
     def mark_done(self, batch: Batch) -> None:
-        """Record that the clients of all batches up to this one are answered."""
-        self.done_serial = batch.serial
+        """Record that the clients of all batches up to this one are answered.
+
+        The parts of a split batch share a serial, so only the last part completes it.
+        """
+        if not batch.is_part:
+            self.done_serial = batch.serial
 
     def resize(self, batch: Batch, payload_bytes: int) -> None:
         """Change the size of a sealed batch, once a speculative run has produced its payload."""
