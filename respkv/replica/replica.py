@@ -222,7 +222,7 @@ class Replica(WritePath):
 
     def _sweep_if_due(self) -> None:
         """Active expiry: as the leader, log RESPKV.SWEEP if a key is due and none is pending."""
-        if self.leading_term == 0:
+        if self.leading_term == 0 or not self.sweeps:
             return
         deadline_ms = self.keyspace.next_deadline_ms()
         if (
