@@ -1,4 +1,4 @@
-"""A simulated cluster for each test, and three real nodes for the tests of a module."""
+"""Cluster fixtures: a simulated cluster per test, and three server processes per module."""
 
 from collections.abc import Iterator
 
@@ -17,7 +17,7 @@ def shared_trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trio]:
 
 @pytest.fixture
 def trio(shared_trio: Trio) -> Trio:
-    """Three real nodes, settled and without keys."""
+    """Three server processes in cluster mode, settled and empty."""
     shared_trio.wait_settled()
     assert [node.call("FLUSHALL") for node in shared_trio.nodes] == [b"OK"] * 3
     assert [node.call("DBSIZE") for node in shared_trio.nodes] == [0] * 3

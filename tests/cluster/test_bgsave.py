@@ -31,7 +31,7 @@ def test_one_save_covers_every_partition_and_the_node_starts_from_it(tmp_path: P
             assert trio.leader_of(key.encode()).call("SET", key, "v") == b"OK"
         node = trio.nodes[0]
         assert [each for each in saved(node) if each != METADATA] == [*range(PARTITIONS)]
-        # A node may hear of the register before its own copy of the metadata group has an entry.
+        # A node may receive the topology before its replica of the metadata group has an entry.
         wait_until(lambda: METADATA in saved(node))
         node.kill()
         trio.start(node)

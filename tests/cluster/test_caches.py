@@ -1,4 +1,4 @@
-"""The caches of a node are bounded, and what has left them is found elsewhere."""
+"""The script cache and the log cache are bounded; evicted items come from peers or disk."""
 
 from hashlib import sha1
 

@@ -1,4 +1,4 @@
-"""Functions in cluster mode and in replicated mode: every node has them."""
+"""Functions in cluster mode and in replicated mode: libraries propagate to every node."""
 
 import hiredis
 import pytest
@@ -24,7 +24,7 @@ SLOT_0 = b"3560"  # a key whose slot is 0
 OTHER = "#!lua name=other\nredis.register_function('other', function() return 'other' end)"
 
 
-def test_any_node_of_one_server_takes_functions() -> None:
+def test_any_node_accepts_functions_in_replicated_mode() -> None:
     with SimulatedReplicatedCluster("--busy-reply-threshold", "50") as server:
         for number, client in enumerate(server.clients, 1):
             assert client.function_load(COUNTER, replace=True) == b"counters"
@@ -50,7 +50,7 @@ def test_any_node_of_one_server_takes_functions() -> None:
                 assert client.fcall("count", 1, "n", 1) > 9
 
 
-def test_any_node_of_one_server_shows_and_ends_a_function() -> None:
+def test_any_node_shows_and_kills_a_function_in_replicated_mode() -> None:
     code = "#!lua name=slow\nredis.register_function('slow', function() while true do end end)"
     with SimulatedReplicatedCluster("--busy-reply-threshold", "50") as server:
         server.clients[0].function_load(code)
@@ -102,7 +102,7 @@ def test_a_cluster_has_functions_at_every_key() -> None:
 
 
 def test_clients_that_send_changes_to_every_node_see_them_succeed() -> None:
-    """Clients of Redis Cluster do that: each node of Redis has libraries of its own."""
+    """Redis Cluster clients broadcast these commands, as each Redis node has its own libraries."""
     with (
         SimulatedCluster("--cluster-partitions", "8") as cluster,
         cluster.nodes[0].redis_cluster() as client,
@@ -130,7 +130,7 @@ def test_clients_that_send_changes_to_every_node_see_them_succeed() -> None:
                 client.fcall("count", 1, "key", 1)
 
 
-KEYS = [b"key:%d" % number for number in range(80)]  # of all partitions
+KEYS = [b"key:%d" % number for number in range(80)]  # covers all partitions
 
 
 def versions(cluster: SimulatedCluster) -> set[str]:
@@ -147,7 +147,7 @@ def test_a_change_is_answered_once_all_partitions_have_it() -> None:
         leader = cluster.leader_of(SLOT_0)
         assert load_version(leader, 0) == LOADED
         others = [node for node in cluster.nodes if node is not leader]
-        for node in others[:2]:  # some partitions have two of their three copies there
+        for node in others[:2]:  # some partitions have two of three replicas there
             node.pause()
         assert load_version(leader, 1) != LOADED
         cluster.resume(*others[:2])
@@ -166,10 +166,10 @@ def test_a_change_reaches_all_partitions_although_leaders_die() -> None:
             with asked.redis() as client:
                 connection = client.connection_pool.get_connection()
                 connection.send_command("FUNCTION", "LOAD", "REPLACE", VERSION % number)
-                cluster.advance(number / 1000)  # each time at another step of the change
+                cluster.advance(number / 1000)  # a different step of the change each time
                 victim.kill()
                 connection.disconnect()
-            if number % 3:  # else it may be there or not, but everywhere alike
+            if number % 3:  # otherwise the change may be lost, but on all partitions alike
                 wait_until(lambda asked=asked, number=number: load_version(asked, number) == LOADED)
                 cluster.wait_ready()
                 assert versions(cluster) == {str(number)}

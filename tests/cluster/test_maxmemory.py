@@ -1,4 +1,4 @@
-"""maxmemory in a cluster: each node's limit, over all partitions it holds a copy of."""
+"""maxmemory in a cluster: each node's limit covers all of its replicas."""
 
 import hiredis
 
@@ -18,7 +18,7 @@ def limit(cluster: SimulatedCluster, size: int, policy: str) -> None:
         assert node.call(*argv) == b"OK"
 
 
-def test_leaders_evict_and_every_copy_shrinks_alike(cluster: SimulatedCluster) -> None:
+def test_leaders_evict_and_every_replica_shrinks(cluster: SimulatedCluster) -> None:
     before = max(map(used_bytes, cluster.nodes))
     size = before + 500_000
     limit(cluster, size, "allkeys-lru")

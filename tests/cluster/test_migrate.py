@@ -1,4 +1,4 @@
-"""MIGRATE out of a cluster: its keys belong to one slot, and their leader sends them."""
+"""MIGRATE out of a cluster: the keys must share a slot, and the slot's leader sends them."""
 
 from pathlib import Path
 

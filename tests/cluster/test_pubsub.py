@@ -1,4 +1,4 @@
-"""Pub/sub among three nodes: messages reach all of them, shard channels follow their slot."""
+"""Pub/sub in cluster mode: messages reach all nodes, and shard channels follow their slot."""
 
 import asyncio
 import contextlib
@@ -21,7 +21,7 @@ from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 @contextlib.contextmanager
 def listening(node: Node, *words: bytes | str, resp: int = 2) -> Iterator[RawClient]:
-    """A listener whose first command is answered."""
+    """Yield a connection that has run `words`, if any, and read the reply."""
     with node.raw_client(resp) as listener:
         if words:
             listener.call(*words)
@@ -31,7 +31,7 @@ def listening(node: Node, *words: bytes | str, resp: int = 2) -> Iterator[RawCli
 # --- PUBLISH -------------------------------------------------------------------------------------
 
 
-def test_a_message_reaches_the_subscribers_of_every_node_and_counts_those_here(
+def test_publish_reaches_every_node_and_counts_local_subscribers(
     cluster: SimulatedCluster,
 ) -> None:
     with contextlib.ExitStack() as stack:
@@ -49,7 +49,7 @@ def test_a_message_reaches_the_subscribers_of_every_node_and_counts_those_here(
             assert patterns.reply() == [b"pmessage", b"n*", b"news", text]
 
 
-def test_what_a_script_publishes_is_heard_once_on_every_node(cluster: SimulatedCluster) -> None:
+def test_a_message_from_a_script_is_delivered_once_on_every_node(cluster: SimulatedCluster) -> None:
     script = "redis.call('PUBLISH', 'news', ARGV[1]); return redis.call('PUBLISH', 'news', 'more')"
     with contextlib.ExitStack() as stack:
         listeners = [
@@ -65,8 +65,10 @@ def test_what_a_script_publishes_is_heard_once_on_every_node(cluster: SimulatedC
             assert listener.call("UNSUBSCRIBE") == [b"unsubscribe", b"news", 0]  # and nothing else
 
 
-def test_who_hears_of_a_write_reads_it_from_its_leader(cluster: SimulatedCluster) -> None:
-    """The writer's commands go to one node, pipelined over keys of one partition and no key."""
+def test_a_subscriber_can_read_the_writes_that_preceded_a_message(
+    cluster: SimulatedCluster,
+) -> None:
+    """The writer pipelines SET and PUBLISH to one node; the subscriber is on another."""
     writer_node, listener_node = cluster.nodes[0], cluster.nodes[1]
     keys = cluster.keys_led_by(writer_node, 3)
     with (
@@ -86,12 +88,12 @@ def test_who_hears_of_a_write_reads_it_from_its_leader(cluster: SimulatedCluster
                     pipeline.execute_command("EXEC")
                 pipeline.execute()
             for _ in range(1 + (number % 3 == 0)):
-                _, _, told = listener.reply()
+                _, _, published = listener.reply()
                 assert [int(reader.get(key)) for key in keys] == [number] * 3
-                assert int(told) == number
+                assert int(published) == number
 
 
-def test_a_transaction_without_keys_publishes_behind_what_came_before(
+def test_a_transaction_without_keys_publishes_after_earlier_commands(
     cluster: SimulatedCluster,
 ) -> None:
     key = cluster.key_led_by(cluster.nodes[0])
@@ -109,8 +111,8 @@ def test_a_transaction_without_keys_publishes_behind_what_came_before(
             assert [sender.reply() for _ in range(4)] == [b"OK", b"OK", b"QUEUED", [0]]
 
 
-def test_who_leaves_before_its_transaction_subscribes_is_no_subscriber() -> None:
-    """EXEC waits for a majority meanwhile."""
+def test_a_client_that_disconnects_before_exec_is_not_subscribed() -> None:
+    """The client disconnects while EXEC waits for a quorum."""
     with SimulatedCluster() as cluster:
         leader, *others = cluster.nodes
         key = cluster.key_led_by(leader)
@@ -122,7 +124,7 @@ def test_who_leaves_before_its_transaction_subscribes_is_no_subscriber() -> None
                 leaving.send(*words)
             for _ in range(3):
                 leaving.reply()
-            leaving.socket.reset()  # half closed, it would still be answered
+            leaving.socket.reset()  # a half-closed connection would still be served
             wait_until(lambda: b"id=%d " % number not in leader.call("CLIENT", "LIST"))
         cluster.resume(*others)
         assert cluster.leader_of(key).call("GET", key) == b"done"
@@ -193,7 +195,7 @@ def test_a_script_publishes_to_shard_channels_of_its_slot(cluster: SimulatedClus
         assert listener.call("SUNSUBSCRIBE") == [b"sunsubscribe", channel, 0]  # and nothing else
 
 
-def test_who_listens_to_a_slot_is_told_when_its_leader_changes() -> None:
+def test_shard_subscribers_are_unsubscribed_when_the_leader_changes() -> None:
     with SimulatedCluster() as cluster, contextlib.ExitStack() as stack:
         leader, follower, sender = cluster.nodes
         channel = cluster.key_led_by(leader, "moving")
@@ -209,7 +211,8 @@ def test_who_listens_to_a_slot_is_told_when_its_leader_changes() -> None:
         assert leader.call("PUBSUB", "SHARDCHANNELS") == []
 
         def is_served_there() -> bool:
-            follower.call("CLUSTER", "FAILOVER")  # who should lead may have got it back already
+            # The preferred leader may already have reclaimed it
+            follower.call("CLUSTER", "FAILOVER")
             with listening(follower) as moved:
                 if moved.call("SSUBSCRIBE", channel) != [b"ssubscribe", channel, 1]:
                     return False
@@ -238,17 +241,17 @@ def test_redis_py_cluster_listens_to_channels_and_shard_channels(
         wait_until(lambda: listener.get_message(timeout=1))
         for node in cluster.nodes:
             node.call("PUBLISH", "news", "hello")
-            heard = listener.get_message(timeout=PATIENCE_SECONDS)
-            assert (heard["type"], heard["data"]) == ("message", b"hello")
+            received = listener.get_message(timeout=PATIENCE_SECONDS)
+            assert (received["type"], received["data"]) == ("message", b"hello")
         for channel in channels:
             listener.ssubscribe(channel)
         confirmed: list[bytes] = []
 
         def next_confirmed() -> bool:
-            heard = listener.get_sharded_message(timeout=0.1)
-            if heard is not None:
-                assert heard["type"] == "ssubscribe"
-                confirmed.append(heard["channel"].decode())
+            received = listener.get_sharded_message(timeout=0.1)
+            if received is not None:
+                assert received["type"] == "ssubscribe"
+                confirmed.append(received["channel"].decode())
             return len(confirmed) == 3
 
         wait_until(next_confirmed)
@@ -258,8 +261,8 @@ def test_redis_py_cluster_listens_to_channels_and_shard_channels(
             message: list[Any] = []
 
             def next_message(found: list[Any] = message) -> bool:
-                heard = listener.get_sharded_message(timeout=0.1)
-                found.extend([heard] if heard is not None else [])
+                received = listener.get_sharded_message(timeout=0.1)
+                found.extend([received] if received is not None else [])
                 return bool(found)
 
             wait_until(next_message)
@@ -276,7 +279,7 @@ def queued_bytes(sender: TrioProcess, receiver: TrioProcess) -> int:
     return sum(int(link[b"send-buffer-used"]) for link in links if link[b"node"] == node_id)
 
 
-def has_news(client: RawClient) -> bool:
+def is_readable(client: RawClient) -> bool:
     return bool(select.select([client.socket], [], [], 0)[0])
 
 
@@ -299,7 +302,7 @@ def test_messages_of_one_sender_keep_their_order_whatever_their_size(trio: Trio)
 
 
 @pytest.mark.system
-def test_messages_that_a_node_cannot_take_are_dropped_and_counted(tmp_path: Path) -> None:
+def test_messages_beyond_the_peer_queue_limit_are_dropped_and_counted(tmp_path: Path) -> None:
     with Trio(tmp_path, "--cluster-peer-queue-bytes", "1mb") as trio:
         sender, paused = trio.nodes[0], trio.nodes[2]
         dropped = int(sender.info("respkv")["publications_dropped"])
@@ -311,23 +314,25 @@ def test_messages_that_a_node_cannot_take_are_dropped_and_counted(tmp_path: Path
                     and int(sender.info("respkv")["publications_dropped"]) > dropped
                 )
             )
-        # What matters goes on, and the other node hears all.
+        # Replication continues, and the healthy node receives every message.
         assert sender.call("SET", trio.key_led_by(sender), "v") == b"OK"
         wait_until(lambda: queued_bytes(sender, trio.nodes[1]) == 0)  # the flood went there too
         with listening(trio.nodes[1], "SUBSCRIBE", "news") as listener:
             sender.call("PUBLISH", "news", "still here")
             assert listener.reply() == [b"message", b"news", b"still here"]
         trio.resume(paused)
-        # Until its queue is empty, new messages may be dropped and old ones may still come.
+        # Until the queue is empty, new messages may be dropped and old ones may still arrive.
         with listening(paused, "SUBSCRIBE", "later") as listener:
-            wait_until(lambda: sender.call("PUBLISH", "later", "again") == 0 and has_news(listener))
+            wait_until(
+                lambda: sender.call("PUBLISH", "later", "again") == 0 and is_readable(listener)
+            )
             assert listener.reply() == [b"message", b"later", b"again"]
         assert int(paused.info("respkv")["publications_received"]) > 0
         assert trio.faults_logged() == []
 
 
 @pytest.mark.system
-def test_clients_that_subscribe_anew_hear_on_after_a_kill(tmp_path: Path) -> None:
+def test_clients_that_resubscribe_after_a_kill_receive_messages(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         killed, other, sender = trio.nodes
         channel = trio.key_led_by(killed, "shard")
@@ -359,11 +364,11 @@ def test_clients_that_subscribe_anew_hear_on_after_a_kill(tmp_path: Path) -> Non
                 assert moved[-1].reply() == [b"smessage", channel, b"anew"]
             trio.start(killed)
             with listening(killed, "SUBSCRIBE", "news") as back:
-                heard = int(killed.info("respkv")["publications_received"])
+                received = int(killed.info("respkv")["publications_received"])
                 wait_until(
                     lambda: (
                         sender.call("PUBLISH", "news", "it is back") == 0
-                        and int(killed.info("respkv")["publications_received"]) > heard
+                        and int(killed.info("respkv")["publications_received"]) > received
                     )
                 )
                 assert back.reply() == [b"message", b"news", b"it is back"]
@@ -371,7 +376,7 @@ def test_clients_that_subscribe_anew_hear_on_after_a_kill(tmp_path: Path) -> Non
 
 
 @pytest.mark.system
-async def test_redis_py_asyncio_hears_messages_of_other_nodes(trio: Trio) -> None:
+async def test_redis_py_asyncio_receives_messages_from_other_nodes(trio: Trio) -> None:
     async with (
         redis.asyncio.Redis(port=trio.nodes[0].port) as here,
         redis.asyncio.Redis(port=trio.nodes[1].port) as there,
@@ -381,6 +386,6 @@ async def test_redis_py_asyncio_hears_messages_of_other_nodes(trio: Trio) -> Non
         await listener.get_message(timeout=PATIENCE_SECONDS)
         assert await there.publish("news", "hello") == 0
         async with asyncio.timeout(PATIENCE_SECONDS):
-            while (heard := await listener.get_message(timeout=1)) is None:
+            while (received := await listener.get_message(timeout=1)) is None:
                 pass
-        assert heard["data"] == b"hello"
+        assert received["data"] == b"hello"

@@ -1,4 +1,4 @@
-"""Commands about clients, subscribers and scripts reach all nodes that look like one server."""
+"""Replicated mode: CLIENT, PUBSUB and SCRIPT commands cover all nodes."""
 
 import contextlib
 import threading
@@ -25,7 +25,7 @@ def one_connection(node: SimulatedNode, **options: object) -> redis.Redis:
 
 
 def listed(client: redis.Redis, **options: object) -> dict[int, dict[str, str]]:
-    """Return the lines of CLIENT LIST by id, none of which may come twice."""
+    """Return the lines of CLIENT LIST by id, asserting that the ids are unique."""
     lines = client.client_list(**options)
     found = {int(line["id"]): line for line in lines}
     assert len(found) == len(lines)
@@ -37,7 +37,7 @@ def pause_writes(client: redis.Redis) -> None:
 
 
 def is_busy(leader: SimulatedNode) -> bool:
-    """Return whether it has run a script for long; a call that came before that waits for it."""
+    """Return whether the leader replies BUSY; a call sent before the threshold times out."""
     try:
         return "BUSY" in str(leader.call("SET", "any", "value", seconds=1))
     except OSError:
@@ -86,12 +86,12 @@ def test_shard_channels_belong_to_all_nodes(server: SimulatedReplicatedCluster) 
 
 def test_counts_are_right_after_a_node_was_lost_and_came_back() -> None:
     with SimulatedReplicatedCluster() as server:
-        kept, lost = server.followers()
-        client = one_connection(kept)
+        survivor, lost = server.followers()
+        client = one_connection(survivor)
         many = [f"channel-{number}" for number in range(3_000)]
-        with one_connection(lost).pubsub() as at_lost, client.pubsub() as at_kept:
+        with one_connection(lost).pubsub() as at_lost, client.pubsub() as at_survivor:
             at_lost.subscribe("news")
-            at_kept.subscribe("news", *many)
+            at_survivor.subscribe("news", *many)
             wait_until(lambda: client.publish("news", "hello") == 2)
             lost.kill()
             wait_until(lambda: client.publish("news", "hello") == 1)
@@ -107,7 +107,7 @@ def test_counts_are_right_after_a_node_was_lost_and_came_back() -> None:
 # --- clients -----------------------------------------------------------------------------------
 
 
-def test_each_client_has_an_id_of_its_own_and_every_node_lists_it(
+def test_client_ids_are_unique_and_every_node_lists_them(
     server: SimulatedReplicatedCluster,
 ) -> None:
     clients = [one_connection(node, client_name=f"at-{node.port}") for node in server.nodes * 2]
@@ -131,14 +131,15 @@ def test_a_pipeline_around_client_list_is_answered_in_order(
     server: SimulatedReplicatedCluster,
 ) -> None:
     for client in server.clients:
-        client.ping()  # it is connected from now on
+        client.ping()  # opens the connection
     for client in server.clients:
         with client.pipeline(transaction=False) as pipeline:
             pipeline.set("key", 1).client_list().incr("key").client_list().get("key")
             replies = pipeline.execute()
         assert (replies[0], replies[2], replies[4]) == (True, 2, b"2")
         assert len(replies[1]) == len(replies[3]) >= 3
-        with client.pipeline() as transaction:  # there it tells of its own node
+        # In a transaction, CLIENT LIST covers only this node
+        with client.pipeline() as transaction:
             assert transaction.set("key", 1).client_list().execute()[1]
 
 
@@ -163,25 +164,25 @@ def test_client_kill_closes_clients_of_any_node(server: SimulatedReplicatedClust
         killer.execute_command("CLIENT", "KILL", "ID", 1, "ADDR")
     own = killer.client_id()
     assert killer.client_kill_filter(_id=own) == 0
-    assert killer.client_kill_filter(_id=own, skipme=False) == 1  # it still hears that
+    assert killer.client_kill_filter(_id=own, skipme=False) == 1  # the reply precedes the close
     killer.close()
 
 
-def test_client_unblock_ends_a_wait_at_any_node(server: SimulatedReplicatedCluster) -> None:
+def test_client_unblock_unblocks_a_client_of_any_node(server: SimulatedReplicatedCluster) -> None:
     for node in server.nodes:
-        waiter = one_connection(node)
-        number = waiter.client_id()
-        waiting = server.spawn(lambda waiter=waiter: waiter.blpop("q", 0))
+        blocked = one_connection(node)
+        number = blocked.client_id()
+        waiting = server.spawn(lambda blocked=blocked: blocked.blpop("q", 0))
         for client in server.clients:
             assert client.client_unblock(number + 1) is False
         wait_until(lambda number=number: server.clients[0].client_unblock(number))
         assert waiting.result() is None
-        waiter.close()
+        blocked.close()
 
 
 @contextlib.contextmanager
 def writing(server: SimulatedReplicatedCluster, nodes: list[SimulatedNode]) -> Iterator[None]:
-    """Have two clients of each node add to "counter" in many ways."""
+    """Run two clients per node that increment "counter" by pipeline, script and transaction."""
     stopping = threading.Event()
 
     def write(writer: redis.Redis) -> None:
@@ -217,7 +218,7 @@ def test_no_node_writes_after_client_pause_has_answered(server: SimulatedReplica
             wait_until(lambda paused_at=paused_at: total() > paused_at + 100)
 
 
-def test_client_pause_says_if_a_script_may_still_write(server: SimulatedReplicatedCluster) -> None:
+def test_client_pause_fails_if_a_script_may_still_write(server: SimulatedReplicatedCluster) -> None:
     errors: list[str] = []
     for client in server.clients:
         client.config_set("busy-reply-threshold", 100)
@@ -231,7 +232,7 @@ def test_client_pause_says_if_a_script_may_still_write(server: SimulatedReplicat
     running = server.spawn(run)
     try:
         wait_until(lambda: is_busy(leader))
-        for client in server.clients:  # of the leader, too
+        for client in server.clients:  # including the leader's client
             with pytest.raises(redis.ResponseError, match="no leader has confirmed"):
                 client.client_pause(600_000, all=False)
     finally:
@@ -257,7 +258,7 @@ def test_a_pause_outlives_the_leader() -> None:
             wait_until(lambda: int(client.get("counter")) > paused_at + 100)
 
 
-def test_a_node_that_comes_back_keeps_to_the_pause() -> None:
+def test_a_restarted_node_honours_the_pause() -> None:
     with SimulatedReplicatedCluster() as server:
         lost = server.followers()[0]
         leader = one_connection(server.leader())
@@ -272,7 +273,7 @@ def test_a_node_that_comes_back_keeps_to_the_pause() -> None:
             assert writer.reply() == 1
 
 
-def test_a_silent_node_is_left_out() -> None:
+def test_client_list_omits_an_unresponsive_node() -> None:
     with SimulatedReplicatedCluster() as server:
         leader = server.leader()
         silent, asked = server.followers()
@@ -295,10 +296,10 @@ def test_a_silent_node_is_left_out() -> None:
 def test_a_script_that_one_node_knows_runs_at_every_node(
     server: SimulatedReplicatedCluster,
 ) -> None:
-    for number, knows in enumerate(server.clients):
-        loaded = knows.script_load(f"return {number}")
-        assert knows.eval(f"return {{{number}}}", 0) == [number]
-        run = redis.commands.core.Script(knows, f"return {{{number}}}").sha
+    for number, loader in enumerate(server.clients):
+        loaded = loader.script_load(f"return {number}")
+        assert loader.eval(f"return {{{number}}}", 0) == [number]
+        run = redis.commands.core.Script(loader, f"return {{{number}}}").sha
         for client in server.clients:
             assert client.evalsha(loaded, 0) == number
             assert client.script_exists(loaded, run, "0" * 40) == [True, True, False]
@@ -317,7 +318,7 @@ def test_a_script_that_one_node_knows_runs_at_every_node(
             client.evalsha(loaded, 0)
 
 
-def test_script_kill_ends_a_script_wherever_it_runs(server: SimulatedReplicatedCluster) -> None:
+def test_script_kill_stops_a_script_on_any_node(server: SimulatedReplicatedCluster) -> None:
     for number, node in enumerate(server.nodes):
         killer = server.clients[number - 1]
         with pytest.raises(redis.ResponseError, match="No scripts in execution"):
@@ -331,12 +332,12 @@ def test_script_kill_ends_a_script_wherever_it_runs(server: SimulatedReplicatedC
 
         running = server.spawn(run)
 
-        def ends(killer: redis.Redis = killer) -> bool:
+        def is_killed(killer: redis.Redis = killer) -> bool:
             try:
                 return bool(killer.script_kill())
             except redis.ResponseError:
                 return False
 
-        wait_until(ends)
+        wait_until(is_killed)
         running.result()
         assert "killed" in errors[0].lower()

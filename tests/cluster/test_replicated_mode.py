@@ -1,4 +1,4 @@
-"""Three nodes that look like one Redis server: any client, any keys together, at any node."""
+"""Replicated mode: any node serves any client and any combination of keys."""
 
 import threading
 from collections.abc import Iterator
@@ -22,13 +22,15 @@ def server() -> Iterator[SimulatedReplicatedCluster]:
         yield server
 
 
-def test_what_one_node_writes_every_node_reads_at_once(server: SimulatedReplicatedCluster) -> None:
+def test_a_write_at_one_node_is_visible_at_once_on_every_node(
+    server: SimulatedReplicatedCluster,
+) -> None:
     for number, writer in enumerate(server.clients):
         writer.set("key", number)
         assert [int(reader.get("key")) for reader in server.clients] == [number] * 3
 
 
-def test_clients_see_one_server_and_no_cluster(server: SimulatedReplicatedCluster) -> None:
+def test_clients_see_a_standalone_server(server: SimulatedReplicatedCluster) -> None:
     for client in server.clients:
         assert client.info("server")["redis_mode"] == "standalone"
         assert client.info("cluster")["cluster_enabled"] == 0
@@ -38,7 +40,7 @@ def test_clients_see_one_server_and_no_cluster(server: SimulatedReplicatedCluste
     assert sorted(roles) == [b"master", b"slave", b"slave"]
 
 
-def test_keys_of_all_slots_and_databases_go_together_at_every_node(
+def test_commands_span_slots_and_databases_at_every_node(
     server: SimulatedReplicatedCluster,
 ) -> None:
     for number, client in enumerate(server.clients, 1):
@@ -77,7 +79,7 @@ def test_a_transaction_is_stopped_by_a_write_through_another_node(
     assert one.get("watched") == b"changed"
 
 
-def test_a_call_that_waits_is_served_by_a_push_at_another_node(
+def test_a_blocked_call_is_served_by_a_push_at_another_node(
     server: SimulatedReplicatedCluster,
 ) -> None:
     for waits, pushes in ((0, 1), (1, 2), (2, 0)):
@@ -104,7 +106,7 @@ def test_wait_counts_the_other_nodes_that_have_the_write(
         assert client.wait(2, 0) == 2
 
 
-def test_a_follower_reads_its_own_copy_on_request() -> None:
+def test_a_follower_reads_its_local_replica_on_request() -> None:
     with SimulatedReplicatedCluster() as server:
         survivor = server.followers()[0]
         with survivor.redis(single_connection_client=True) as client:
@@ -118,13 +120,13 @@ def test_a_follower_reads_its_own_copy_on_request() -> None:
             assert client.get("key") == b"value"
 
 
-def test_clients_of_other_nodes_go_on_when_the_leader_dies() -> None:
+def test_clients_of_other_nodes_continue_when_the_leader_dies() -> None:
     with SimulatedReplicatedCluster() as server:
         clients = [node.redis(single_connection_client=True) for node in server.followers()]
         ids = [client.client_id() for client in clients]
         counts = [0, 0]
-        waiter = server.followers()[0].redis()
-        waiting = server.spawn(lambda: waiter.blpop("queue", 0))
+        blocked = server.followers()[0].redis()
+        waiting = server.spawn(lambda: blocked.blpop("queue", 0))
         stopping = threading.Event()
 
         def count(number: int) -> None:
@@ -142,14 +144,14 @@ def test_clients_of_other_nodes_go_on_when_the_leader_dies() -> None:
         for task in tasks:
             task.result()
         assert int(clients[0].get("counter")) == sum(counts)
-        assert [client.client_id() for client in clients] == ids  # nobody had to connect again
+        assert [client.client_id() for client in clients] == ids  # no client had to reconnect
         clients[1].rpush("queue", "element")
         assert waiting.result() == (b"queue", b"element")
         for client in clients:
             client.close()
 
 
-def test_a_client_of_a_dead_node_takes_nothing_any_more() -> None:
+def test_a_blocked_client_of_a_dead_node_pops_nothing() -> None:
     with SimulatedReplicatedCluster() as server:
         leader = server.leader().redis()
         wait_until(lambda: leader.info("replication")["connected_slaves"] == 2)
@@ -165,32 +167,32 @@ def test_a_client_of_a_dead_node_takes_nothing_any_more() -> None:
         leader.close()
 
 
-def test_without_a_majority_commands_wait_and_then_say_why() -> None:
+def test_without_a_quorum_commands_wait_and_then_fail_with_the_reason() -> None:
     with SimulatedReplicatedCluster("--cluster-hold-ms", "300") as server:
         survivor = server.followers()[0]
         for node in server.nodes:
             if node is not survivor:
                 node.kill()
         with survivor.redis() as client:
-            # What was under way when the leader died has an outcome that nobody knows.
+            # Commands that were in flight when the leader died have an unknown outcome.
             for call in (lambda: client.set("a", 1), lambda: client.get("a")):
                 wait_until(lambda call=call: "does not reach a majority" in error_of(call))
 
 
-def test_each_subscriber_hears_once_of_a_key_at_whatever_node(
+def test_each_subscriber_receives_a_keyspace_notification_once(
     server: SimulatedReplicatedCluster,
 ) -> None:
     for client in server.clients:
         client.config_set("notify-keyspace-events", "KA")
-    heard = [client.pubsub() for client in server.clients]
-    for pubsub in heard:
+    subscribers = [client.pubsub() for client in server.clients]
+    for pubsub in subscribers:
         pubsub.subscribe("__keyspace@0__:notified")
         assert pubsub.get_message(timeout=PATIENCE_SECONDS)["type"] == "subscribe"
     server.clients[1].set("notified", 1)
     server.clients[2].delete("notified")
-    for pubsub in heard:
-        told = [pubsub.get_message(timeout=PATIENCE_SECONDS)["data"] for _ in range(2)]
-        assert told == [b"set", b"del"]
+    for pubsub in subscribers:
+        events = [pubsub.get_message(timeout=PATIENCE_SECONDS)["data"] for _ in range(2)]
+        assert events == [b"set", b"del"]
         assert pubsub.get_message(timeout=0.05) is None
         pubsub.close()
     for client in server.clients:

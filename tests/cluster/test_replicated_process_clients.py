@@ -1,4 +1,4 @@
-"""Replicated mode on real processes: large messages between nodes, and the page of clients."""
+"""Replicated mode on real processes: large peer messages, and the HTTP client list."""
 
 from collections.abc import Iterator
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.system
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
-    options = ("--cluster-hold-ms", "60000")  # a busy machine may elect at any time
+    options = ("--cluster-hold-ms", "60000")  # a loaded machine may cause an election
     with OneServer(tmp_path_factory.mktemp("one-server"), *options) as server:
         yield server
 
@@ -27,7 +27,7 @@ def one_connection(node: TrioProcess, **options: object) -> redis.Redis:
 
 
 def listed(client: redis.Redis, **options: object) -> dict[int, dict[str, str]]:
-    """Return the lines of CLIENT LIST by id, none of which may come twice."""
+    """Return the lines of CLIENT LIST by id, asserting that the ids are unique."""
     lines = client.client_list(**options)
     found = {int(line["id"]): line for line in lines}
     assert len(found) == len(lines)
@@ -48,7 +48,7 @@ def test_the_list_of_all_clients_may_be_long(server: OneServer) -> None:
         client.close()
 
 
-def test_the_page_about_clients_shows_those_of_all_nodes(server: OneServer) -> None:
+def test_the_http_client_list_covers_all_nodes(server: OneServer) -> None:
     clients = [one_connection(node, client_name="on-the-page") for node in server.nodes]
     ids = [client.client_id() for client in clients]
     with HttpServer(server.nodes[0].port) as http:

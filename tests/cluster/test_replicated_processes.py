@@ -18,7 +18,7 @@ pytestmark = pytest.mark.system
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
-    options = ("--cluster-hold-ms", "60000")  # a busy machine may elect at any time
+    options = ("--cluster-hold-ms", "60000")  # a loaded machine may cause an election
     with OneServer(tmp_path_factory.mktemp("one-server"), "--databases", "4", *options) as server:
         yield server
 
@@ -60,7 +60,7 @@ def test_sentinel_clients_find_the_master_and_its_successor(tmp_path: Path) -> N
         assert master.get("key") == b"value"
 
 
-def test_nodes_with_other_options_do_not_form_and_say_which(tmp_path: Path) -> None:
+def test_mismatched_options_prevent_bootstrap_and_are_logged(tmp_path: Path) -> None:
     ports = [listening_port() for _ in range(2)]
     peers = " ".join(f"127.0.0.1:{port}" for port in ports)
     servers = []

@@ -1,4 +1,4 @@
-"""Scripts on real servers: recovered, replicated, routed, and ended when they run too long."""
+"""Scripts on real servers: their effects survive a crash and a snapshot."""
 
 from pathlib import Path
 from typing import Any
@@ -28,7 +28,7 @@ while true do redis.call('incr', KEYS[1]) redis.call('set', 'filler', filler) en
 HALFWAY = "redis.call('set', KEYS[1], 'written') error('and no further')"
 
 
-def test_what_scripts_did_is_there_after_a_crash(tmp_path: Path) -> None:
+def test_script_effects_survive_a_crash(tmp_path: Path) -> None:
     with ServerProcess(tmp_path, "--enable-debug-command", "local") as server:
         before = _write(server)
         server.kill()
@@ -38,7 +38,7 @@ def test_what_scripts_did_is_there_after_a_crash(tmp_path: Path) -> None:
 
 
 def _write(server: ServerProcess) -> Any:
-    """Run scripts of all kinds, and return the digest of what they leave."""
+    """Run successful, failing and endless scripts, and return the keyspace digest."""
     with redis.Redis(port=server.port, socket_timeout=200) as client:
         client.set("a", "0")
         change = client.register_script(COMPARE_AND_SET)
@@ -51,16 +51,16 @@ def _write(server: ServerProcess) -> Any:
             change(["a", "list"], [50, 51], client=pipeline)
             pipeline.get("a")
             assert pipeline.execute() == [1, b"51"]
-        assert int(client.get("half")) > 1_000  # then it was ended, on every replica alike
+        assert int(client.get("half")) > 1_000  # then the script was aborted, deterministically
         return client.execute_command("DEBUG", "DIGEST")
 
 
-def test_a_snapshot_holds_what_the_server_does_also_of_errors(tmp_path: Path) -> None:
-    """The process that builds it runs scripts too, and knows the commands of nodes."""
-    text = "return redis.call('set', KEYS[1], redis.pcall('config', 'get', 'x').err)"
+def test_a_snapshot_matches_the_server_after_a_script_stores_an_error(tmp_path: Path) -> None:
+    """The snapshot process also runs scripts, so it must know the node-level commands."""
+    source = "return redis.call('set', KEYS[1], redis.pcall('config', 'get', 'x').err)"
     with ServerProcess(tmp_path, "--enable-debug-command", "local") as server:
         with redis.Redis(port=server.port, socket_timeout=60) as client:
-            assert client.eval(text, 1, "a") == b"OK"
+            assert client.eval(source, 1, "a") == b"OK"
             assert client.execute_command("BGSAVE")
             while client.info("persistence")["rdb_bgsave_in_progress"]:
                 assert server.process.poll() is None

@@ -9,7 +9,7 @@ from tests.cluster.test_script_processes import COMPARE_AND_SET
 from tests.harness.simulated import SimulatedCluster, SimulatedNode
 
 
-def test_a_cluster_runs_a_script_where_its_keys_are_and_alike_on_every_node() -> None:
+def test_a_script_runs_at_the_leader_of_its_keys_and_replicates() -> None:
     with SimulatedCluster("--cluster-partitions", "4") as cluster:
         node = cluster.leader_of(b"{a}")
         others = [other for other in cluster.running() if other is not node]
@@ -41,13 +41,13 @@ def test_a_cluster_runs_a_script_where_its_keys_are_and_alike_on_every_node() ->
         assert leader.call("EVAL_RO", "return redis.call('get', KEYS[1])", "1", "{a}") == b"21"
         assert leader.call("EVAL", COMPARE_AND_SET, "2", "{a}", "{a}list", "21", "22") == 1
         one, other = [read(node, "LRANGE", "{a}list", "0", "-1") for node in others]
-        known = min(len(one), len(other))  # the follower may be behind by what was written last
+        known = min(len(one), len(other))  # the follower may lack the last write
         assert known >= 21 * 4
         assert one[:known] == other[:known]
 
 
 def read(node: SimulatedNode, *argv: str) -> Any:
-    """Read from a node, be it a follower."""
+    """Read from a node's local replica, even on a follower."""
     with node.redis() as client:
         client.execute_command("READONLY")
         return client.execute_command(*argv)

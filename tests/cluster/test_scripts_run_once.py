@@ -1,4 +1,4 @@
-"""Scripts on three nodes: one runs them, the others hear what they changed."""
+"""Effect replication: the leader runs a script once, and followers apply its writes."""
 
 import re
 from collections.abc import Iterator
@@ -20,18 +20,20 @@ def cluster() -> Iterator[SimulatedCluster]:
 
 
 def begin(node: SimulatedNode, *argv: bytes | str) -> RawClient:
-    """Send a command whose reply nobody waits for."""
+    """Send a command without waiting for the reply."""
     client = node.raw_client()
     client.send(*argv)
     return client
 
 
 def read_everywhere(cluster: SimulatedCluster, key: bytes) -> list[object]:
-    """Return what each node has for a key, followers too."""
+    """Return each node's local value of a key, followers included."""
     return [node.pipeline("READONLY", ["GET", key])[1] for node in cluster.nodes]
 
 
-def test_what_a_script_found_by_chance_is_the_same_everywhere(cluster: SimulatedCluster) -> None:
+def test_a_nondeterministic_script_has_the_same_effect_on_every_node(
+    cluster: SimulatedCluster,
+) -> None:
     key = cluster.key_led_by(cluster.nodes[0])
     script = (
         "local t = redis.call('TIME') math.randomseed(t[2]) "
@@ -42,7 +44,7 @@ def test_what_a_script_found_by_chance_is_the_same_everywhere(cluster: Simulated
     wait_until(lambda: read_everywhere(cluster, key) == [value] * 3)
 
 
-def test_a_script_that_never_ends_keeps_one_partition_waiting_and_no_other(
+def test_an_endless_script_blocks_only_its_own_partition(
     cluster: SimulatedCluster,
 ) -> None:
     leader = cluster.nodes[1]
@@ -56,7 +58,9 @@ def test_a_script_that_never_ends_keeps_one_partition_waiting_and_no_other(
     wait_until(lambda: leader.call("GET", key) == b"before")
 
 
-def test_a_leader_that_dies_with_a_script_takes_nobody_along(cluster: SimulatedCluster) -> None:
+def test_a_script_that_dies_with_its_leader_does_not_affect_followers(
+    cluster: SimulatedCluster,
+) -> None:
     leader = cluster.nodes[2]
     key = cluster.key_led_by(leader)
     assert leader.call("SET", key, "before") == b"OK"
@@ -69,13 +73,13 @@ def test_a_leader_that_dies_with_a_script_takes_nobody_along(cluster: SimulatedC
 
 
 def entries_ahead(node: SimulatedNode) -> int:
-    """Return how many entries a node has in its log that are not committed."""
+    """Return the number of uncommitted entries in the node's log."""
     info = node.call("INFO", "partitions").decode()
     return sum(int(last) - int(commit) for last, commit in PROGRESS.findall(info))
 
 
-def test_a_state_that_was_never_committed_is_made_anew(cluster: SimulatedCluster) -> None:
-    """A leader that is cut off runs a script, whose entry no other node ever takes."""
+def test_uncommitted_speculative_state_is_rebuilt(cluster: SimulatedCluster) -> None:
+    """A leader that is cut off runs a script whose entry never reaches another node."""
     leader, other, _ = cluster.nodes
     key = cluster.key_led_by(leader)
     assert leader.call("SET", key, "before") == b"OK"

@@ -28,7 +28,7 @@ def test_scripts_are_tracked_and_pushes_follow_replies(
         assert [reader.call(*call), reader.reply()] == [b"OK", push]
 
 
-def test_who_has_just_begun_to_wait_is_unblocked(
+def test_client_unblock_works_on_a_call_that_has_just_blocked(
     pair: tuple[RawClient, RawClient, bytes],
 ) -> None:
     waiting, other, key = pair

@@ -1,4 +1,4 @@
-"""WAIT on three nodes: how many of them hold on disk what a connection wrote."""
+"""WAIT in cluster mode counts the followers that have a connection's writes on disk."""
 
 from tests.harness.simulated import SimulatedCluster
 from tests.harness.wait import wait_until
@@ -8,7 +8,7 @@ def test_both_followers_are_counted(cluster: SimulatedCluster) -> None:
     node = cluster.nodes[0]
     keys = [key.decode() for key in cluster.keys_led_by(node, 5)]
     with node.raw_client() as client:
-        assert client.pipeline("WAIT 0 0") == [2]  # nothing is written: so many others there are
+        assert client.pipeline("WAIT 0 0") == [2]  # without writes, all followers count
         assert client.pipeline(*[f"SET {key} v" for key in keys], "WAIT 2 0") == [*[b"OK"] * 5, 2]
         assert client.pipeline("FLUSHALL", "WAIT 2 0", "PING") == [b"OK", 2, b"PONG"]
 
@@ -24,12 +24,12 @@ def test_a_paused_follower_is_not_counted(cluster: SimulatedCluster) -> None:
         assert client.pipeline(*in_transaction)[-1] == [2, 1]
         client.send_all("WAIT 2 0", f"INCR {key}")
         wait_until(node.blocked_clients)
-        assert node.call("GET", key) == b"2"  # what is behind WAIT waits
+        assert node.call("GET", key) == b"2"  # commands after WAIT have not run yet
         cluster.nodes[1].resume()
         assert client.replies(2) == [2, 3]
 
 
-def test_the_copies_of_several_partitions_are_the_fewest_of_them(cluster: SimulatedCluster) -> None:
+def test_wait_returns_the_minimum_over_partitions(cluster: SimulatedCluster) -> None:
     node = cluster.nodes[0]
     keys = [key.decode() for key in cluster.keys_led_by(node, 40)]
     with node.raw_client() as client:
@@ -41,7 +41,7 @@ def test_the_copies_of_several_partitions_are_the_fewest_of_them(cluster: Simula
         assert client.pipeline("WAIT 2 0") == [2]
 
 
-def test_a_client_that_leaves_meanwhile_is_freed(cluster: SimulatedCluster) -> None:
+def test_a_client_that_disconnects_during_wait_is_freed(cluster: SimulatedCluster) -> None:
     node = cluster.nodes[0]
     for _ in range(3):
         with node.raw_client() as client:
@@ -50,8 +50,8 @@ def test_a_client_that_leaves_meanwhile_is_freed(cluster: SimulatedCluster) -> N
     wait_until(lambda: not node.blocked_clients())
 
 
-def test_whoever_loses_the_lead_tells_what_is_certain(cluster: SimulatedCluster) -> None:
-    """The majority that committed the write: one of the others at least."""
+def test_a_deposed_leader_returns_the_count_that_is_certain(cluster: SimulatedCluster) -> None:
+    """The quorum that committed the write includes at least one follower."""
     node = cluster.nodes[0]
     key = cluster.key_led_by(node, "lost").decode()
     with node.raw_client() as client:

@@ -1,4 +1,4 @@
-"""Three nodes whose links have TLS, each with a port for clients with TLS and one without."""
+"""Three nodes with TLS on their peer links, each with a TLS and a plaintext client port."""
 
 from pathlib import Path
 from typing import Any
@@ -18,7 +18,7 @@ def tls_options(authority: Authority, own: Issued) -> tuple[str, ...]:
 
 
 class TlsTrio(Trio):
-    """They form their cluster by TLS, unless `wanted` is no."""
+    """A local cluster that bootstraps over TLS, unless `wanted` is "no"."""
 
     def __init__(
         self, directory: Path, authority: Authority, wanted: str = "yes", **others: Any
@@ -29,14 +29,14 @@ class TlsTrio(Trio):
         self.client = authority.issue("client")
         self.tls_ports: dict[int, int] = {}
         for node in self.nodes:
-            self.give_tls(node, wanted)
+            self.enable_tls(node, wanted)
         if wanted == "yes":
             peers = " ".join(f"127.0.0.1:{port}" for port in self.tls_ports.values())
             for node in self.nodes:
                 node.peers = peers
 
-    def give_tls(self, node: TrioProcess, wanted: str = "yes") -> None:
-        """Give a node that is not started yet a port for TLS, and a certificate."""
+    def enable_tls(self, node: TrioProcess, wanted: str = "yes") -> None:
+        """Give a node a TLS port and a certificate before it starts."""
         self.tls_ports[node.port] = listening_port()
         own = self.authority.issue(f"node{node.port}")
         node.options += (
@@ -46,12 +46,12 @@ class TlsTrio(Trio):
 
     @property
     def files(self) -> tuple[str, ...]:
-        """The options with which redis-cli and our tools come by TLS."""
+        """The TLS options for redis-cli and the respkv CLI."""
         own = ("--cert", self.client.cert, "--key", self.client.key)
         return ("--tls", "--cacert", self.authority.cert, *own)
 
     def connect(self, node: TrioProcess) -> "RedisCluster[Any]":
-        """Return redis-py's cluster client, which comes by TLS alone."""
+        """Return a redis-py cluster client that connects only over TLS."""
         return RedisCluster(
             host="127.0.0.1",
             port=self.tls_ports[node.port],

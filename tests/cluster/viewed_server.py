@@ -1,8 +1,8 @@
-"""`respkv server` in cluster mode with a view that a file holds: what clients see of a cluster.
+"""`respkv server` in cluster mode with a fixed cluster view, read from a file.
 
-python -m tests.cluster.viewed_server VIEW.json OPTIONS OF respkv server
+    python -m tests.cluster.viewed_server VIEW.json OPTIONS OF respkv server
 
-Its leaders change by CLUSTER FAILOVER alone, and its one replica is every partition's.
+Leaders change only by CLUSTER FAILOVER, and a single replica backs all partitions.
 """
 
 import json
@@ -19,7 +19,7 @@ from respkv.node.serve import serve
 
 
 def read_view(path: Path) -> ClusterView:
-    """Return what a file describes: see `tests.cluster.views`."""
+    """Return the view that a file describes; see `tests.cluster.views`."""
     described = json.loads(path.read_text())
     view = ClusterView(described["own"], len(described["leaders"]), 3)
     for number, fields in described["nodes"].items():
@@ -32,8 +32,8 @@ def read_view(path: Path) -> ClusterView:
     return view
 
 
-class ViewedCluster:
-    """A cluster service on a view; no other node is ever spoken to."""
+class FakeCluster:
+    """A fake cluster service over a fixed view, which never contacts another node."""
 
     messages_sent = 12
     messages_received = 34
@@ -74,7 +74,7 @@ def main(arguments: list[str]) -> None:
     logging.basicConfig(level=logging.INFO)
 
     def begun(node: Node) -> None:
-        node.cluster = ViewedCluster(node, view)
+        node.cluster = FakeCluster(node, view)
 
     serve(config, begun=begun)
 

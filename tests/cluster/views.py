@@ -1,4 +1,4 @@
-"""Clusters to look at: three redis-servers that have met, and servers of ours with the same view."""
+"""Reference clusters: three redis-servers, and respkv servers with the same cluster view."""
 
 import json
 from collections.abc import Iterator
@@ -14,7 +14,7 @@ View = dict[str, Any]
 
 
 def describe_node(node_id: str, port: int, **more: object) -> dict[str, object]:
-    """Return a node of a view file; no host is announced unless `more` says one."""
+    """Return a node entry for a view file; it announces no host unless `more` has one."""
     return {"node_id": node_id, "host": "", "port": port, **more}
 
 
@@ -33,7 +33,7 @@ def serve_view(directory: Path, view: View, *options: str) -> Served:
 
 @contextmanager
 def three_redis_servers(directory: Path) -> Iterator[list[ClusterReference]]:
-    """Three that know each other, and whose slots are those of LEADERS; the second has a name."""
+    """Yield a three-node Redis Cluster with the slots of LEADERS; node 2 has a hostname."""
     with ExitStack() as stack:
         servers = []
         for number in (1, 2, 3):
@@ -47,20 +47,20 @@ def three_redis_servers(directory: Path) -> Iterator[list[ClusterReference]]:
         for other in servers[1:]:
             address = [b"127.0.0.1", b"%d" % other.port, b"%d" % other.bus_port]
             servers[0].call([b"CLUSTER", b"MEET", *address])
-        wait_until(lambda: _formed(servers[0].call([b"CLUSTER", b"NODES"])))
+        wait_until(lambda: _all_connected(servers[0].call([b"CLUSTER", b"NODES"])))
         wait_until(lambda: b"cluster_state:ok" in servers[0].call([b"CLUSTER", b"INFO"]))
-        set_node_timeout(servers, 60_000)  # one that stalls is not taken for failed
+        set_node_timeout(servers, 60_000)  # so that a stalled node is not marked as failed
         wait_until(lambda: b"fail" not in servers[0].call([b"CLUSTER", b"NODES"]))
         yield servers
 
 
 def set_node_timeout(servers: list[ClusterReference], ms: int) -> None:
-    """Have these take a node for failed that is silent for so long."""
+    """Set cluster-node-timeout on these servers."""
     for server in servers:
         assert server.call([b"CONFIG", b"SET", b"cluster-node-timeout", b"%d" % ms]) == b"+OK\r\n"
 
 
-def _formed(nodes: bytes) -> bool:
+def _all_connected(nodes: bytes) -> bool:
     return (
         nodes.count(b" connected ") == 3
         and b"two.example" in nodes

@@ -17,7 +17,7 @@ from tests.processes.load.queue_workers import Workers
 
 
 def block(node: Node, *argv: bytes) -> RawClient:
-    """Send a command on a new connection, and return that once the command blocks."""
+    """Send a command on a new connection, and return the connection once the command blocks."""
     before = node.blocked_clients()
     client = node.raw_client()
     client.send(*argv)
@@ -25,7 +25,9 @@ def block(node: Node, *argv: bytes) -> RawClient:
     return client
 
 
-def test_a_push_sent_through_another_node_serves_who_waits(cluster: SimulatedCluster) -> None:
+def test_a_push_redirected_by_another_node_serves_the_blocked_client(
+    cluster: SimulatedCluster,
+) -> None:
     leader, other, _ = cluster.nodes
     key = cluster.key_led_by(leader)
     redirected = other.call(b"BLPOP", key, b"0")
@@ -39,7 +41,7 @@ def test_a_push_sent_through_another_node_serves_who_waits(cluster: SimulatedClu
     assert leader.call(b"LRANGE", key, b"0", b"-1") == [b"y"]
 
 
-def test_waits_for_keys_of_one_slot_and_of_several(cluster: SimulatedCluster) -> None:
+def test_blocking_commands_need_keys_of_one_slot(cluster: SimulatedCluster) -> None:
     leader = cluster.nodes[0]
     tag = b"{" + cluster.key_led_by(leader) + b"}"
     first, second = [cluster.keys_led_by(leader, 2)[at] for at in (0, 1)]
@@ -61,13 +63,13 @@ def test_waits_for_keys_of_one_slot_and_of_several(cluster: SimulatedCluster) ->
     assert [each.reply() for each in waits] == [
         [tag + b"2", [b"a"]],
         b"b",
-        [tag + b"4", b"c"],  # it was ready before the move made tag3 so
+        [tag + b"4", b"c"],  # tag4 became ready before BLMOVE made tag3 ready
     ]
     assert connection.pipeline([b"LRANGE", tag + b"3", b"0", b"-1"]) == [[b"b"]]
     connection.close()
 
 
-def test_who_waits_is_sent_to_the_new_leader(cluster: SimulatedCluster) -> None:
+def test_blocked_clients_are_redirected_to_the_new_leader(cluster: SimulatedCluster) -> None:
     leader, other, _ = cluster.nodes
     key = cluster.key_led_by(leader)
     waits = [
@@ -82,7 +84,7 @@ def test_who_waits_is_sent_to_the_new_leader(cluster: SimulatedCluster) -> None:
     assert cluster.at_leader(b"BLPOP", key, b"0") == [key, b"x"]
 
 
-def test_client_unblock_sends_nobody_elsewhere(cluster: SimulatedCluster) -> None:
+def test_client_unblock_does_not_redirect(cluster: SimulatedCluster) -> None:
     leader = cluster.nodes[0]
     key = cluster.key_led_by(leader)
     for reason, reply in (
@@ -97,7 +99,7 @@ def test_client_unblock_sends_nobody_elsewhere(cluster: SimulatedCluster) -> Non
         waiting.close()
 
 
-def test_nobody_who_waited_at_a_killed_leader_takes_an_element(cluster: SimulatedCluster) -> None:
+def test_clients_blocked_at_a_killed_leader_pop_nothing(cluster: SimulatedCluster) -> None:
     leader = cluster.nodes[0]
     key = cluster.key_led_by(leader)
     waits = [block(leader, b"BLPOP", key, b"0") for _ in range(3)]
@@ -109,12 +111,12 @@ def test_nobody_who_waited_at_a_killed_leader_takes_an_element(cluster: Simulate
     assert cluster.at_leader(b"LRANGE", key, b"0", b"-1") == [b"x", b"y"]
 
 
-def test_who_waits_at_a_leader_without_followers_is_let_go(cluster: SimulatedCluster) -> None:
+def test_a_leader_without_a_quorum_releases_blocked_clients(cluster: SimulatedCluster) -> None:
     leader, *others = cluster.nodes
     key = cluster.key_led_by(leader)
     waits = [
         block(leader, b"BLPOP", key, b"0"),
-        # Nor can the end of this one be agreed on.
+        # Without a quorum, this call's timeout cannot be committed either.
         block(leader, b"BRPOP", key, b"0.2"),
     ]
     for node in others:
@@ -130,11 +132,11 @@ def test_who_waits_at_a_leader_without_followers_is_let_go(cluster: SimulatedClu
 
 
 @pytest.mark.system
-def test_a_follower_that_began_with_a_snapshot_has_served_the_same(tmp_path: Path) -> None:
+def test_a_follower_restored_from_a_snapshot_serves_the_same_blocked_calls(tmp_path: Path) -> None:
     with Trio(tmp_path, "--cluster-partitions", "1") as trio:
         leader = trio.leader_of(b"k")
-        away, other = [node for node in trio.nodes if node is not leader]
-        away.kill()
+        lagging, other = [node for node in trio.nodes if node is not leader]
+        lagging.kill()
         connection = leader.raw_client()
         for _ in range(20):
             sets = [[b"SET", b"{k}:%d" % number, b"v" * 1000] for number in range(100)]
@@ -148,18 +150,18 @@ def test_a_follower_that_began_with_a_snapshot_has_served_the_same(tmp_path: Pat
         for node in (leader, other):
             node.call(b"BGSAVE")
             wait_for_save(node)
-        away.start()
-        # The leader's, in which they all wait.
-        wait_until(lambda: b"snapshot_index:0\r\n" not in away.call("INFO", "respkv"))
+        lagging.start()
+        # The node installs the leader's snapshot, which contains all three blocked calls.
+        wait_until(lambda: b"snapshot_index:0\r\n" not in lagging.call("INFO", "respkv"))
         assert leader.call(b"RPUSH", b"k", b"a", b"b", b"c", b"d", b"e") == 5
         assert [each.reply() for each in waits] == [[b"k", b"a"], b"b", [b"k", [b"e", b"d"]]]
         leader.kill()
-        away.call(b"CLUSTER", b"FAILOVER", b"FORCE")
+        lagging.call(b"CLUSTER", b"FAILOVER", b"FORCE")
         trio.wait_ready()
 
         def leads() -> bool:
-            away.call("CLUSTER", "FAILOVER")
-            return trio.leader_of(b"k") is away
+            lagging.call("CLUSTER", "FAILOVER")
+            return trio.leader_of(b"k") is lagging
 
         wait_until(leads)
         assert trio.at_leader(b"LRANGE", b"k", b"0", b"-1") == [b"c"]
@@ -175,7 +177,7 @@ def trio(tmp_path: Path) -> Iterator[Trio]:
 
 
 @pytest.mark.system
-async def test_queues_through_faults_lose_and_double_nothing(trio: Trio) -> None:
+async def test_queues_neither_lose_nor_duplicate_elements_under_faults(trio: Trio) -> None:
     workers = Workers([node.port for node in trio.nodes], seed=1)
     workers.start()
     try:

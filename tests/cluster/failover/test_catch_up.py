@@ -1,4 +1,4 @@
-"""A node that was away for longer than the others' logs reach back gets snapshots."""
+"""A node that falls behind the other nodes' compacted logs catches up from snapshots."""
 
 import socket
 from pathlib import Path
@@ -17,21 +17,21 @@ def wait_for_save(node: TrioProcess) -> None:
 
 
 def write(trio: Trio, commands: list[list[bytes]]) -> None:
-    """Have all answered with OK, by whoever leads: a node may ask for what it prefers to lead."""
+    """Send the commands to the current leader until all return OK; leadership may be moving."""
 
-    def are_taken() -> bool:
+    def all_succeed() -> bool:
         address = ("127.0.0.1", trio.leader_of(b"{tag}").port)
         with socket.create_connection(address, PATIENCE_SECONDS) as connection:
             connection.sendall(b"".join(map(encode_command, commands)))
             return replies_of(connection, len(commands)) == [b"OK"] * len(commands)
 
-    wait_until(are_taken)
+    wait_until(all_succeed)
 
 
-def test_a_node_that_was_away_gets_a_snapshot_and_has_every_key(tmp_path: Path) -> None:
+def test_a_lagging_node_installs_a_snapshot_and_has_every_key(tmp_path: Path) -> None:
     with Trio(tmp_path, "--cluster-partitions", "2") as trio:
-        away, one, other = trio.nodes
-        away.kill()
+        lagging, one, other = trio.nodes
+        lagging.kill()
         trio.wait_ready()
         slot = one.call("CLUSTER", "KEYSLOT", "{tag}")
         for number in range(0, 2000, 100):
@@ -41,16 +41,16 @@ def test_a_node_that_was_away_gets_a_snapshot_and_has_every_key(tmp_path: Path) 
         for node in (one, other):
             assert node.call("BGSAVE") == b"Background saving started"
             wait_for_save(node)
-        away.start()
-        wait_until(lambda: away.call("CLUSTER", "COUNTKEYSINSLOT", str(slot)) == 2000)
-        # It saved none itself: a leader's becomes durable here.
-        wait_until(lambda: b"snapshot_index:0\r\n" not in away.call("INFO", "respkv"))
+        lagging.start()
+        wait_until(lambda: lagging.call("CLUSTER", "COUNTKEYSINSLOT", str(slot)) == 2000)
+        # The node has saved no snapshot itself, so this one is the leader's.
+        wait_until(lambda: b"snapshot_index:0\r\n" not in lagging.call("INFO", "respkv"))
         trio.wait_ready()
         write(trio, [[b"SET", b"{tag}:more", b"v"]])
         one.kill()
         other.kill()
         trio.start(other)
         assert trio.at_leader(b"GET", b"{tag}:more") == b"v"
-        slot_at = trio.leader_of(b"{tag}")
-        wait_until(lambda: slot_at.call("CLUSTER", "COUNTKEYSINSLOT", str(slot)) == 2001)
+        leader = trio.leader_of(b"{tag}")
+        wait_until(lambda: leader.call("CLUSTER", "COUNTKEYSINSLOT", str(slot)) == 2001)
         assert trio.faults_logged() == []

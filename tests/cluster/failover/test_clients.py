@@ -1,4 +1,4 @@
-"""Clients made for Redis Cluster: leaders move behind their backs, and one is killed under them."""
+"""Redis Cluster clients and tools follow leadership transfers and survive a killed leader."""
 
 import asyncio
 import contextlib
@@ -22,7 +22,7 @@ Client = Any  # cluster clients have methods that differ in type only
 
 
 def move_leaders(trio: Trio) -> None:
-    """Leaders are elsewhere than a client has seen."""
+    """Transfer leadership, so that the clients' slot maps are stale."""
     for node in trio.nodes[1:]:
         wait_until(lambda node=node: node.call("CLUSTER", "FAILOVER") == b"OK")
     trio.wait_ready()
@@ -30,7 +30,7 @@ def move_leaders(trio: Trio) -> None:
 
 @contextlib.contextmanager
 def killed(trio: Trio) -> Iterator[TrioProcess]:
-    """A leader is killed; afterwards it is there again."""
+    """Kill a leader for the duration of the block, then restart it."""
     node = next(node for node in trio.nodes if node.port in trio.leaders())
     node.kill()
     try:
@@ -39,8 +39,8 @@ def killed(trio: Trio) -> Iterator[TrioProcess]:
         trio.start(node)
 
 
-async def write_until_taken(write: Callable[[str, str], Awaitable[object]], value: str) -> None:
-    """Write all keys, each again until somebody leads its slot."""
+async def write_with_retries(write: Callable[[str, str], Awaitable[object]], value: str) -> None:
+    """Write all keys, retrying each until its slot has a leader."""
     until = time.monotonic() + PATIENCE_SECONDS
     for key in KEYS:
         while True:
@@ -51,13 +51,13 @@ async def write_until_taken(write: Callable[[str, str], Awaitable[object]], valu
                 assert time.monotonic() < until, error
 
 
-async def follow_and_outlive(
+async def check_failover(
     trio: Trio,
     write: Callable[[str, str], Awaitable[object]],
     read: Callable[[str], Awaitable[bytes]],
     pipeline: Callable[[str], Awaitable[list[bytes]]],
 ) -> None:
-    """Write and read all keys before leaders move, afterwards, and without one of the nodes."""
+    """Write and read all keys before and after leadership moves, and with one node down."""
     for key in KEYS:
         await write(key, "before")
     await asyncio.to_thread(move_leaders, trio)
@@ -66,7 +66,7 @@ async def follow_and_outlive(
         assert await read(key) == b"redirected"
     assert await pipeline("in one piece") == [b"in one piece"] * len(KEYS)
     with killed(trio):
-        await write_until_taken(write, "after")
+        await write_with_retries(write, "after")
         assert [await read(key) for key in KEYS] == [b"after"] * len(KEYS)
         assert await pipeline("in one piece") == [b"in one piece"] * len(KEYS)
 
@@ -81,7 +81,7 @@ async def test_redis_py(trio: Trio) -> None:
             pipe.set(key, value).get(key)
         return list(pipe.execute()[1::2])
 
-    await follow_and_outlive(
+    await check_failover(
         trio,
         lambda key, value: asyncio.to_thread(client.set, key, value),
         lambda key: asyncio.to_thread(client.get, key),
@@ -100,7 +100,7 @@ async def test_redis_py_asyncio(trio: Trio) -> None:
                 pipe.set(key, value).get(key)
             return list((await pipe.execute())[1::2])
 
-        await follow_and_outlive(trio, client.set, client.get, pipeline)
+        await check_failover(trio, client.set, client.get, pipeline)
 
 
 @pytest.mark.system
@@ -117,7 +117,7 @@ async def test_coredis(trio: Trio) -> None:
                     replies.append(pipe.get(key))
             return [await reply for reply in replies]
 
-        await follow_and_outlive(trio, client.set, client.get, pipeline)
+        await check_failover(trio, client.set, client.get, pipeline)
 
 
 # --- programs that come with Redis -----------------------------------------------------------------
@@ -131,10 +131,10 @@ def run(*words: object) -> subprocess.CompletedProcess[str]:
 
 @pytest.mark.reference
 async def test_redis_cli(trio: Trio) -> None:
-    asked = trio.nodes[0].port
+    port = trio.nodes[0].port
 
     async def ask(*words: str) -> str:
-        return (await asyncio.to_thread(run, "redis-cli", "-c", "-p", asked, *words)).stdout
+        return (await asyncio.to_thread(run, "redis-cli", "-c", "-p", port, *words)).stdout
 
     keys = KEYS[:12]
     for key in keys:
@@ -143,7 +143,7 @@ async def test_redis_cli(trio: Trio) -> None:
     for key in keys:
         assert await ask("GET", key) == "before\n"
     with killed(trio) as node:
-        asked = next(other.port for other in trio.nodes if other is not node)
+        port = next(other.port for other in trio.nodes if other is not node)
         until = time.monotonic() + PATIENCE_SECONDS
         for key in keys:
             while await ask("SET", key, "after") != "OK\n":
@@ -155,20 +155,20 @@ async def test_redis_cli(trio: Trio) -> None:
 def test_redis_cli_checks_a_cluster_whose_leader_was_killed(trio: Trio) -> None:
     with killed(trio) as node:
         trio.wait_ready()
-        asked = next(other.port for other in trio.nodes if other is not node)
-        for verb in ("check", "info"):
-            done = run("redis-cli", "--cluster", verb, f"127.0.0.1:{asked}")
+        port = next(other.port for other in trio.nodes if other is not node)
+        for subcommand in ("check", "info"):
+            done = run("redis-cli", "--cluster", subcommand, f"127.0.0.1:{port}")
             assert "in 2 masters" in done.stdout, done
-        called = run("redis-cli", "--cluster", "call", f"127.0.0.1:{asked}", "PING")
+        called = run("redis-cli", "--cluster", "call", f"127.0.0.1:{port}", "PING")
         assert called.stdout.count("PONG") == 2
     healthy = "[OK] All nodes agree about slots configuration.", "[OK] All 16384 slots covered."
-    done = run("redis-cli", "--cluster", "check", f"127.0.0.1:{asked}")
+    done = run("redis-cli", "--cluster", "check", f"127.0.0.1:{port}")
     assert all(line in done.stdout for line in healthy), done
 
 
 @pytest.mark.reference
 def test_redis_benchmark_follows_leaders_that_move(tmp_path: Path) -> None:
-    """Three new nodes: it does not take in a node that leads nothing when it starts."""
+    """Use a new cluster: redis-benchmark ignores a node that leads nothing at startup."""
     options = ("-n", 10_000_000, "-c", 12, "-P", 4, "-r", 1000, "-q", "-t", "set")
     with Trio(tmp_path) as trio, (tmp_path / "output").open("wb") as output:
         words = ["redis-benchmark", "--cluster", "-p", trio.nodes[0].port, *options]
@@ -178,8 +178,8 @@ def test_redis_benchmark_follows_leaders_that_move(tmp_path: Path) -> None:
         try:
             wait_until_all_are_written(trio, benchmark)
             move_leaders(trio)
-            said = (tmp_path / "output").read_text
-            wait_until(lambda: "slots configuration changed" in said(), said)
+            read_output = (tmp_path / "output").read_text
+            wait_until(lambda: "slots configuration changed" in read_output(), read_output)
             for node in trio.nodes:
                 wait_until(lambda at=node: at.call("FLUSHALL") == b"OK")  # leaders still move
             wait_until_all_are_written(trio, benchmark)
@@ -189,7 +189,7 @@ def test_redis_benchmark_follows_leaders_that_move(tmp_path: Path) -> None:
 
 
 def wait_until_all_are_written(trio: Trio, benchmark: "subprocess.Popen[bytes]") -> None:
-    """Wait until every node that leads something holds keys."""
+    """Wait until every leader holds keys."""
     wait_until(
         lambda: (
             benchmark.poll() is not None
@@ -201,11 +201,11 @@ def wait_until_all_are_written(trio: Trio, benchmark: "subprocess.Popen[bytes]")
 
 @pytest.mark.reference
 def test_redis_benchmark_runs_without_a_killed_leader(trio: Trio) -> None:
-    """One that is running then ends, as it does with Redis: it reconnects to nobody."""
+    """The benchmark starts after the kill: a running one would exit, as it does with Redis."""
     with killed(trio) as node:
         trio.wait_ready()
-        asked = next(other.port for other in trio.nodes if other is not node)
+        port = next(other.port for other in trio.nodes if other is not node)
         options = ("-n", 2000, "-q", "-t", "set,get", "-P", 4)
-        done = run("redis-benchmark", "--cluster", "-p", asked, *options)
+        done = run("redis-benchmark", "--cluster", "-p", port, *options)
         assert done.returncode == 0, done
         assert done.stdout.count("requests per second") == 2, done

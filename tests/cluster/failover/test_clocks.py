@@ -1,4 +1,4 @@
-"""Wall clocks that are wrong, and are corrected: what becomes of deadlines and other times."""
+"""Deadlines and timestamps in a cluster whose wall clocks are wrong or are corrected."""
 
 import time
 
@@ -18,7 +18,7 @@ def set_clocks(days: float, *nodes: SimulatedNode) -> None:
 
 
 def reboot(cluster: SimulatedCluster, days: float, *nodes: SimulatedNode) -> None:
-    """Restart the machines, which come back with such a clock."""
+    """Reboot the machines with their clocks skewed by `days`."""
     for node in nodes:
         node.machine.crash(power_loss=True)
     set_clocks(days, *nodes)
@@ -26,7 +26,7 @@ def reboot(cluster: SimulatedCluster, days: float, *nodes: SimulatedNode) -> Non
 
 
 def set_sessions(cluster: SimulatedCluster) -> list[bytes]:
-    """Set a key that lives for an hour at each node, and return the keys."""
+    """Set one key per node with a TTL of an hour, and return the keys."""
     keys = [cluster.key_led_by(node) for node in cluster.nodes]
     for key in keys:
         assert cluster.at_leader(b"SET", key, b"", b"EX", b"%d" % HOUR) == b"OK"
@@ -40,7 +40,7 @@ def assert_sessions_live(cluster: SimulatedCluster, keys: list[bytes], since: fl
 
 
 def assert_time_is(cluster: SimulatedCluster, keys: list[bytes], days: float = 0) -> None:
-    """New deadlines and scripts in the keys' partitions go by a clock that is so far ahead."""
+    """Assert that new deadlines and scripts in the keys' partitions use a clock `days` ahead."""
     for key in keys:
         key, at = b"{%b}new" % key, int(time.time() + days * DAY) + 100
         cluster.at_leader(b"SET", key, b"", b"EXAT", b"%d" % at)
@@ -55,7 +55,7 @@ def skew_alarm(node: SimulatedNode) -> str:
 
 
 @either_direction
-def test_a_node_that_boots_with_a_wrong_clock_leads_by_the_time_of_the_others(days):
+def test_a_node_that_boots_with_a_wrong_clock_uses_the_majority_time_as_leader(days):
     with SimulatedCluster() as cluster:
         keys, since = set_sessions(cluster), time.time()
         wrong = cluster.nodes[2]
@@ -131,7 +131,7 @@ def test_a_new_leader_logs_the_change_of_time_that_the_old_one_missed():
         assert_time_is(cluster, keys, 30)
 
 
-def test_a_restart_without_a_reboot_tells_a_correction_from_downtime():
+def test_a_restart_without_a_reboot_distinguishes_a_correction_from_downtime():
     with SimulatedCluster() as cluster:
         keys, since = set_sessions(cluster), time.time()
         for node in cluster.nodes:
@@ -155,7 +155,7 @@ def test_keys_expire_while_the_whole_cluster_is_down(power_loss):
 
 
 @either_direction
-def test_a_follower_with_a_wrong_clock_reads_by_the_time_of_the_others(days):
+def test_a_follower_with_a_wrong_clock_reads_by_the_majority_time(days):
     with SimulatedReplicatedCluster() as cluster:
         wrong = cluster.followers()[0]
         reboot(cluster, days, wrong)

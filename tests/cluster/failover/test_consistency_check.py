@@ -1,4 +1,4 @@
-"""A replica that holds another state than most is found by its snapshots, and gets the right one."""
+"""The consistency check detects a diverged replica by its snapshots, and repairs it."""
 
 import contextlib
 import socket
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.system
 DIFFERS = "differs from that of most voters"
 
 
-def test_a_replica_with_another_state_takes_the_leaders(tmp_path: Path) -> None:
+def test_a_diverged_replica_installs_the_leaders_state(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         key = trio.key_led_by(trio.nodes[0])
         trio.at_leader(b"SET", key, b"right")
@@ -30,13 +30,13 @@ def test_a_replica_with_another_state_takes_the_leaders(tmp_path: Path) -> None:
         trio.start(victim)
         assert read_at_follower(victim, key) == b"wrong"
 
-        def is_found() -> bool:
-            trio.at_leader(b"SET", b"other{" + key + b"}", b"")  # something new for a snapshot
+        def is_detected() -> bool:
+            trio.at_leader(b"SET", b"other{" + key + b"}", b"")  # a snapshot needs a new entry
             for node in trio.nodes:
                 node.call("SAVE")
             return DIFFERS in victim.log_text()
 
-        wait_until(is_found, trio._logs)
+        wait_until(is_detected, trio._logs)
         wait_until(lambda: read_at_follower(victim, key) == b"right", trio._logs)
         for node in trio.nodes[:2]:
             assert DIFFERS not in node.log_text()
@@ -44,14 +44,14 @@ def test_a_replica_with_another_state_takes_the_leaders(tmp_path: Path) -> None:
 
 
 def read_at_follower(node: TrioProcess, key: bytes) -> object:
-    """Return what a node holds, whether it leads or not."""
+    """Return the node's local value of a key, whether the node leads or follows."""
     with socket.create_connection(("127.0.0.1", node.port)) as connection:
         connection.sendall(encode_command([b"READONLY"]) + encode_command([b"GET", key]))
         return replies_of(connection, 2)[1]
 
 
 def change_snapshot(directory: Path, key: bytes, value: bytes) -> None:
-    """Write a string's value into the one snapshot that holds it."""
+    """Overwrite a string value in the snapshot that contains the key."""
     fs = RealFileSystem()
     for path in directory.glob("snapshot-*"):
         name = SnapshotName(path.name)

@@ -1,4 +1,4 @@
-"""A leader runs scripts before they commit. Nobody may read their writes if they never do."""
+"""Speculative execution causes no dirty reads: uncommitted script writes stay invisible."""
 
 import pytest
 
@@ -20,7 +20,9 @@ def depose_frozen(cluster: SimulatedCluster, leader: SimulatedNode) -> None:
 
 
 @pytest.mark.parametrize("kind", [SimulatedCluster, SimulatedReplicatedCluster])
-def test_a_read_that_is_confirmed_after_a_lost_script_has_run(kind: type[SimulatedCluster]) -> None:
+def test_a_read_confirmed_after_an_uncommitted_script_is_not_dirty(
+    kind: type[SimulatedCluster],
+) -> None:
     with kind() as cluster:
         leader = cluster.leader() if kind is not SimulatedCluster else cluster.leader_of(b"k")
         assert leader.call("SET", "{k}", "clean") == b"OK"
@@ -42,7 +44,7 @@ def test_a_read_that_is_confirmed_after_a_lost_script_has_run(kind: type[Simulat
         assert reader.reply() != b"dirty"
 
 
-def test_a_long_sort_does_not_go_on_in_a_keyspace_that_was_lost() -> None:
+def test_a_long_sort_does_not_resume_in_a_discarded_keyspace() -> None:
     with SimulatedReplicatedCluster() as cluster:
         leader = cluster.leader()
         assert leader.call("SET", "{k}", "clean") == b"OK"

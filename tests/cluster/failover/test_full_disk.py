@@ -1,4 +1,4 @@
-"""A node whose disk is full hands its partitions over to followers that can write."""
+"""A node with a full disk transfers leadership to followers that can write."""
 
 import contextlib
 from collections.abc import Iterator
@@ -14,9 +14,9 @@ from tests.processes.injection.full_disk import full_flag, make_full
 
 pytestmark = pytest.mark.system
 
-REFUSALS = ("MISCONF No room", *NOT_RUN)  # the others while its leadership moves
+REFUSALS = ("MISCONF No room", *NOT_RUN)  # NOT_RUN errors occur while leadership moves
 MEGABYTE = b"x" * (1 << 20)
-FILLING_WRITES_MAX = 200  # of a megabyte: several segments
+FILLING_WRITES_MAX = 200  # one megabyte each, enough for several segments
 
 
 @pytest.fixture
@@ -27,15 +27,15 @@ def trio(tmp_path: Path) -> Iterator[Trio]:
 
 
 def fill(node: TrioProcess, key: bytes, seconds: float = PATIENCE_SECONDS) -> str:
-    """Write to one key of a node until it takes no more; return what it says."""
+    """Write one key until the node refuses, and return the error."""
     for _ in range(FILLING_WRITES_MAX):
         reply = node.call(b"SET", key, MEGABYTE, seconds=seconds)
         if isinstance(reply, hiredis.ReplyError):
             return str(reply)
-    raise AssertionError(f"it still writes:\n{node.log_text()}")
+    raise AssertionError(f"the node still accepts writes:\n{node.log_text()}")
 
 
-def test_others_lead_and_write_until_there_is_room_again(trio: Trio) -> None:
+def test_other_nodes_lead_until_disk_space_is_available_again(trio: Trio) -> None:
     full = trio.leader_of(b"key")
     key = trio.key_led_by(full)
     make_full(full.directory)
@@ -44,11 +44,11 @@ def test_others_lead_and_write_until_there_is_room_again(trio: Trio) -> None:
     wait_until(lambda: full.port not in trio.leaders(), full.log_text)
     assert trio.at_leader(b"SET", key, b"written elsewhere") == b"OK"
     assert str(full.call(b"SET", key, b"refused")).startswith("MOVED")
-    full.call(b"CLUSTER", b"FAILOVER")  # it declines what it could not write
+    full.call(b"CLUSTER", b"FAILOVER")  # the node declines leadership while it cannot write
     assert trio.at_leader(b"SET", key, b"again") == b"OK"
     assert full.port not in trio.leaders()
     full_flag(full.directory).unlink()
-    wait_until(lambda: full.port in trio.leaders(), full.log_text)  # the ring wants it to
+    wait_until(lambda: full.port in trio.leaders(), full.log_text)  # it is the preferred leader
 
     def writes() -> bool:
         with contextlib.suppress(LookupError):
@@ -58,18 +58,18 @@ def test_others_lead_and_write_until_there_is_room_again(trio: Trio) -> None:
     wait_until(writes, full.log_text)
 
 
-def test_where_all_disks_are_full_leaders_stay_and_say_so(trio: Trio) -> None:
+def test_leaders_stay_and_log_a_warning_when_all_disks_are_full(trio: Trio) -> None:
     for node in trio.nodes:
         make_full(node.directory)
     answers = []
 
-    def say_so() -> bool:
+    def is_logged() -> bool:
         for node in trio.nodes:  # leaders may still move to a node that has not noticed yet
             with contextlib.suppress(
                 LookupError, TimeoutError
-            ):  # a write may wait for room as well
+            ):  # a write may also block until there is disk space
                 answers.append(fill(node, trio.key_led_now(node), seconds=2))
         return any("no follower that is reached takes over" in n.log_text() for n in trio.nodes)
 
-    wait_until(say_so)
+    wait_until(is_logged)
     assert [answer for answer in answers if not answer.startswith(REFUSALS)] == []

@@ -1,4 +1,4 @@
-"""No element goes to a blocking call that is closed, killed, timed out, or at a silent node."""
+"""No element is served to a blocked call that is closed, killed, timed out or unreachable."""
 
 from collections.abc import Iterator
 
@@ -8,7 +8,7 @@ from tests.harness.client import RawClient
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import wait_until
 
-# A blocking command, what would serve it, and a read whose reply shows that nothing was taken.
+# Blocking command -> the push that would serve it, a read, and its reply if nothing was popped.
 KINDS = {
     "BLPOP {q} 0": ("RPUSH {q} job", "LLEN {q}", 1),
     "BLMOVE {q} {q}taken LEFT LEFT 0": ("RPUSH {q} job", "LLEN {q}", 1),
@@ -32,7 +32,7 @@ def blocked(node: SimulatedNode, command: str) -> RawClient:
 
 
 def close_before_the_commit(cluster: SimulatedCluster, node: SimulatedNode, command: str) -> None:
-    """The close, and then the push, arrive while the blocking command is not committed."""
+    """Close the client, then push, both before the blocking command commits."""
     push, read, expected = KINDS[command]
     assert node.call(*"XGROUP CREATE {q}s g $ MKSTREAM".split()) == b"OK"
     for each in cluster.nodes:
@@ -61,7 +61,7 @@ def test_a_client_of_a_follower_that_closes_before_its_call_commits(
 
 
 @pytest.mark.parametrize("killer", ["same node", "leader", "other follower"])
-def test_a_killed_client_takes_nothing_once_client_kill_has_answered(
+def test_a_killed_client_pops_nothing_after_client_kill_replies(
     replicated: SimulatedReplicatedCluster, killer: str
 ) -> None:
     home, other = replicated.followers()
@@ -72,14 +72,14 @@ def test_a_killed_client_takes_nothing_once_client_kill_has_answered(
     wait_until(home.blocked_clients)
     for each in replicated.nodes:
         each.hang_disk(0.3)
-    for _ in range(5):  # the follower has as many batches in flight as it may
+    for _ in range(5):  # fill the follower's window of in-flight batches
         home.raw_client().send_all("INCR n")
         replicated.advance(0.005)
     assert node.call("CLIENT", "KILL", "ID", str(number)) == 1
     assert node.pipeline("RPUSH jobs job", "LLEN jobs") == [1, 1]
 
 
-def test_a_call_whose_timeout_has_passed_takes_nothing(
+def test_a_timed_out_call_pops_nothing(
     replicated: SimulatedReplicatedCluster,
 ) -> None:
     leader, follower = replicated.leader(), replicated.followers()[0]
@@ -92,7 +92,7 @@ def test_a_call_whose_timeout_has_passed_takes_nothing(
 
 
 @pytest.mark.parametrize("meanwhile", ["times out", "closes", "waits on"])
-def test_calls_of_a_frozen_follower_take_nothing_until_it_is_back(
+def test_calls_of_a_frozen_follower_pop_nothing_until_it_resumes(
     replicated: SimulatedReplicatedCluster, meanwhile: str
 ) -> None:
     leader, follower = replicated.leader(), replicated.followers()[0]

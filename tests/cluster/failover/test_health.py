@@ -1,4 +1,4 @@
-"""Frozen nodes, nodes without a quorum, readiness and the log of elections, in both modes."""
+"""Failure detection, readiness and election logging, in cluster mode and replicated mode."""
 
 import json
 from collections.abc import Iterator
@@ -41,7 +41,7 @@ def leader_first(cluster: SimulatedCluster) -> list[SimulatedNode]:
 
 
 def verdict(answering: list[SimulatedNode]) -> tuple[list[str], int | None]:
-    """Return the problems and the tolerance that the tools derive from these nodes."""
+    """Return the problems and the failure tolerance that the CLI derives from these nodes."""
     ids = {
         each["port"]: each["id"]
         for each in nodes_told(answering[0].call("RESPKV.CLUSTER", "NODES").decode())
@@ -237,7 +237,7 @@ def test_a_node_that_starts_without_a_quorum_is_not_ready(nodes: SimulatedCluste
     assert readiness(first) == readiness(second) == "ready"
 
 
-def test_a_restarted_node_is_ready_only_once_it_has_what_it_missed(nodes: SimulatedCluster) -> None:
+def test_a_restarted_node_is_ready_only_after_catching_up(nodes: SimulatedCluster) -> None:
     leader, node, _ = leader_first(nodes)
     node.kill()
     for _ in range(8):  # more than a leader sends before it needs an acknowledgement
@@ -253,7 +253,7 @@ def test_a_restarted_node_is_ready_only_once_it_has_what_it_missed(nodes: Simula
     assert node.pipeline("READONLY", "STRLEN k") == [b"OK", 2 * IN_FLIGHT_BYTES_MAX]
 
 
-# --- what tools and logs say ---------------------------------------------------------------------
+# --- health reports and logs ---------------------------------------------------------------------
 
 
 def test_the_tolerance_counts_only_nodes_that_serve(nodes: SimulatedCluster) -> None:

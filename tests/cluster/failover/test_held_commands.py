@@ -1,4 +1,4 @@
-"""Commands that wait for a leader: all are answered, in order, also when there never is one."""
+"""Commands held while there is no leader are all answered in order, even if none is elected."""
 
 from collections.abc import Iterator
 
@@ -15,23 +15,23 @@ def cluster() -> Iterator[SimulatedCluster]:
 
 
 def without_majority(cluster: SimulatedCluster) -> SimulatedNode:
-    """Kill two nodes, and return the third once it leads nothing any more."""
+    """Kill two nodes, and return the third once it has stepped down everywhere."""
     for node in cluster.nodes[:2]:
         node.kill()
-    left = cluster.nodes[2]
-    wait_until(lambda: b"cluster_slots_ok:0" in left.call("CLUSTER", "INFO"))
-    return left
+    survivor = cluster.nodes[2]
+    wait_until(lambda: b"cluster_slots_ok:0" in survivor.call("CLUSTER", "INFO"))
+    return survivor
 
 
 def test_a_pipeline_is_answered_in_full_when_no_leader_comes(cluster: SimulatedCluster) -> None:
-    """It waits for cluster-hold-ms once, not once for each command."""
-    left = without_majority(cluster)
+    """The pipeline waits for cluster-hold-ms once, not once per command."""
+    survivor = without_majority(cluster)
     commands: list[list[bytes]] = [[b"ECHO", b"first"]]
     for number in range(20):
         commands += [[b"SET", b"key:%d" % number, b"v"], [b"GET", b"key:%d" % number]]
     commands += [[b"MULTI"], [b"SET", b"a", b"v"], [b"EXEC"], [b"DBSIZE"], [b"WATCH", b"a"]]
     commands += [[b"ECHO", b"last"]]
-    with left.raw_client() as connection:
+    with survivor.raw_client() as connection:
         connection.send_all(*commands)
         replies = connection.replies(len(commands))
     assert (replies[0], replies[-1]) == (b"first", b"last")
@@ -43,10 +43,10 @@ def test_a_pipeline_is_answered_in_full_when_no_leader_comes(cluster: SimulatedC
     ]  # fmt: skip
 
 
-def test_what_is_held_runs_in_order_once_there_is_a_leader(cluster: SimulatedCluster) -> None:
-    left = without_majority(cluster)
-    assert left.call("CONFIG", "SET", "cluster-hold-ms", "60000") == b"OK"
-    with left.raw_client() as connection:
+def test_held_commands_run_in_order_once_there_is_a_leader(cluster: SimulatedCluster) -> None:
+    survivor = without_majority(cluster)
+    assert survivor.call("CONFIG", "SET", "cluster-hold-ms", "60000") == b"OK"
+    with survivor.raw_client() as connection:
         commands: list[list[bytes]] = []
         for number in range(10):
             commands += [[b"INCR", b"{tag}:%d" % (number % 2)], [b"ECHO", b"%d" % number]]
@@ -62,20 +62,20 @@ def test_what_is_held_runs_in_order_once_there_is_a_leader(cluster: SimulatedClu
     cluster.wait_ready()
 
 
-def test_clients_that_leave_while_their_commands_are_held_leave_nothing(
+def test_clients_that_disconnect_with_held_commands_are_freed(
     cluster: SimulatedCluster,
 ) -> None:
-    left = without_majority(cluster)
+    survivor = without_majority(cluster)
     for number in range(30):
-        with left.raw_client() as connection:
+        with survivor.raw_client() as connection:
             connection.send_all([b"INCR", b"never:%d" % number], [b"DBSIZE"], [b"GET", b"key"])
     cluster.start(*cluster.nodes[:2])
-    wait_until(lambda: left.info("clients")["connected_clients"] == "1")
-    # What they sent may have run, and nobody was told.
+    wait_until(lambda: survivor.info("clients")["connected_clients"] == "1")
+    # The commands may have run, although no client received a reply.
     assert sum(node.call("DBSIZE") for node in cluster.nodes) <= 30
 
 
-def test_a_write_of_a_leader_that_lost_its_followers_is_held_as_long_for_its_outcome(
+def test_a_write_at_a_leader_without_a_quorum_waits_for_cluster_hold_ms(
     cluster: SimulatedCluster,
 ) -> None:
     node, *others = cluster.nodes
@@ -86,7 +86,7 @@ def test_a_write_of_a_leader_that_lost_its_followers_is_held_as_long_for_its_out
             other.pause()
         connection.send_all([b"SET", key, b"v"])
         wait_until(lambda: b"cluster_slots_ok:0" in node.call("CLUSTER", "INFO"))
-        cluster.advance(3)  # more than it would be by default
+        cluster.advance(3)  # longer than the default cluster-hold-ms
         for other in others:
             other.resume()
         reply = connection.replies(1)[0]
@@ -94,7 +94,9 @@ def test_a_write_of_a_leader_that_lost_its_followers_is_held_as_long_for_its_out
     cluster.wait_ready()
 
 
-def test_without_holding_its_outcome_is_unknown_at_once(cluster: SimulatedCluster) -> None:
+def test_without_a_hold_time_the_outcome_of_a_write_is_unknown_at_once(
+    cluster: SimulatedCluster,
+) -> None:
     node, *others = cluster.nodes
     assert node.call("CONFIG", "SET", "cluster-hold-ms", "0") == b"OK"
     key = cluster.key_led_by(node)

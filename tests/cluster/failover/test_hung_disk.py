@@ -37,7 +37,7 @@ def test_in_cluster_mode_all_partitions_leave_a_hung_disk(cluster: SimulatedClus
     assert cluster.world.now - began < 3 * SECOND
 
 
-def test_a_followers_hung_disk_delays_nobody_else() -> None:
+def test_a_followers_hung_disk_does_not_delay_other_nodes() -> None:
     with SimulatedReplicatedCluster() as cluster:
         leader, (hung, healthy) = cluster.leader(), cluster.followers()
         hung.hang_disk(HANGS_SECONDS)

@@ -1,4 +1,4 @@
-"""What survivors tell clients about a node that has just been killed, or is stopping."""
+"""Redirects and slot maps just after a node is killed, or while it shuts down."""
 
 import socket
 from pathlib import Path
@@ -11,8 +11,8 @@ from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
-# The survivor takes some turns to dial it again, and may answer a command in each. Until a timer
-# ends, it would answer hundreds.
+# The survivor needs a few turns to redial the dead node, and may redirect one command in each. If
+# it waited for a timer instead, it would redirect hundreds.
 SENT_TO_THE_DEAD_MAX = 20
 
 
@@ -30,7 +30,7 @@ def test_a_survivor_holds_commands_instead_of_sending_them_to_a_dead_node(tmp_pa
         assert replies[-1] == "b'OK'" or replies[-1].startswith("MOVED "), replies
 
 
-def test_a_node_that_starts_while_another_is_away_does_not_show_it(tmp_path: Path) -> None:
+def test_a_starting_node_omits_an_unreachable_node_from_its_slot_map(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         dead, starting = trio.nodes[:2]
         dead.kill()
@@ -46,7 +46,7 @@ def connected_nodes(node: TrioProcess) -> str:
     return "\n".join(line for line in lines if " connected" in line)
 
 
-def test_a_stopping_node_redirects_until_its_clients_know_and_nobody_shows_it(
+def test_a_stopping_node_redirects_clients_and_leaves_the_slot_map(
     tmp_path: Path,
 ) -> None:
     with Trio(tmp_path) as trio:

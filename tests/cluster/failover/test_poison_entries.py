@@ -1,4 +1,4 @@
-"""An entry that ends every process which applies it costs its own command, and nobody's data."""
+"""A poison entry, which crashes every process that applies it, is skipped without data loss."""
 
 from pathlib import Path
 
@@ -14,7 +14,7 @@ PROGRAM = ("tests.processes.injection.poison_server",)
 
 
 @pytest.mark.parametrize("end", ["fatal", "endless"])
-def test_a_server_leaves_out_what_it_has_died_in_twice(tmp_path: Path, end: str) -> None:
+def test_a_server_skips_an_entry_that_crashed_it_twice(tmp_path: Path, end: str) -> None:
     server = ServerProcess(tmp_path / "data", program=PROGRAM)
     starts = 0
 
@@ -37,7 +37,7 @@ def test_a_server_leaves_out_what_it_has_died_in_twice(tmp_path: Path, end: str)
         assert "is left out" in server.log.read_text()
 
 
-def test_a_cluster_gets_past_an_entry_that_ends_each_of_its_nodes(tmp_path: Path) -> None:
+def test_a_cluster_skips_an_entry_that_crashes_every_node(tmp_path: Path) -> None:
     with Trio(tmp_path, program=PROGRAM) as trio:
         key = trio.key_led_by(trio.nodes[0])
         assert trio.at_leader(b"SET", key, b"before") == b"OK"

@@ -1,4 +1,4 @@
-"""Forming with real processes: what does not fit is refused, by name, and changes nothing."""
+"""Bootstrap with real processes: a mismatched node is refused, with a reason and no effect."""
 
 import contextlib
 import shutil
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.system
 
 
 def wait_for_log(node: TrioProcess, text: str) -> None:
-    """Wait until a node has logged this."""
+    """Wait until the node's log contains `text`."""
     wait_until(lambda: text in node.log_text(), lambda: f"{text!r} is not in:\n{node.log_text()}")
 
 
@@ -32,12 +32,12 @@ def is_loading(node: TrioProcess) -> bool:
 
 
 def served_by(trio: Trio, node: TrioProcess) -> bool:
-    """Return whether keys are written where a node says that they are led."""
+    """Return whether writes succeed when they follow this node's slot map."""
     keys = [b"%d" % number for number in range(50)]
     return all(trio.at_leader(b"SET", key, b"v", asked=node) == b"OK" for key in keys)
 
 
-def test_contradictory_peers_do_not_form_and_each_side_names_the_other(tmp_path: Path) -> None:
+def test_conflicting_peer_lists_prevent_bootstrap_and_both_sides_log_it(tmp_path: Path) -> None:
     trio = Trio(tmp_path)
     one, two, three = trio.nodes
     three.peers = f"127.0.0.1:{one.port} 127.0.0.1:{three.port}"
@@ -55,7 +55,7 @@ def test_contradictory_peers_do_not_form_and_each_side_names_the_other(tmp_path:
     assert trio.faults_logged() == []
 
 
-def test_all_that_disagree_are_named(tmp_path: Path) -> None:
+def test_every_peer_with_a_different_list_is_logged(tmp_path: Path) -> None:
     trio = Trio(tmp_path)
     one, two, three = trio.nodes
     two.peers = f"127.0.0.1:{one.port} 127.0.0.1:{two.port}"
@@ -71,7 +71,7 @@ def test_all_that_disagree_are_named(tmp_path: Path) -> None:
     assert trio.faults_logged() == []
 
 
-def test_a_node_that_its_own_list_does_not_name_says_so(tmp_path: Path) -> None:
+def test_a_node_missing_from_its_own_peer_list_logs_it(tmp_path: Path) -> None:
     trio = Trio(tmp_path)
     one, two, three = trio.nodes
     three.peers = f"127.0.0.1:{one.port} 127.0.0.1:{two.port}"
@@ -79,7 +79,7 @@ def test_a_node_that_its_own_list_does_not_name_says_so(tmp_path: Path) -> None:
         node.peers = three.peers
     try:
         three.launch()
-        one.launch()  # they cannot form before this one is asked
+        one.launch()  # the other two cannot bootstrap before they are launched
         two.launch()
         wait_for_log(three, "the cluster does not form: ")
         assert is_loading(three)
@@ -91,7 +91,7 @@ def test_a_node_that_its_own_list_does_not_name_says_so(tmp_path: Path) -> None:
     assert trio.faults_logged() == []
 
 
-def test_a_node_that_is_named_twice_is_named_in_the_log(tmp_path: Path) -> None:
+def test_a_duplicate_peer_is_logged(tmp_path: Path) -> None:
     trio = Trio(tmp_path)
     one = min(trio.nodes, key=lambda node: node.port)
     for node in trio.nodes:
@@ -107,19 +107,19 @@ def test_a_node_that_is_named_twice_is_named_in_the_log(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "says",
+    "response",
     [b"HTTP/1.1 400 Bad Request\r\n", b"*2\r\n$x\r\n", b"$-1\r\n", b"*7\r\n" + b":1\r\n" * 7,
      b"*1000000000\r\n", b"+" + b"x" * 1_200_000],
     ids=["HTTP", "no length", "nothing", "numbers", "huge", "endless"],
 )  # fmt: skip
-def test_an_address_where_something_else_answers_is_named(tmp_path: Path, says: bytes) -> None:
+def test_a_peer_address_with_another_protocol_is_logged(tmp_path: Path, response: bytes) -> None:
     trio = Trio(tmp_path)
     one, two, three = trio.nodes
 
     def answer(connection: socket.socket) -> None:
         with connection, contextlib.suppress(OSError):
             connection.recv(65536)
-            connection.sendall(says)
+            connection.sendall(response)
 
     with socket.create_server(("127.0.0.1", three.port)) as server:
         server.settimeout(0.1)
@@ -169,10 +169,10 @@ def test_a_secret_that_is_changed_later_is_refused_by_the_peers(tmp_path: Path) 
 
 
 @pytest.mark.parametrize("number", [0, 1])
-def test_a_wiped_node_is_refused_and_told_the_way_in(tmp_path: Path, number: int) -> None:
-    """Its vote may have elected leaders that its empty log would now contradict."""
+def test_a_wiped_node_is_refused_and_logs_how_to_replace_it(tmp_path: Path, number: int) -> None:
+    """The node's lost votes may have elected leaders that its empty log would contradict."""
     with Trio(tmp_path) as trio:
-        # Who is first in the sorted list of peers has a part of its own in forming.
+        # The first node in the sorted peer list has a special role in bootstrap, so test both.
         node = sorted(trio.nodes, key=lambda node: node.port)[number]
         others = [other for other in trio.nodes if other is not node]
         node.kill()
@@ -225,7 +225,7 @@ def test_nodes_restarted_at_once_are_the_same_cluster(tmp_path: Path) -> None:
             assert trio.at_leader(b"GET", key) == b"kept by " + key
 
 
-def test_a_node_alone_says_whom_it_waits_for_and_stops_at_once(tmp_path: Path) -> None:
+def test_a_lone_node_logs_the_missing_peers_and_stops_at_once(tmp_path: Path) -> None:
     trio = Trio(tmp_path)
     node, *others = trio.nodes
     try:

@@ -1,16 +1,16 @@
-"""Five nodes, three copies of each partition: some nodes have no part in an election."""
+"""Five nodes with replication factor 3: some nodes do not vote in an election."""
 
 from tests.harness.simulated import SimulatedCluster
 
 
-def test_nodes_without_a_copy_learn_who_leads_after_an_election() -> None:
+def test_nodes_without_a_replica_learn_the_leader_after_an_election() -> None:
     with SimulatedCluster(count=5) as five:
         key = b"key"
         for _ in range(2):
             leader = five.leader_of(key)
             assert leader.call("SET", key, "v") == b"OK"
             leader.kill()
-            five.wait_ready()  # all that are left agree on leaders that are left
+            five.wait_ready()  # the surviving nodes agree on live leaders
             leader = five.leader_of(key)
             assert leader.call("GET", key) == b"v"
             for node in five.running():

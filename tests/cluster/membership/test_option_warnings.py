@@ -1,4 +1,4 @@
-"""Options that give up durability are logged with what they give up."""
+"""Options that weaken durability log a warning that names the risk."""
 
 from pathlib import Path
 

@@ -1,11 +1,11 @@
-"""The options of a cluster: what they take, and what they refuse in which words."""
+"""Cluster options: accepted values, and the error messages for invalid ones."""
 
 import pytest
 
 from respkv.config import Config, ConfigError
 
 
-def taken(name: str, text: str) -> Config:
+def config_with(name: str, text: str) -> Config:
     config = Config()
     config.set(name, text, "here")
     return config
@@ -21,9 +21,9 @@ def taken(name: str, text: str) -> Config:
     ],
 )  # fmt: skip
 def test_peers(text: str, peers: object, shown: str) -> None:
-    config = taken("cluster-peers", text)
+    config = config_with("cluster-peers", text)
     assert (config["cluster-peers"], config.text("cluster-peers")) == (peers, shown)
-    assert taken("cluster-peers", shown)["cluster-peers"] == peers
+    assert config_with("cluster-peers", shown)["cluster-peers"] == peers
 
 
 @pytest.mark.parametrize(
@@ -35,7 +35,7 @@ def test_peers(text: str, peers: object, shown: str) -> None:
     ],
 )
 def test_client_listeners(text: str, ports: object, announced: object) -> None:
-    config = taken("client-listener", text)
+    config = config_with("client-listener", text)
     listeners = config["client-listener"]
     assert (listeners.ports, listeners.announced) == (ports, announced)
     assert config.text("client-listener") == text
@@ -66,11 +66,11 @@ def test_client_listeners(text: str, ports: object, announced: object) -> None:
 )
 def test_refusals(name: str, text: str, why: str) -> None:
     with pytest.raises(ConfigError) as refused:
-        taken(name, text)
+        config_with(name, text)
     assert why in str(refused.value)
 
 
-def test_directives_of_redis_without_a_meaning_here_are_accepted_with_a_warning() -> None:
+def test_ignored_redis_directives_are_accepted_with_a_warning() -> None:
     config = Config()
     for name, text in (("cluster-require-full-coverage", "no"), ("cluster-migration-barrier", "1")):
         config.set(name, text, "here")
@@ -82,8 +82,8 @@ def test_directives_of_redis_without_a_meaning_here_are_accepted_with_a_warning(
     )
 
 
-def test_the_node_timeout_of_redis_is_kept_and_the_log_says_once_that_it_means_nothing() -> None:
-    """Elections here take 600 to 1,200 ms, alike on every node: leases count on that."""
+def test_cluster_node_timeout_is_stored_and_logged_once_as_ignored() -> None:
+    """The election timeout is 600 to 1,200 ms by default, whatever this option says."""
     config = Config()
     for text in ("15000", "5000"):
         config.set("cluster-node-timeout", text, "here")

@@ -1,4 +1,4 @@
-"""Copies move by order: one at a time, slowly, back again, and by the words of redis-cli."""
+"""Moving replicas with admin requests: move, rate limit, cancel, rebalance, and redis-cli."""
 
 import contextlib
 import json
@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.membership.test_bootstrap import wait_for_log
-from tests.cluster.membership.test_scaling import address, order
+from tests.cluster.membership.test_scaling import address, cluster_cli
 from tests.harness.local_cluster import Trio, TrioProcess, replies_of
 from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
@@ -19,26 +19,26 @@ VALUE = bytes(range(256)) * 4096
 
 @pytest.fixture
 def four(tmp_path: Path) -> Iterator[Trio]:
-    """One partition with three copies, so one node has none."""
+    """Four nodes and one partition with three replicas, so one node holds none."""
     with Trio(tmp_path, "--cluster-partitions", "1", count=4) as nodes:
         yield nodes
         assert nodes.faults_logged() == []
 
 
 def members(asked: TrioProcess) -> dict[str, int]:
-    """Return how many copies each member has, once orders are taken and nothing moves."""
-    told = json.loads(asked.call("RESPKV.MEMBERS"))
-    is_settled = told["version"] and not told["moving"]
-    return {each["address"]: each["copies"] for each in told["members"] if is_settled}
+    """Return each member's replica count; empty until the topology is stored and nothing moves."""
+    reply = json.loads(asked.call("RESPKV.MEMBERS"))
+    is_settled = reply["version"] and not reply["moving"]
+    return {each["address"]: each["copies"] for each in reply["members"] if is_settled}
 
 
-def done(asked: TrioProcess, *words: str) -> str:
-    given = order(asked, *words)
-    assert given.returncode == 0, given.stderr
-    return given.stdout
+def run_ok(asked: TrioProcess, *words: str) -> str:
+    result = cluster_cli(asked, *words)
+    assert result.returncode == 0, result.stderr
+    return result.stdout
 
 
-def holds_a_snapshot_open(node: TrioProcess) -> bool:
+def has_open_snapshot(node: TrioProcess) -> bool:
     for descriptor in Path(f"/proc/{node.process.pid}/fd").iterdir():
         with contextlib.suppress(FileNotFoundError):  # closed meanwhile
             if descriptor.readlink().name.startswith("snapshot-"):
@@ -53,52 +53,52 @@ def limit(nodes: Trio, bytes_per_second: int) -> None:
 
 
 @pytest.mark.system
-def test_a_cancelled_move_sends_no_more_to_a_node_that_does_not_answer(four: Trio) -> None:
-    copies = members(four.nodes[0])
-    (empty,) = [node for node in four.nodes if not copies[address(node)]]
+def test_a_cancelled_move_stops_sending_to_an_unresponsive_node(four: Trio) -> None:
+    replicas = members(four.nodes[0])
+    (empty,) = [node for node in four.nodes if not replicas[address(node)]]
     leader = four.leader_of(b"key")
     assert four.at_leader(b"SET", b"key", VALUE) == b"OK"
     assert leader.call("SAVE") == b"OK"
     limit(four, 1_000)
-    done(leader, "move", "0", "--to", address(empty), "--no-wait")
-    wait_until(lambda: any(map(holds_a_snapshot_open, four.nodes)))
+    run_ok(leader, "move", "0", "--to", address(empty), "--no-wait")
+    wait_until(lambda: any(map(has_open_snapshot, four.nodes)))
     empty.kill()
-    done(leader, "cancel")
-    wait_until(lambda: not any(map(holds_a_snapshot_open, four.running())))
+    run_ok(leader, "cancel")
+    wait_until(lambda: not any(map(has_open_snapshot, four.running())))
 
 
 @pytest.mark.system
-def test_a_copy_moves_no_faster_than_allowed_and_comes_back(four: Trio) -> None:
+def test_a_move_obeys_the_rate_limit_and_rebalance_reverts_it(four: Trio) -> None:
     first = four.nodes[0]
     before = members(first)
-    (empty,) = [node for node, copies in before.items() if not copies]
+    (empty,) = [node for node, replicas in before.items() if not replicas]
     for number in range(8):
         assert four.at_leader(b"SET", b"key:%d" % number, b"%d" % number + VALUE) == b"OK"
     assert four.leader_of(b"key").call("SAVE") == b"OK"
 
     limit(four, 1_000)
-    assert f"0 to {empty}" in done(first, "move", "0", "--to", empty, "--no-wait")
-    unfinished = order(first, "move", "0", "--to", empty, "--timeout", "2")
+    assert f"0 to {empty}" in run_ok(first, "move", "0", "--to", empty, "--no-wait")
+    unfinished = cluster_cli(first, "move", "0", "--to", empty, "--timeout", "2")
     assert "it goes on by itself" in unfinished.stderr
-    done(first, "cancel")
+    run_ok(first, "cancel")
     wait_until(lambda: members(first) == before)
 
     limit(four, 2_000_000)
-    assert " MB/s, about " in done(first, "move", "0", "--to", empty)
+    assert " MB/s, about " in run_ok(first, "move", "0", "--to", empty)
     moved = members(first)
     assert moved[empty] == 1
     assert sum(moved.values()) == 3
 
     limit(four, 0)
-    assert "1 partitions move" in done(first, "rebalance", "--dry-run")
+    assert "1 partitions move" in run_ok(first, "rebalance", "--dry-run")
     assert members(first) == moved
-    done(first, "rebalance")
+    run_ok(first, "rebalance")
     assert members(first) == before
     assert four.at_leader(b"GET", b"key:7") == b"7" + VALUE
 
 
 @pytest.mark.system
-def test_orders_are_refused_in_transactions_and_scripts(four: Trio) -> None:
+def test_admin_requests_are_refused_in_transactions_and_scripts(four: Trio) -> None:
     first, other, *_ = four.nodes
     for words in (
         ("RESPKV.MEMBERS", "DRAIN", address(other)),
@@ -111,7 +111,7 @@ def test_orders_are_refused_in_transactions_and_scripts(four: Trio) -> None:
             assert str(replies_of(client, 3)[1]) == "ERR Command not allowed inside a transaction"
         called = first.call("EVAL", "return redis.call(unpack(ARGV))", "0", *words)
         assert "from script" in str(called)
-    assert "nothing is wrong: 4 nodes" in done(first, "check")
+    assert "nothing is wrong: 4 nodes" in run_ok(first, "check")
 
 
 @pytest.mark.reference
@@ -132,11 +132,11 @@ def test_redis_cli_adds_and_removes_a_node_and_moves_no_slot(tmp_path: Path) -> 
             assert b"respkv cluster rebalance" in tried.stdout + tried.stderr
         assert first.led_slots() == slots
 
-        newcomer = TrioProcess(tmp_path / "new", "--cluster-join", address(first))
-        trio.nodes.append(newcomer)
-        newcomer.launch()
-        wait_for_log(newcomer, "respkv cluster add")
-        wait_until(lambda: first.call("CLUSTER", "MEET", "127.0.0.1", str(newcomer.port)) == b"OK")
+        new_node = TrioProcess(tmp_path / "new", "--cluster-join", address(first))
+        trio.nodes.append(new_node)
+        new_node.launch()
+        wait_for_log(new_node, "respkv cluster add")
+        wait_until(lambda: first.call("CLUSTER", "MEET", "127.0.0.1", str(new_node.port)) == b"OK")
         wait_until(lambda: len(members(first)) == 4)
         wait_until(lambda: first.call("CLUSTER", "FORGET", ids[1]) == b"OK")
         assert second.process.wait(PATIENCE_SECONDS) == 0

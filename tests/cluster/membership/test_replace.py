@@ -1,4 +1,4 @@
-"""`respkv cluster replace` with real processes: the way in for a node whose data is lost."""
+"""`respkv cluster replace` with real processes: how a node rejoins after losing its data."""
 
 import json
 import shutil
@@ -28,7 +28,7 @@ def node_id(node: TrioProcess) -> str:
 
 
 def replace(asked: TrioProcess, old_id: str, *options: str) -> subprocess.CompletedProcess[str]:
-    """Run the operator's command against a running node."""
+    """Run `respkv cluster replace` against a running node."""
     command = [sys.executable, "-m", "respkv", "cluster", "replace", old_id]
     command += ["--port", str(asked.port), "--timeout", str(REPLACED_BY_SECONDS), *options]
     return subprocess.run(
@@ -37,14 +37,14 @@ def replace(asked: TrioProcess, old_id: str, *options: str) -> subprocess.Comple
 
 
 def write_keys(trio: Trio, name: str) -> list[bytes]:
-    """Write some keys of many partitions, and return them; the value is the key."""
+    """Write keys in many partitions, each with its name as its value, and return them."""
     keys = [f"{name}:{number}".encode() for number in range(60)]
     for key in keys:
         assert trio.at_leader(b"SET", key, key) == b"OK"
     return keys
 
 
-def assert_kept(trio: Trio, keys: list[bytes]) -> None:
+def assert_keys_exist(trio: Trio, keys: list[bytes]) -> None:
     for key in keys:
         assert trio.at_leader(b"GET", key) == key
 
@@ -75,22 +75,22 @@ def test_a_wiped_node_comes_back_under_a_new_id_and_counts_again(tmp_path: Path)
         trio.wait_ready()
         assert node_id(lost) == facts["new"] != old_id
         keys += write_keys(trio, "after")
-        third.kill()  # what was acknowledged since is on the newcomer
+        third.kill()  # the quorum now depends on the replacement node
         trio.wait_ready()
-        assert_kept(trio, keys)
+        assert_keys_exist(trio, keys)
         keys += write_keys(trio, "at last")
         trio.start(third)
-        for node in trio.nodes:  # the members are known after a restart as well
+        for node in trio.nodes:  # the member list also survives a restart
             node.kill()
             node.launch()
         trio.wait_settled()
-        assert_kept(trio, keys)
+        assert_keys_exist(trio, keys)
         again = replace(third, old_id)
         assert again.returncode == 0
         assert trio.faults_logged() == []
 
 
-def test_a_damaged_log_is_refused_with_the_way_back(tmp_path: Path) -> None:
+def test_a_damaged_log_is_refused_with_recovery_instructions(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         keys = write_keys(trio, "before")
         damaged, second, third = trio.nodes
@@ -124,7 +124,7 @@ def test_a_damaged_log_is_refused_with_the_way_back(tmp_path: Path) -> None:
         damaged.wait_ready()
         second.kill()
         trio.wait_ready()
-        assert_kept(trio, keys)
+        assert_keys_exist(trio, keys)
         assert trio.faults_logged() == []
 
 
@@ -146,24 +146,24 @@ def test_a_replaced_node_that_comes_back_is_refused_for_ever(tmp_path: Path) -> 
         wait_for_log(lost, "by the other side: replaced node id")
         trio.nodes = [second, third]
         trio.wait_ready()
-        assert_kept(trio, keys)
+        assert_keys_exist(trio, keys)
         trio.nodes = [lost, second, third]
         assert trio.faults_logged() == []
 
 
-def test_what_cannot_be_replaced_is_said(tmp_path: Path) -> None:
+def test_an_impossible_replacement_is_refused_with_the_reason(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         one, two, _ = trio.nodes
         connected = replace(one, node_id(two))
         assert connected.returncode == 1
         assert "is connected; stop it first" in connected.stderr
-        nobody = replace(one, "0" * 40)
-        assert "no node of this cluster has the id" in nobody.stderr
+        unknown = replace(one, "0" * 40)
+        assert "no node of this cluster has the id" in unknown.stderr
         with redis.Redis(port=one.port) as client:
             with pytest.raises(redis.ResponseError, match="has the id"):
                 client.execute_command("RESPKV.REPLACE", b"\xff", b"\xfe")
-            told = json.loads(client.execute_command("RESPKV.REPLACEMENT", b"\xff"))
-            assert told["new"] is None
+            status = json.loads(client.execute_command("RESPKV.REPLACEMENT", b"\xff"))
+            assert status["new"] is None
         old_id = node_id(two)
         two.kill()
         trio.wait_ready()
@@ -191,11 +191,11 @@ def test_a_node_that_restarts_elsewhere_is_found_again(tmp_path: Path, moved: st
         for other in others:
             wait_for_log(other, f"node {node_id(node)} is connected")
             wait_until(lambda other=other: shown in other.call("CLUSTER", "NODES").decode())
-        assert_kept(trio, keys)
+        assert_keys_exist(trio, keys)
         assert trio.faults_logged() == []
 
 
-def test_two_nodes_that_move_at_once_are_told_of_each_other_by_the_third(tmp_path: Path) -> None:
+def test_two_nodes_that_change_address_find_each_other_through_the_third(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         *moving, third = trio.nodes
         keys = write_keys(trio, "before")
@@ -209,13 +209,13 @@ def test_two_nodes_that_move_at_once_are_told_of_each_other_by_the_third(tmp_pat
             node.wait_ready()
         trio.wait_ready()
         third.kill()
-        trio.wait_ready()  # the two are a majority, if they reach each other
-        assert_kept(trio, keys)
+        trio.wait_ready()  # the two form a quorum only if they reach each other
+        assert_keys_exist(trio, keys)
         assert trio.faults_logged() == []
 
 
-def test_what_a_running_node_announces_anew_is_shown_by_all(tmp_path: Path) -> None:
-    """As in Redis, where all of these can change by CONFIG SET."""
+def test_a_changed_announced_address_reaches_all_nodes(tmp_path: Path) -> None:
+    """CONFIG SET can change all of these options, as in Redis."""
     with Trio(tmp_path) as trio:
         node, other, _ = trio.nodes
         keys = write_keys(trio, "before")
@@ -239,12 +239,12 @@ def test_what_a_running_node_announces_anew_is_shown_by_all(tmp_path: Path) -> N
         for each in trio.nodes:
             wait_until(lambda each=each: shown(each) == before)
         trio.wait_ready()
-        assert_kept(trio, keys)
+        assert_keys_exist(trio, keys)
         assert trio.faults_logged() == []
 
 
 def test_a_node_that_moves_to_another_port_is_found_there(tmp_path: Path) -> None:
-    """Its port for other nodes moves with it, and they connect to it there."""
+    """The peer port follows the client port, and the other nodes connect to the new one."""
     with Trio(tmp_path) as trio:
         node, second, third = trio.nodes
         keys = write_keys(trio, "before")
@@ -261,13 +261,13 @@ def test_a_node_that_moves_to_another_port_is_found_there(tmp_path: Path) -> Non
         for other in (second, third):
             wait_until(lambda other=other: b":%d@" % old not in other.call("CLUSTER", "NODES"))
         third.kill()
-        trio.wait_ready()  # the two are a majority, if they reach each other
+        trio.wait_ready()  # the two form a quorum only if they reach each other
         trio.start(third)
-        assert_kept(trio, keys)
+        assert_keys_exist(trio, keys)
         assert trio.faults_logged() == []
 
 
-def test_a_copied_directory_is_refused_by_those_who_know_the_original(tmp_path: Path) -> None:
+def test_a_copied_directory_is_refused_by_peers_of_the_original(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         original, second, third = trio.nodes
         keys = write_keys(trio, "before")
@@ -283,33 +283,33 @@ def test_a_copied_directory_is_refused_by_those_who_know_the_original(tmp_path: 
                 wait_for_log(node, "copied data directory")
                 assert node.log_text().count("copied data directory") == 1
             trio.wait_ready()
-            assert_kept(trio, keys)
+            assert_keys_exist(trio, keys)
         finally:
             copy.kill()
         assert trio.faults_logged() == []
 
 
-def test_a_newcomer_elsewhere_takes_the_place_among_five(tmp_path: Path) -> None:
-    """Not every node votes in the partition that decides; all of them learn of it."""
+def test_a_node_at_a_new_address_replaces_one_of_five(tmp_path: Path) -> None:
+    """Not every node votes in the partition that commits the replacement, but all learn of it."""
     with Trio(tmp_path, count=5) as five:
         keys = write_keys(five, "before")
-        *kept, lost = five.nodes
+        *survivors, lost = five.nodes
         old_id = node_id(lost)
         lost.kill()
-        newcomer = TrioProcess(tmp_path / "newcomer")
-        newcomer.peers = lost.peers.replace(f":{lost.port}", f":{newcomer.port}")
-        five.nodes = [*kept, newcomer]
-        newcomer.launch()
-        wait_for_log(newcomer, "respkv cluster replace OLD_NODE_ID --with ")
-        unnamed = replace(kept[0], old_id)
+        new_node = TrioProcess(tmp_path / "newcomer")
+        new_node.peers = lost.peers.replace(f":{lost.port}", f":{new_node.port}")
+        five.nodes = [*survivors, new_node]
+        new_node.launch()
+        wait_for_log(new_node, "respkv cluster replace OLD_NODE_ID --with ")
+        unnamed = replace(survivors[0], old_id)
         assert "waits to join" in unnamed.stderr
-        new_id = newcomer.log_text().rpartition("--with ")[2].split()[0]
-        done = replace(kept[0], old_id, "--with", new_id)
+        new_id = new_node.log_text().rpartition("--with ")[2].split()[0]
+        done = replace(survivors[0], old_id, "--with", new_id)
         assert done.returncode == 0, done.stderr
-        newcomer.wait_ready()
+        new_node.wait_ready()
         five.wait_ready()
         for node in five.nodes:
             lines = node.call("CLUSTER", "NODES").decode().splitlines()
             assert {line.split()[0] for line in lines} == {node_id(each) for each in five.nodes}
-        assert_kept(five, keys)
+        assert_keys_exist(five, keys)
         assert five.faults_logged() == []

@@ -1,4 +1,4 @@
-"""Who is a member: the genesis, and who has come in whose place."""
+"""The member list: the initial cluster with node replacements applied."""
 
 import pytest
 
@@ -16,41 +16,45 @@ def member(digit: str, port: int) -> Member:
     return Member(digit * 40, "", port, port + 10_000, "", "host")
 
 
-GENESIS = Genesis("c", 16, 3, [member(digit, port) for port, digit in enumerate("123", 7001)])
+INITIAL_CLUSTER = Genesis(
+    "c", 16, 3, [member(digit, port) for port, digit in enumerate("123", 7001)]
+)
 NEW, NEWER = member("a", 7003), member("b", 7003)
 
 
-def test_a_newcomer_has_the_place_of_the_old_one() -> None:
-    roster = Roster(GENESIS, [Replacement("3" * 40, NEW)])
+def test_a_replacement_takes_the_ring_position_of_the_old_node() -> None:
+    member_list = Roster(INITIAL_CLUSTER, [Replacement("3" * 40, NEW)])
     number = newcomer_number(NEW.node_id)
-    assert [roster.successor(old) for old in (1, 2, 3)] == [1, 2, number]
-    assert sorted(roster.members()) == [1, 2, number]
-    assert roster.number_of("3" * 40) == 0
-    assert roster.number_of(NEW.node_id) == number
-    assert roster.ring_id(number) == "3" * 40
+    assert [member_list.successor(old) for old in (1, 2, 3)] == [1, 2, number]
+    assert sorted(member_list.members()) == [1, 2, number]
+    assert member_list.number_of("3" * 40) == 0
+    assert member_list.number_of(NEW.node_id) == number
+    assert member_list.ring_id(number) == "3" * 40
 
 
-def test_a_newcomer_can_be_replaced_as_well() -> None:
-    roster = Roster(GENESIS, [Replacement("3" * 40, NEW)])
-    assert roster.merge([Replacement(NEW.node_id, NEWER)])
-    assert roster.successor(3) == newcomer_number(NEWER.node_id)
-    assert roster.successor_of("3" * 40) is NEW
-    assert sorted(roster.members()) == [1, 2, newcomer_number(NEWER.node_id)]
-    again = Roster(GENESIS, decode_replacements(encode_replacements(roster.replacements)))
-    assert again.members().keys() == roster.members().keys()
-    assert not again.merge(roster.replacements)
+def test_a_replacement_can_be_replaced() -> None:
+    member_list = Roster(INITIAL_CLUSTER, [Replacement("3" * 40, NEW)])
+    assert member_list.merge([Replacement(NEW.node_id, NEWER)])
+    assert member_list.successor(3) == newcomer_number(NEWER.node_id)
+    assert member_list.successor_of("3" * 40) is NEW
+    assert sorted(member_list.members()) == [1, 2, newcomer_number(NEWER.node_id)]
+    again = Roster(
+        INITIAL_CLUSTER, decode_replacements(encode_replacements(member_list.replacements))
+    )
+    assert again.members().keys() == member_list.members().keys()
+    assert not again.merge(member_list.replacements)
 
 
-def test_a_place_is_given_once() -> None:
-    roster = Roster(GENESIS, [Replacement("3" * 40, NEW)])
+def test_only_a_current_member_can_be_replaced() -> None:
+    member_list = Roster(INITIAL_CLUSTER, [Replacement("3" * 40, NEW)])
     with pytest.raises(ValueError, match="cannot stand in"):
-        roster.merge([Replacement("3" * 40, NEWER)])
+        member_list.merge([Replacement("3" * 40, NEWER)])
     with pytest.raises(ValueError, match="cannot stand in"):
-        roster.merge([Replacement("f" * 40, NEWER)])
+        member_list.merge([Replacement("f" * 40, NEWER)])
 
 
 @pytest.mark.parametrize("text", ["x", "{}x", "[1]", '[{"old_id":"3"}]', '[{"member":{}}]'])
-def test_what_are_no_replacements_is_refused(text: str) -> None:
+def test_malformed_replacements_are_refused(text: str) -> None:
     with pytest.raises(ValueError):
         decode_replacements(text)
     assert encode_replacements([]) == "[]"

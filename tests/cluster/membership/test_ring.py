@@ -1,4 +1,4 @@
-"""The ring: nobody holds or leads much more than a fair share."""
+"""The consistent hash ring: no node holds or leads much more than its share."""
 
 import random
 from math import ceil
@@ -14,12 +14,12 @@ from respkv.cluster.ring import (
     place,
 )
 
-COPIES = 3
+REPLICATION_FACTOR = 3
 
 
 def some_nodes(count: int, seed: int) -> list[RingNode]:
-    chance = random.Random(seed)
-    return [RingNode(f"{chance.getrandbits(160):040x}") for _ in range(count)]
+    rng = random.Random(seed)
+    return [RingNode(f"{rng.getrandbits(160):040x}") for _ in range(count)]
 
 
 def count(names: list[str]) -> dict[str, int]:
@@ -28,10 +28,10 @@ def count(names: list[str]) -> dict[str, int]:
 
 def check_shares(placement: Placement, nodes: int) -> None:
     partitions = len(placement.voters)
-    copies = min(COPIES, nodes)
+    replicas = min(REPLICATION_FACTOR, nodes)
     held = count([node for voters in placement.voters for node in voters])
-    assert all(len(set(voters)) == copies for voters in placement.voters)
-    assert max(held.values()) <= ceil(1.25 * partitions * copies / nodes)
+    assert all(len(set(voters)) == replicas for voters in placement.voters)
+    assert max(held.values()) <= ceil(1.25 * partitions * replicas / nodes)
     assert max(count(placement.leaders).values()) <= ceil(partitions / nodes)
     for leader, voters in zip(placement.leaders, placement.voters, strict=True):
         assert leader in voters
@@ -40,18 +40,18 @@ def check_shares(placement: Placement, nodes: int) -> None:
 @settings(max_examples=25, deadline=None)
 @given(st.integers(1, 100), st.integers(0, 1 << 30))
 def test_no_node_holds_or_leads_more_than_its_share(nodes: int, seed: int) -> None:
-    check_shares(place(some_nodes(nodes, seed), partitions_for(nodes), COPIES), nodes)
+    check_shares(place(some_nodes(nodes, seed), partitions_for(nodes), REPLICATION_FACTOR), nodes)
 
 
-def test_every_node_comes_to_the_same_placement() -> None:
+def test_every_node_computes_the_same_placement() -> None:
     nodes = some_nodes(9, 5)
-    first = place(nodes, 64, COPIES)
-    second = place(nodes[::-1], 64, COPIES)
+    first = place(nodes, 64, REPLICATION_FACTOR)
+    second = place(nodes[::-1], 64, REPLICATION_FACTOR)
     assert (first.voters, first.leaders) == (second.voters, second.leaders)
     assert (
         first.leaders[:4] == [node.node_id for node in (nodes[0], nodes[0], nodes[0], nodes[0])]
         or len(set(first.leaders)) == 9
-    )  # fixed by the hash alone: no process's seed takes part
+    )  # depends only on the hash, not on a per-process seed
 
 
 @settings(max_examples=20, deadline=None)
@@ -63,17 +63,17 @@ def test_voters_are_in_distinct_zones_where_there_are_enough(
     for number, node in enumerate(nodes):
         node.zone = f"zone {number % zones}"
     zone_of = {node.node_id: node.zone for node in nodes}
-    placement = place(nodes, partitions_for(len(nodes)), COPIES)
+    placement = place(nodes, partitions_for(len(nodes)), REPLICATION_FACTOR)
     for voters in placement.voters:
-        assert len({zone_of[node] for node in voters}) == COPIES
+        assert len({zone_of[node] for node in voters}) == REPLICATION_FACTOR
 
 
-def test_two_zones_share_three_copies() -> None:
+def test_three_replicas_span_two_zones() -> None:
     nodes = some_nodes(6, 3)
     for number, node in enumerate(nodes):
         node.zone = f"zone {number % 2}"
     zone_of = {node.node_id: node.zone for node in nodes}
-    for voters in place(nodes, 32, COPIES).voters:
+    for voters in place(nodes, 32, REPLICATION_FACTOR).voters:
         assert len({zone_of[node] for node in voters}) == 2
 
 
@@ -81,7 +81,7 @@ def test_two_zones_share_three_copies() -> None:
 def test_a_nodes_share_follows_its_weight(weight: float) -> None:
     nodes = some_nodes(8, 11)
     nodes[0].weight = weight
-    placement = place(nodes, 256, COPIES)
+    placement = place(nodes, 256, REPLICATION_FACTOR)
     held = count([node for voters in placement.voters for node in voters])
-    mean = 256 * COPIES / (7 + weight)
+    mean = 256 * REPLICATION_FACTOR / (7 + weight)
     assert 0.6 * mean * weight <= held[nodes[0].node_id] <= ceil(1.25 * mean * weight)

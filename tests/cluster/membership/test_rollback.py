@@ -1,4 +1,4 @@
-"""Directories that were copied or rolled back never erase writes, and honest nodes are let in."""
+"""Copied or rolled-back data directories never erase writes; current ones are accepted."""
 
 import copy
 import shutil
@@ -12,7 +12,7 @@ from respkv.node.cluster.rollback_guard import FILE
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.simulation.machine import DIRECTORY
 from tests.cluster.membership.test_bootstrap import wait_for_log
-from tests.cluster.membership.test_scaling import order
+from tests.cluster.membership.test_scaling import cluster_cli
 from tests.harness.local_cluster import Trio
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import PATIENCE_SECONDS, wait_until
@@ -54,7 +54,7 @@ def accept_loss(cluster: SimulatedCluster) -> None:
 
 
 @pytest.mark.parametrize("kind", [SimulatedCluster, SimulatedReplicatedCluster])
-def test_a_rolled_back_node_stops_and_its_current_directory_is_let_in(
+def test_a_rolled_back_node_stops_and_its_current_directory_is_accepted(
     kind: type[SimulatedCluster],
 ) -> None:
     with kind() as cluster:
@@ -81,7 +81,7 @@ def test_no_number_of_starts_gets_a_rolled_back_node_in() -> None:
         for other in others:
             other.machine.crash(power_loss=False)
         restore(node, old)
-        for _ in range(5):  # unobserved, and more often than the original
+        for _ in range(5):  # unobserved by peers, and more starts than the original had
             node.launch()
             cluster.advance(0.3)
             node.kill()
@@ -89,7 +89,7 @@ def test_no_number_of_starts_gets_a_rolled_back_node_in() -> None:
         assert OLDER_COPY in node.launch_until_exit()
         for other in others:
             other.kill()
-        assert OLDER_COPY in node.launch_until_exit()  # with nobody left to tell it
+        assert OLDER_COPY in node.launch_until_exit()  # even with no peer left to refuse the node
 
 
 def test_a_node_may_start_more_often_than_its_directory_lists() -> None:
@@ -120,7 +120,7 @@ def test_a_node_may_start_more_often_than_its_directory_lists() -> None:
         ([(40, "x", 900)], True, True),
     ],
 )
-def test_runs_tell_a_copy_from_the_original(
+def test_the_run_history_distinguishes_a_copy_from_the_original(
     runs: list[tuple[int, str, int]], was_refused: bool, expected: bool
 ) -> None:
     listed = [Position(*run) for run in runs]
@@ -134,7 +134,7 @@ def test_the_only_node_with_acknowledged_writes_stops_and_keeps_them(is_rebooted
         old = backup(restored)
         behind.kill()
         write(cluster, b"acknowledged")
-        if is_rebooted:  # only the file is left, which the kernel has written back
+        if is_rebooted:  # only the file survives, and the kernel has written it back
             cluster.advance(REPORTED)
             leader.machine.disk.open(f"{DIRECTORY}/{FILE}").datasync()
         leader.machine.crash(power_loss=is_rebooted)
@@ -192,7 +192,7 @@ def test_a_copy_with_the_addresses_of_another_cluster_stops(option: str) -> None
             assert "the options name only staging-1:7001" in node.launch_until_exit()
 
 
-def test_the_original_takes_new_addresses_by_way_of_an_old_one() -> None:
+def test_new_peer_addresses_are_accepted_if_one_old_address_is_listed() -> None:
     with SimulatedCluster() as cluster:
         node = cluster.nodes[0]
         for peers in ("a:7001 b:7002 c:7003 127.0.0.1:7002", "a:7001 b:7002 c:7003"):
@@ -221,6 +221,6 @@ def test_peers_refuse_a_restored_process_until_it_is_replaced(tmp_path: Path) ->
         node.directory.mkdir()
         node.launch()
         wait_for_log(node, f"respkv cluster replace {node_id}")
-        wait_until(lambda: order(witness, "replace", node_id).returncode == 0)
+        wait_until(lambda: cluster_cli(witness, "replace", node_id).returncode == 0)
         assert trio.at_leader(b"GET", b"key") == b"kept"
         assert trio.faults_logged() == []

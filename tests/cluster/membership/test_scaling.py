@@ -1,4 +1,4 @@
-"""Nodes join and leave real clusters, whose clients go on meanwhile."""
+"""Nodes join and leave clusters of real processes while clients keep writing."""
 
 import subprocess
 import sys
@@ -18,7 +18,7 @@ from tests.harness.simulated import SimulatedCluster
 from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 
-def order(asked: ServerProcess, *words: str) -> "subprocess.CompletedProcess[str]":
+def cluster_cli(asked: ServerProcess, *words: str) -> "subprocess.CompletedProcess[str]":
     """Run `respkv cluster` against a running node."""
     command = [sys.executable, "-m", "respkv", "cluster", *words, "--port", str(asked.port)]
     return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
@@ -30,13 +30,13 @@ def address(node: ServerProcess) -> str:
 
 @contextmanager
 def writing(port: int) -> Iterator[list[int]]:
-    """Count upwards meanwhile, by a cluster client; any error fails."""
+    """Increment counters through a cluster client during the block; any error fails the test."""
     counted: list[int] = []
-    ends = threading.Event()
+    stopping = threading.Event()
 
     def count() -> None:
         with redis.RedisCluster("127.0.0.1", port) as client:
-            while not ends.is_set():
+            while not stopping.is_set():
                 counted.append(sum(client.incr(f"counter {at}") for at in range(20)))
 
     thread = threading.Thread(target=count)
@@ -45,7 +45,7 @@ def writing(port: int) -> Iterator[list[int]]:
         yield counted
         assert thread.is_alive()
     finally:
-        ends.set()
+        stopping.set()
         thread.join()
 
 
@@ -53,15 +53,15 @@ def writing(port: int) -> Iterator[list[int]]:
 def test_a_node_joins_and_another_one_leaves_under_load(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         first, second, _ = trio.nodes
-        newcomer = TrioProcess(tmp_path / "new", "--cluster-join", address(first))
-        trio.nodes.append(newcomer)
-        newcomer.launch()
-        wait_for_log(newcomer, "respkv cluster add")
+        new_node = TrioProcess(tmp_path / "new", "--cluster-join", address(first))
+        trio.nodes.append(new_node)
+        new_node.launch()
+        wait_for_log(new_node, "respkv cluster add")
         with writing(second.port) as counted:
-            added = order(second, "add", address(newcomer))
+            added = cluster_cli(second, "add", address(new_node))
             assert added.returncode == 0, added.stderr
-            assert order(second, "check").stdout.startswith("nothing is wrong: 4 nodes")
-            removed = order(first, "remove", address(first))
+            assert cluster_cli(second, "check").stdout.startswith("nothing is wrong: 4 nodes")
+            removed = cluster_cli(first, "remove", address(first))
             assert removed.returncode == 0, removed.stderr
             assert first.process.wait(30) == 0
             before = len(counted)
@@ -76,18 +76,18 @@ def test_a_node_joins_and_another_one_leaves_under_load(tmp_path: Path) -> None:
 
 
 @pytest.mark.system
-def test_a_join_that_stands_still_names_the_node_that_is_down(tmp_path: Path) -> None:
+def test_a_stalled_join_names_the_node_that_is_down(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         first = trio.nodes[0]
-        newcomer = TrioProcess(tmp_path / "new", "--cluster-join", address(first))
-        trio.nodes.append(newcomer)
-        newcomer.launch()
-        wait_for_log(newcomer, "respkv cluster add")
-        newcomer.kill()
-        standing = order(first, "add", address(newcomer), "--timeout", "3")
-        assert f"Not reached: {address(newcomer)}; respkv cluster check" in standing.stderr
-        newcomer.launch()
-        added = order(first, "add", address(newcomer))
+        new_node = TrioProcess(tmp_path / "new", "--cluster-join", address(first))
+        trio.nodes.append(new_node)
+        new_node.launch()
+        wait_for_log(new_node, "respkv cluster add")
+        new_node.kill()
+        stalled = cluster_cli(first, "add", address(new_node), "--timeout", "3")
+        assert f"Not reached: {address(new_node)}; respkv cluster check" in stalled.stderr
+        new_node.launch()
+        added = cluster_cli(first, "add", address(new_node))
         assert added.returncode == 0, added.stderr
 
 
@@ -99,7 +99,7 @@ def test_a_server_with_clients_becomes_the_first_of_three(tmp_path: Path) -> Non
         client = redis.Redis(port=one.port, db=3, socket_timeout=PATIENCE_SECONDS)
         client.set("before", "kept")
         number = client.client_id()
-        assert order(one, "grow").returncode == 0
+        assert cluster_cli(one, "grow").returncode == 0
         others = []
         try:
             for name in ("two", "three"):
@@ -109,7 +109,7 @@ def test_a_server_with_clients_becomes_the_first_of_three(tmp_path: Path) -> Non
                 others.append(other)
                 other.launch()
                 wait_until(lambda other=other: "cluster add" in other.log.read_text())
-                added = order(one, "add", address(other))
+                added = cluster_cli(one, "add", address(other))
                 assert added.returncode == 0, added.stderr
                 other.wait_ready()
             assert client.client_id() == number
@@ -129,7 +129,7 @@ def test_a_server_with_clients_becomes_the_first_of_three(tmp_path: Path) -> Non
 
 
 @pytest.mark.system
-def test_who_may_not_join_is_told_why(tmp_path: Path) -> None:
+def test_a_refused_joining_node_logs_the_reason(tmp_path: Path) -> None:
     with Trio(tmp_path, "--cluster-secret", "right") as trio:
         first = trio.nodes[0]
         stranger = TrioProcess(tmp_path / "s", "--cluster-join", address(first))
@@ -144,33 +144,33 @@ def test_who_may_not_join_is_told_why(tmp_path: Path) -> None:
         finally:
             stranger.kill()
             alone.kill()
-        nobody = order(first, "add", "127.0.0.1:1")
-        assert nobody.returncode == 1
-        assert "no node 127.0.0.1:1 waits to join" in nobody.stderr
-        too_few = order(first, "remove", address(first))
+        unknown = cluster_cli(first, "add", "127.0.0.1:1")
+        assert unknown.returncode == 1
+        assert "no node 127.0.0.1:1 waits to join" in unknown.stderr
+        too_few = cluster_cli(first, "remove", address(first))
         assert "there would be 2 nodes for 3 copies" in too_few.stderr
         assert trio.faults_logged() == []
 
 
 @pytest.mark.system
-def test_a_cluster_goes_on_without_a_node_that_is_lost_for_ever(tmp_path: Path) -> None:
+def test_a_permanently_lost_node_can_be_removed(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         first, second, lost = trio.nodes
         lost.kill()
         trio.wait_ready()
-        refused = order(first, "copies", "2")
+        refused = cluster_cli(first, "copies", "2")
         assert "is not reached. Start it, or take it out" in refused.stderr
         trio.nodes.remove(lost)
-        removed = order(first, "remove", address(lost))
+        removed = cluster_cli(first, "remove", address(lost))
         assert removed.returncode == 0, removed.stderr
         trio.wait_ready()
         for number in range(40):
             assert trio.at_leader(b"SET", b"key:%d" % number, b"v") == b"OK"
-        assert "there are 2 nodes for 3 copies" in order(second, "check").stdout
+        assert "there are 2 nodes for 3 copies" in cluster_cli(second, "check").stdout
         assert trio.faults_logged() == []
 
 
-def test_an_order_that_makes_no_sense_changes_nothing(cluster: SimulatedCluster) -> None:
+def test_an_invalid_admin_request_changes_nothing(cluster: SimulatedCluster) -> None:
     for words in ("", "FROB", "ADD", "REMOVE a b", "COPIES x", "COPIES -1", "MOVE 0", "MOVE 99 x"):
         for node in cluster.nodes:
             reply = node.call("RESPKV.MEMBERS", *words.split(" "))

@@ -1,4 +1,4 @@
-"""The register: what operators want, what leaders tell, and which copies may be deleted."""
+"""The topology: target placement, leaders' reports, and when a replica may be deleted."""
 
 import random
 from collections import Counter
@@ -20,187 +20,187 @@ def member(number: int, zone: str = "") -> Member:
     return Member(f"{number:040x}", "", 7000 + number, 17000 + number, zone, f"h{number}")
 
 
-def register_of(
-    nodes: int, zones: int = 0, copies: int = 3, partitions: int = PARTITIONS
+def topology_of(
+    nodes: int, zones: int = 0, replicas: int = 3, partitions: int = PARTITIONS
 ) -> Register:
     members = [member(number, f"z{number % zones}" if zones else "") for number in range(nodes)]
-    genesis = Genesis("c", partitions, copies, members)
-    return first_register(genesis, Roster(genesis, []), list(range(1, min(nodes, 3) + 1)))
+    initial = Genesis("c", partitions, replicas, members)
+    return first_register(initial, Roster(initial, []), list(range(1, min(nodes, 3) + 1)))
 
 
-def move_all(register: Register) -> None:
-    """Everybody does at once what the register wants."""
-    for each in register.places.values():
-        each.take_told(each.stamp + 10, each.target(), list(register.members))
+def move_all(topology: Register) -> None:
+    """Complete all moves: leaders report the target voters, and released replicas are deleted."""
+    for each in topology.places.values():
+        each.take_told(each.stamp + 10, each.target(), list(topology.members))
         for number, released in list(each.others.items()):
             each.take_deleted(number, released)
-    register.settle()
+    topology.settle()
 
 
-def test_it_is_read_as_it_was_written() -> None:
-    register = register_of(3)
-    register.add(member(9))
-    assert Register.decode(register.encode()).encode() == register.encode()
+def test_a_topology_round_trips_through_its_encoding() -> None:
+    topology = topology_of(3)
+    topology.add(member(9))
+    assert Register.decode(topology.encode()).encode() == topology.encode()
     for text in ("[]", "{}", '{"version":1}'):
         with pytest.raises(ValueError):
             Register.decode(text)
 
 
-def test_a_cluster_begins_where_its_genesis_places_it() -> None:
-    register = register_of(5)
-    genesis = Genesis("c", PARTITIONS, 3, [member(number) for number in range(5)])
-    assert register.placement() == genesis.placement()
-    assert register.moving() == {}
+def test_the_first_topology_has_the_initial_placement() -> None:
+    topology = topology_of(5)
+    initial = Genesis("c", PARTITIONS, 3, [member(number) for number in range(5)])
+    assert topology.placement() == initial.placement()
+    assert topology.moving() == {}
 
 
-def test_who_was_replaced_before_there_was_a_register_stays_replaced() -> None:
-    genesis = Genesis("c", PARTITIONS, 3, [member(number) for number in range(3)])
+def test_the_first_topology_keeps_earlier_replacements() -> None:
+    initial = Genesis("c", PARTITIONS, 3, [member(number) for number in range(3)])
     new = member(8)
-    roster = Roster(genesis, [Replacement(member(1).node_id, new)])
-    register = first_register(genesis, roster, [1])
+    member_list = Roster(initial, [Replacement(member(1).node_id, new)])
+    topology = first_register(initial, member_list, [1])
     number = newcomer_number(new.node_id)
-    assert set(register.members) == {1, 3, number}
-    assert all(set(each.target()) == {1, 3, number} for at, each in register.places.items() if at != METADATA)  # fmt: skip
-    assert register.gone == {member(1).node_id: new.node_id}
+    assert set(topology.members) == {1, 3, number}
+    assert all(set(each.target()) == {1, 3, number} for at, each in topology.places.items() if at != METADATA)  # fmt: skip
+    assert topology.gone == {member(1).node_id: new.node_id}
 
 
-def test_a_newcomer_gets_its_share_and_the_leaver_keeps_nothing() -> None:
-    register = register_of(3)
-    register.add(member(9))
-    nodes = [RingNode(each.ring_id) for each in register.members.values()]
+def test_a_joining_node_gets_its_share_and_a_removed_node_holds_nothing() -> None:
+    topology = topology_of(3)
+    topology.add(member(9))
+    nodes = [RingNode(each.ring_id) for each in topology.members.values()]
     placed = place(nodes, PARTITIONS, 3).voters
-    wanted = [register.places[partition].target() for partition in range(PARTITIONS)]
-    ids = {number: each.ring_id for number, each in register.members.items()}
+    wanted = [topology.places[partition].target() for partition in range(PARTITIONS)]
+    ids = {number: each.ring_id for number, each in topology.members.items()}
     assert [{ids[number] for number in by} for by in wanted] == [set(by) for by in placed]
-    move_all(register)
-    register.remove(1, is_lost=False)
-    assert 1 in register.members  # until others have its copies
-    move_all(register)
-    assert 1 not in register.members
-    assert not any(1 in each.voters for each in register.places.values())
+    move_all(topology)
+    topology.remove(1, is_lost=False)
+    assert 1 in topology.members  # until its replicas have moved
+    move_all(topology)
+    assert 1 not in topology.members
+    assert not any(1 in each.voters for each in topology.places.values())
     with pytest.raises(CommandError, match="was removed"):
-        register.add(member(0))
+        topology.add(member(0))
 
 
-def test_a_join_moves_little_more_than_the_newcomers_share() -> None:
-    chance = random.Random(1)
+def test_a_join_moves_little_more_than_the_new_nodes_share() -> None:
+    rng = random.Random(1)
     ratios = []
     for _ in range(100):
-        count = chance.randint(3, 60)
-        members = [member(chance.getrandbits(160)) for _ in range(count + 1)]
-        genesis = Genesis("c", partitions_for(count), 3, members[:-1])
-        register = first_register(genesis, Roster(genesis, []), [1, 2, 3])
-        register.add(members[-1])
-        moved = sum(map(len, register.plan()["moves"].values()))
-        ratios.append(moved / (genesis.partitions * 3 / len(members)))
+        count = rng.randint(3, 60)
+        members = [member(rng.getrandbits(160)) for _ in range(count + 1)]
+        initial = Genesis("c", partitions_for(count), 3, members[:-1])
+        topology = first_register(initial, Roster(initial, []), [1, 2, 3])
+        topology.add(members[-1])
+        moved = sum(map(len, topology.plan()["moves"].values()))
+        ratios.append(moved / (initial.partitions * 3 / len(members)))
     assert 0.9 <= sum(ratios) / len(ratios) <= 1.1
     assert max(ratios) <= 2.1
 
 
-def test_a_newcomer_leads_its_share_and_other_leaders_stay() -> None:
-    register = register_of(20, partitions=256)
-    register.choose_leaders()
-    before = register.placement()[1]
-    register.add(member(99))
-    register.choose_leaders()
-    after = register.placement()[1]
-    number = register.number_of(member(99).node_id)
+def test_a_joining_node_leads_its_share_and_other_leaders_stay() -> None:
+    topology = topology_of(20, partitions=256)
+    topology.choose_leaders()
+    before = topology.placement()[1]
+    topology.add(member(99))
+    topology.choose_leaders()
+    after = topology.placement()[1]
+    number = topology.number_of(member(99).node_id)
     led = Counter(after)
     assert led[number] >= 256 // 21 - 1
     assert max(led.values()) - min(led.values()) <= 3
-    assert all(leader in register.places[at].target() for at, leader in enumerate(after))
+    assert all(leader in topology.places[at].target() for at, leader in enumerate(after))
     changed = [at for at in range(256) if before[at] != after[at]]
-    others = [at for at in changed if number not in register.places[at].target()]
+    others = [at for at in changed if number not in topology.places[at].target()]
     assert others == []
 
 
-def test_zones_are_kept_apart_after_growing() -> None:
-    register = register_of(3, zones=3)
+def test_replicas_stay_in_distinct_zones_after_scaling_out() -> None:
+    topology = topology_of(3, zones=3)
     for number in range(3, 7):
-        register.add(member(number, f"z{number % 3}"))
-        move_all(register)
-    assert register.crowded() == 0
+        topology.add(member(number, f"z{number % 3}"))
+        move_all(topology)
+    assert topology.crowded() == 0
 
 
-def test_what_would_leave_too_few_copies_is_refused() -> None:
-    register = register_of(3)
-    for leave in (lambda: register.remove(1, is_lost=False), lambda: register.drain(1)):
+def test_fewer_nodes_than_the_replication_factor_are_refused() -> None:
+    topology = topology_of(3)
+    for leave in (lambda: topology.remove(1, is_lost=False), lambda: topology.drain(1)):
         with pytest.raises(CommandError, match="there would be 2 nodes for 3 copies"):
             leave()
     with pytest.raises(CommandError, match="do not fit on 3 nodes"):
-        register.set_copies(4)
-    register.set_copies(2)
-    register.remove(1, is_lost=False)
+        topology.set_copies(4)
+    topology.set_copies(2)
+    topology.remove(1, is_lost=False)
 
 
-def test_moves_that_are_cancelled_leave_everything_where_it_is() -> None:
-    register = register_of(4)
-    register.drain(2)
-    assert register.moving()
-    register.cancel()
-    assert register.moving() == {}
-    assert register.members[2].duty == "holding"
+def test_cancelled_moves_leave_replicas_in_place() -> None:
+    topology = topology_of(4)
+    topology.drain(2)
+    assert topology.moving()
+    topology.cancel()
+    assert topology.moving() == {}
+    assert topology.members[2].duty == "holding"
 
 
-def test_a_cancelled_move_is_not_over_until_its_leader_has_told_how_far_it_got() -> None:
-    register = register_of(4)
-    place = register.places[0]
-    register.move(0, next(number for number in register.members if number not in place.voters))
-    register.cancel()
+def test_a_cancelled_move_is_pending_until_the_leader_reports() -> None:
+    topology = topology_of(4)
+    place = topology.places[0]
+    topology.move(0, next(number for number in topology.members if number not in place.voters))
+    topology.cancel()
     assert place.may_move
-    place.take_told(place.stamp + 1, place.voters, list(register.members))
+    place.take_told(place.stamp + 1, place.voters, list(topology.members))
     assert not place.may_move
 
 
-def test_one_copy_moves_within_its_zone() -> None:
-    register = register_of(6, zones=3)
-    target = register.places[0].target()
-    to = next(number for number in register.members if number not in target)
-    left = register.move(0, to)
-    assert register.members[left].member.zone == register.members[to].member.zone
-    assert register.move(0, to) == 0  # it is on its way
-    move_all(register)
+def test_a_replica_moves_within_its_zone() -> None:
+    topology = topology_of(6, zones=3)
+    target = topology.places[0].target()
+    to = next(number for number in topology.members if number not in target)
+    left = topology.move(0, to)
+    assert topology.members[left].member.zone == topology.members[to].member.zone
+    assert topology.move(0, to) == 0  # the move is already in flight
+    move_all(topology)
     with pytest.raises(CommandError, match="has, or will have, a copy"):
-        register.move(0, to)
+        topology.move(0, to)
 
 
-def test_an_old_leader_says_nothing_new() -> None:
-    there = Place([1, 2, 3], 50, [1, 2, 4], {4: 0})
-    there.take_told(40, [1, 2, 5], [1, 2, 3, 4, 5])
-    assert (there.voters, there.wanted) == ([1, 2, 3], [1, 2, 4])
+def test_a_stale_report_is_ignored() -> None:
+    placement = Place([1, 2, 3], 50, [1, 2, 4], {4: 0})
+    placement.take_told(40, [1, 2, 5], [1, 2, 3, 4, 5])
+    assert (placement.voters, placement.wanted) == ([1, 2, 3], [1, 2, 4])
 
 
-def test_who_is_removed_at_once_leaves_although_some_partitions_have_taken_it_in() -> None:
-    register = register_of(3)
-    register.add(member(9))
-    (newcomer,) = set(register.members) - {1, 2, 3}
-    taken_in = [each.target() for each in register.places.values()]
-    register.remove(newcomer, is_lost=False)
-    for each, voters in zip(register.places.values(), taken_in, strict=True):
-        each.take_told(each.stamp + 10, voters, list(register.members))  # of before the order
+def test_a_node_removed_while_joining_leaves_although_it_already_votes() -> None:
+    topology = topology_of(3)
+    topology.add(member(9))
+    (new_number,) = set(topology.members) - {1, 2, 3}
+    new_voters = [each.target() for each in topology.places.values()]
+    topology.remove(new_number, is_lost=False)
+    for each, voters in zip(topology.places.values(), new_voters, strict=True):
+        each.take_told(each.stamp + 10, voters, list(topology.members))  # sent before the removal
     for _ in range(2):
-        move_all(register)
-    assert sorted(register.members) == [1, 2, 3]
-    assert register.moving() == {}
+        move_all(topology)
+    assert sorted(topology.members) == [1, 2, 3]
+    assert topology.moving() == {}
 
 
-def test_a_copy_is_deleted_only_after_the_leader_has_let_it_go() -> None:
-    there = Place([1, 2, 3], 10)
-    there.want([1, 2, 4])
-    there.want([1, 2, 3])  # 4 may be a learner by now, or even a voter
-    assert there.others == {4: 0}
-    there.take_told(30, [1, 2, 3], [1, 2, 3, 4])
-    assert there.others == {4: 30}
-    there.want([1, 2, 4])  # it comes back, but not with what it is about to delete
-    assert not there.holds(4)
-    there.take_deleted(4, 20)  # an old message
-    assert not there.holds(4)
-    there.take_deleted(4, 30)
-    assert there.holds(4)
+def test_a_replica_is_deleted_only_after_the_leader_releases_it() -> None:
+    placement = Place([1, 2, 3], 10)
+    placement.want([1, 2, 4])
+    placement.want([1, 2, 3])  # 4 may be a learner by now, or even a voter
+    assert placement.others == {4: 0}
+    placement.take_told(30, [1, 2, 3], [1, 2, 3, 4])
+    assert placement.others == {4: 30}
+    placement.want([1, 2, 4])  # node 4 is wanted again, but must first delete its released replica
+    assert not placement.holds(4)
+    placement.take_deleted(4, 20)  # a stale report
+    assert not placement.holds(4)
+    placement.take_deleted(4, 30)
+    assert placement.holds(4)
 
 
 def test_a_released_replica_that_is_wanted_again_counts_only_after_its_deletion() -> None:
-    partition = register_of(3).places[0]
+    partition = topology_of(3).places[0]
     partition.others[4] = released = stamp_of(1, 7)
     partition.want([1, 2, 4])
     assert not partition.holds(4)
@@ -208,45 +208,47 @@ def test_a_released_replica_that_is_wanted_again_counts_only_after_its_deletion(
     assert partition.holds(4)
 
 
-def test_who_learns_is_not_released_and_who_has_learnt_again_is_released_anew() -> None:
+def test_a_learner_is_not_released_and_a_former_learner_is_released_again() -> None:
     members = [1, 2, 3, 4]
-    there = Place([1, 2, 3], stamp_of(1, 10), others={4: 0})
-    there.take_told(stamp_of(1, 20), [1, 2, 3], members, learners=[4])
-    assert there.others == {4: 0}
-    there.take_told(stamp_of(1, 21), [1, 2, 3], members)
-    there.take_told(stamp_of(2, 30), [1, 2, 3], members, learners=[4])  # by an older register
-    assert there.others == {4: stamp_of(1, 21)}
-    there.take_told(stamp_of(2, 31), [1, 2, 3], members)
-    assert there.others == {4: stamp_of(2, 31)}
+    placement = Place([1, 2, 3], stamp_of(1, 10), others={4: 0})
+    placement.take_told(stamp_of(1, 20), [1, 2, 3], members, learners=[4])
+    assert placement.others == {4: 0}
+    placement.take_told(stamp_of(1, 21), [1, 2, 3], members)
+    placement.take_told(stamp_of(2, 30), [1, 2, 3], members, learners=[4])  # from an older topology
+    assert placement.others == {4: stamp_of(1, 21)}
+    placement.take_told(stamp_of(2, 31), [1, 2, 3], members)
+    assert placement.others == {4: stamp_of(2, 31)}
 
 
 @settings(max_examples=40, deadline=None)
 @given(st.lists(st.tuples(st.integers(0, 5), st.integers(0, 9)), max_size=12))
-def test_after_any_orders_each_partition_has_its_copies(orders: list[tuple[int, int]]) -> None:
-    register = register_of(4)
-    for kind, number in orders:
-        chosen = sorted(register.members)[number % len(register.members)]
+def test_any_admin_requests_preserve_the_replication_factor(
+    requests: list[tuple[int, int]],
+) -> None:
+    topology = topology_of(4)
+    for kind, number in requests:
+        chosen = sorted(topology.members)[number % len(topology.members)]
         calls = (
-            lambda number=number: register.add(member(20 + number)),
-            lambda chosen=chosen: register.remove(chosen, is_lost=False),
-            lambda chosen=chosen: register.remove(chosen, is_lost=True),
-            lambda chosen=chosen: register.drain(chosen),
-            lambda number=number, chosen=chosen: register.move(number, chosen),
-            register.cancel,
+            lambda number=number: topology.add(member(20 + number)),
+            lambda chosen=chosen: topology.remove(chosen, is_lost=False),
+            lambda chosen=chosen: topology.remove(chosen, is_lost=True),
+            lambda chosen=chosen: topology.drain(chosen),
+            lambda number=number, chosen=chosen: topology.move(number, chosen),
+            topology.cancel,
         )
         try:
             calls[kind]()
         except CommandError:
             continue
         if number % 2:
-            move_all(register)
-        register.choose_leaders()
-        leaders = register.placement()[1]
-        assert all(leader in register.places[at].target() for at, leader in enumerate(leaders))
-    register.cancel()
-    register.rebalance()
-    move_all(register)
+            move_all(topology)
+        topology.choose_leaders()
+        leaders = topology.placement()[1]
+        assert all(leader in topology.places[at].target() for at, leader in enumerate(leaders))
+    topology.cancel()
+    topology.rebalance()
+    move_all(topology)
     for partition in range(PARTITIONS):
-        voters = register.places[partition].voters
-        assert len(set(voters)) == min(3, len(register.members))
-        assert set(voters) <= set(register.members)
+        voters = topology.places[partition].voters
+        assert len(set(voters)) == min(3, len(topology.members))
+        assert set(voters) <= set(topology.members)

@@ -1,6 +1,6 @@
-"""What is new is switched on by an operator, in a cluster that the release before has formed.
+"""The version gate: `respkv cluster upgrade` enables new semantics in an older cluster.
 
-`python -m tests.processes.rolling_upgrade` does it with nodes of a released version.
+`python -m tests.processes.rolling_upgrade` tests the same with nodes of a released version.
 """
 
 import json
@@ -18,25 +18,26 @@ from tests.harness.wait import wait_until
 pytestmark = pytest.mark.system
 
 
-def told(node: TrioProcess) -> Any:
-    """Return what `respkv cluster status` says."""
+def status_of(node: TrioProcess) -> Any:
+    """Return the output of `respkv cluster status --json`."""
     return json.loads(respkv("cluster", "status", "--json", "--port", str(node.port)).stdout)
 
 
 def forget_semantics(node: TrioProcess) -> None:
-    """Leave a node's file as the release before has written it."""
+    """Rewrite a node's cluster file as the previous release wrote it, without semantics."""
     path = node.directory / "cluster"
     fields = json.loads(path.read_text())
-    genesis = json.loads(fields["genesis"])
-    assert fields.pop("semantics") == genesis.pop("semantics") == SEMANTICS
-    fields["genesis"] = json.dumps(genesis)
+    initial = json.loads(fields["genesis"])
+    assert fields.pop("semantics") == initial.pop("semantics") == SEMANTICS
+    fields["genesis"] = json.dumps(initial)
     path.write_text(json.dumps(fields))
 
 
 @pytest.fixture(scope="module")
 def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trio]:
     with Trio(tmp_path_factory.mktemp("trio")) as trio:
-        assert told(trio.nodes[0])["semantics"] == SEMANTICS  # as all members knew them
+        # All members supported them at bootstrap
+        assert status_of(trio.nodes[0])["semantics"] == SEMANTICS
         for node in trio.nodes:
             node.stop()
             forget_semantics(node)
@@ -55,9 +56,9 @@ def sizes(trio: Trio) -> list[int]:
     return [node.call("DBSIZE") for node in trio.nodes]
 
 
-def test_until_then_each_node_answers_for_what_it_leads(trio: Trio) -> None:
+def test_before_the_upgrade_each_node_answers_only_for_the_partitions_it_leads(trio: Trio) -> None:
     for node in trio.nodes:
-        found = told(node)
+        found = status_of(node)
         assert (found["semantics"], found["upgrade"]) == (
             UNTOLD_SEMANTICS,
             "respkv cluster upgrade",
@@ -68,10 +69,10 @@ def test_until_then_each_node_answers_for_what_it_leads(trio: Trio) -> None:
     assert sizes(trio) == [0, 5, 5]
 
 
-def test_it_waits_for_every_node_and_is_for_good(trio: Trio) -> None:
+def test_the_upgrade_needs_every_node_and_is_permanent(trio: Trio) -> None:
     one, two, three = trio.nodes
     three.stop()
-    wait_until(lambda: str(three.port) in str(told(one)["down"]))
+    wait_until(lambda: str(three.port) in str(status_of(one)["down"]))
     refused = respkv("cluster", "upgrade", "--port", str(one.port))
     assert refused.returncode == 1
     assert f"127.0.0.1:{three.port} is not reached" in refused.stderr
@@ -80,7 +81,7 @@ def test_it_waits_for_every_node_and_is_for_good(trio: Trio) -> None:
     two.stop()
     trio.start(two)
     for node in trio.nodes:
-        assert (told(node)["semantics"], told(node)["upgrade"]) == (SEMANTICS, None)
+        assert (status_of(node)["semantics"], status_of(node)["upgrade"]) == (SEMANTICS, None)
     fill(trio)
     assert one.call("FLUSHALL") == b"OK"
     assert sizes(trio) == [0, 0, 0]

@@ -1,4 +1,4 @@
-"""CLUSTER's replies have the shapes, names and words of a redis-server in a cluster of three."""
+"""CLUSTER replies match those of a redis-server in a three-node Redis Cluster."""
 
 import re
 from collections.abc import Iterator
@@ -24,7 +24,7 @@ def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[ClusterRefer
 
 @pytest.fixture(scope="module")
 def both(trio: list[ClusterReference], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Both]:
-    """The first of the three, and a server of ours that sees what it sees."""
+    """The first redis-server, and a respkv server with the same cluster view."""
     ours = serve_view(tmp_path_factory.mktemp("ours"), same_view(trio))
     yield trio[0], ours
     ours.close()
@@ -52,14 +52,14 @@ def parsed(data: bytes) -> object:
 
 
 def usable(reply: object) -> object:
-    """Return a reply with the address of all three in place of "?"."""
+    """Return the reply with each "?" endpoint replaced by 127.0.0.1."""
     if isinstance(reply, (tuple, list)):
         return type(reply)(usable(item) for item in reply)
     return b"127.0.0.1" if reply == b"?" else reply
 
 
 def in_order(reply: object) -> object:
-    """Return an array in an order of its own: nodes have none."""
+    """Return the array sorted, because the order of nodes is unspecified."""
     assert isinstance(reply, tuple)
     return reply[0], sorted(reply[1], key=repr)
 
@@ -78,8 +78,8 @@ def test_slots_and_shards(resp: int, preferred: bytes, both: Both) -> None:
 
 
 @pytest.mark.parametrize("resp", [2, 3])
-def test_hostnames_are_told_where_there_are_any(resp: int, both: Both) -> None:
-    """Redis names nodes without one "?"; ours fall back to the address."""
+def test_hostnames_are_reported_where_they_are_set(resp: int, both: Both) -> None:
+    """Redis reports "?" for a node without a hostname; respkv falls back to the address."""
     for server in both:
         server.call([b"CONFIG", b"SET", b"cluster-preferred-endpoint-type", b"hostname"])
     for command in (b"SLOTS", b"SHARDS"):
@@ -90,7 +90,7 @@ def test_hostnames_are_told_where_there_are_any(resp: int, both: Both) -> None:
 
 
 def nodes_shown(server: Server, resp: int) -> tuple[bytes, list[bytes]]:
-    """Return the kind of the reply, and the lines without times and epochs, in order of the ids."""
+    """Return the reply type and the lines of CLUSTER NODES, sorted, without times and epochs."""
     kind, text = parsed(server.call([b"CLUSTER", b"NODES"], resp))  # type: ignore[misc]
     text = text.removeprefix(b"txt:")
     assert text.endswith(b"\n")
@@ -154,13 +154,13 @@ def test_links_have_the_same_fields(resp: int, both: Both) -> None:
     ],
 )  # fmt: skip
 @pytest.mark.parametrize("resp", [2, 3])
-def test_words(line: str, resp: int, both: Both) -> None:
+def test_replies_and_errors_match_redis(line: str, resp: int, both: Both) -> None:
     theirs, ours = (without_prose(server.call(split(line), resp)) for server in both)
     assert ours == theirs
 
 
 @pytest.mark.parametrize("resp", [2, 3])
-def test_what_is_said_of_one_node(resp: int, both: Both) -> None:
+def test_subcommands_about_one_node_match_redis(resp: int, both: Both) -> None:
     own = both[0].call([b"CLUSTER", b"MYID"]).split(b"\r\n")[1]
     for subcommand in (b"REPLICAS", b"SLAVES", b"COUNT-FAILURE-REPORTS"):
         theirs, ours = (server.call([b"CLUSTER", subcommand, own], resp) for server in both)
@@ -181,7 +181,7 @@ def test_keys_in_a_slot(both: Both) -> None:
         server.call([b"FLUSHALL"])
 
 
-def test_hello_and_info_tell_the_mode(both: Both) -> None:
+def test_hello_and_info_report_cluster_mode(both: Both) -> None:
     for server in both:
         hello = server.call([b"HELLO", b"2"])
         assert b"$4\r\nmode\r\n$7\r\ncluster\r\n" in hello

@@ -1,4 +1,4 @@
-"""What clients are told of the nodes' addresses depends on the port at which they came in."""
+"""The node addresses announced to a client depend on the listener that it connected to."""
 
 import re
 import socket
@@ -18,11 +18,11 @@ from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
-INSIDE, OUTSIDE = "127.0.0.1", "127.0.0.2"  # told at the ordinary port, and at the client-listener
+INSIDE, OUTSIDE = "127.0.0.1", "127.0.0.2"  # announced on the main port, and on the client-listener
 Address = tuple[str, int]
 
 
-class Listening(Trio):
+class ListenerCluster(Trio):
     """Three nodes, each with a client-listener on a port of its own."""
 
     def __init__(self, directory: Path) -> None:
@@ -34,8 +34,8 @@ class Listening(Trio):
 
 
 @pytest.fixture(scope="module")
-def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Listening]:
-    with Listening(tmp_path_factory.mktemp("trio")) as three:
+def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ListenerCluster]:
+    with ListenerCluster(tmp_path_factory.mktemp("trio")) as three:
         yield three
         assert three.faults_logged() == []
 
@@ -51,44 +51,46 @@ def addresses_in(text: object) -> set[Address]:
     return {(host, int(port)) for host, port in re.findall(r"(127[0-9.]+):(\d+)", str(text))}
 
 
-def told(at: Address) -> set[Address]:
+def announced_at(at: Address) -> set[Address]:
     """Return the addresses of the nodes in CLUSTER NODES."""
     return addresses_in(ask(at, "CLUSTER NODES")[0])
 
 
 @pytest.mark.parametrize("side", ["inside", "outside"])
-def test_every_reply_names_the_addresses_of_the_side_where_the_client_came_in(
-    trio: Listening, side: str
+def test_every_reply_names_the_addresses_of_the_clients_listener(
+    trio: ListenerCluster, side: str
 ) -> None:
-    entrances: list[Address] = getattr(trio, side)
-    for entrance in entrances:
-        nodes, slots, shards = ask(entrance, "CLUSTER NODES", "CLUSTER SLOTS", "CLUSTER SHARDS")
-        assert addresses_in(nodes) == set(entrances)
-        assert {(row[2][0].decode(), row[2][1]) for row in slots} == set(entrances)
+    endpoints: list[Address] = getattr(trio, side)
+    for endpoint in endpoints:
+        nodes, slots, shards = ask(endpoint, "CLUSTER NODES", "CLUSTER SLOTS", "CLUSTER SHARDS")
+        assert addresses_in(nodes) == set(endpoints)
+        assert {(row[2][0].decode(), row[2][1]) for row in slots} == set(endpoints)
         described = [dict(zip(*[iter(shard[3][0])] * 2, strict=True)) for shard in shards]
-        assert {(node[b"ip"].decode(), node[b"port"]) for node in described} == set(entrances)
-        moved = ask(entrance, *[f"GET key:{number}" for number in range(100)])
-        assert addresses_in(moved) == set(entrances) - {entrance}
+        assert {(node[b"ip"].decode(), node[b"port"]) for node in described} == set(endpoints)
+        moved = ask(endpoint, *[f"GET key:{number}" for number in range(100)])
+        assert addresses_in(moved) == set(endpoints) - {endpoint}
 
 
 @pytest.mark.parametrize("side", ["inside", "outside"])
-def test_a_cluster_client_reaches_every_node_from_its_side(trio: Listening, side: str) -> None:
-    entrances: list[Address] = getattr(trio, side)
-    for host, port in entrances:
+def test_a_cluster_client_reaches_every_node_from_its_side(
+    trio: ListenerCluster, side: str
+) -> None:
+    endpoints: list[Address] = getattr(trio, side)
+    for host, port in endpoints:
         with closing(RedisCluster(host=host, port=port)) as client:
             for number in range(50):
                 assert client.set(f"key:{number}", number)
             assert [int(client.get(f"key:{number}")) for number in range(50)] == [*range(50)]
-            assert {(node.host, node.port) for node in client.get_nodes()} == set(entrances)
+            assert {(node.host, node.port) for node in client.get_nodes()} == set(endpoints)
 
 
-def test_the_tools_name_the_addresses_of_their_side(trio: Listening) -> None:
+def test_the_tools_name_the_addresses_of_their_side(trio: ListenerCluster) -> None:
     host, port = trio.outside[0]
     shown = respkv("cluster", "nodes", "--host", host, "--port", str(port))
     assert addresses_in(shown.stdout) == set(trio.outside)
 
 
-def test_info_and_client_list_name_the_listener(trio: Listening) -> None:
+def test_info_and_client_list_name_the_listener(trio: ListenerCluster) -> None:
     host, port = trio.outside[0]
     info, client = (reply.decode() for reply in ask((host, port), "INFO server", "CLIENT INFO"))
     bound = f"name=tcp,bind={INSIDE},bind={OUTSIDE}"
@@ -97,32 +99,32 @@ def test_info_and_client_list_name_the_listener(trio: Listening) -> None:
     assert f" laddr={host}:{port} " in client
 
 
-def test_where_a_node_has_none_its_ordinary_address_is_told(trio: Listening) -> None:
-    """CONFIG SET takes it away and moves it; a node that was restarted remembers the others'."""
+def test_a_node_without_a_listener_is_announced_by_its_main_address(trio: ListenerCluster) -> None:
+    """CONFIG SET removes and moves a listener; a restarted node remembers its peers' listeners."""
     one, two, three = trio.nodes
     (host, port), other = trio.outside[1], trio.outside[0]
     assert two.call("CONFIG", "SET", "client-listener", "") == b"OK"
-    wait_until(lambda: told(other) == {other, trio.inside[1], trio.outside[2]})
+    wait_until(lambda: announced_at(other) == {other, trio.inside[1], trio.outside[2]})
     assert f"{two.call('CLUSTER', 'MYID').decode()} has fewer client-listeners" in one.log_text()
     with pytest.raises(ConnectionRefusedError):
         ask((host, port), "PING")
     moved = (host, listening_port())
     assert two.call("CONFIG", "SET", "client-listener", f"{moved[1]} {host}:{moved[1]}") == b"OK"
-    wait_until(lambda: told(other) == {other, moved, trio.outside[2]})
-    assert told(moved) == told(other)
+    wait_until(lambda: announced_at(other) == {other, moved, trio.outside[2]})
+    assert announced_at(moved) == announced_at(other)
     three.kill()
     one.kill()
     one.start()
-    assert told(other) == {other, moved, trio.outside[2]}
+    assert announced_at(other) == {other, moved, trio.outside[2]}
     trio.start(three)
     assert two.call("CONFIG", "SET", "client-listener", f"{port} {host}:{port}") == b"OK"
 
 
-def test_two_nodes_that_announce_one_address_are_named_in_the_log(trio: Listening) -> None:
+def test_two_nodes_that_announce_one_address_are_named_in_the_log(trio: ListenerCluster) -> None:
     one, two, _ = trio.nodes
     host, port = trio.outside[1]
     at_one = ":".join(map(str, trio.outside[0]))
     assert two.call("CONFIG", "SET", "client-listener", f"{port} {at_one}") == b"OK"
     wait_until(lambda: f"announces {at_one} by client-listener, and so does" in one.log_text())
     assert two.call("CONFIG", "SET", "client-listener", f"{port} {host}:{port}") == b"OK"
-    wait_until(lambda: told(trio.outside[0]) == set(trio.outside))
+    wait_until(lambda: announced_at(trio.outside[0]) == set(trio.outside))

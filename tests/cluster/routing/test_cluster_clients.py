@@ -1,4 +1,4 @@
-"""Clients made for Redis Cluster, unchanged, against three nodes."""
+"""Unmodified Redis Cluster clients against three nodes."""
 
 import asyncio
 import random
@@ -29,7 +29,7 @@ def client(cluster: SimulatedCluster, request: pytest.FixtureRequest) -> Iterato
 # --- redis-py ------------------------------------------------------------------------------------
 
 
-def test_what_an_application_does_through_redis_py(client: Client) -> None:
+def test_common_commands_work_through_redis_py(client: Client) -> None:
     for number in range(50):
         assert client.set(f"key:{number}", number)
     assert [client.get(f"key:{number}") for number in range(50)] == [
@@ -92,7 +92,7 @@ def test_failover_is_not_noticed_by_a_retrying_client(cluster: SimulatedCluster)
     client: Client = cluster.nodes[0].redis_cluster()
     written = 0
     for node in [*cluster.nodes, *cluster.nodes]:
-        led = False  # for a while: preferred leaders ask for their partitions again
+        led = False  # only temporarily: preferred leaders reclaim their partitions
         while not led or written % 20:
             if not led and written % 20 == 0:
                 node.call("CLUSTER", "FAILOVER")
@@ -136,10 +136,10 @@ async def test_watch_never_loses_an_update_while_leaders_change(trio: Trio) -> N
     """
     ports = [node.port for node in trio.nodes]
     stop = asyncio.Event()
-    sure = unknown = 0
+    confirmed = unknown = 0
 
     async def count(port: int) -> None:
-        nonlocal sure, unknown
+        nonlocal confirmed, unknown
         connection = await Connection.open(port)
         while not stop.is_set():
             is_executing = False
@@ -155,7 +155,7 @@ async def test_watch_never_loses_an_update_while_leaders_change(trio: Trio) -> N
                     )
                     reply = replies[-1]
                     if isinstance(reply, list):
-                        sure += 1
+                        confirmed += 1
                     if isinstance(replies[1], Exception):
                         reply = replies[1]
                 else:
@@ -172,9 +172,9 @@ async def test_watch_never_loses_an_update_while_leaders_change(trio: Trio) -> N
     tasks = [asyncio.create_task(count(ports[number % 3])) for number in range(8)]
     try:
         for node in [*trio.nodes, *trio.nodes, *trio.nodes]:
-            enough = sure + 30
+            enough = confirmed + 30
             await asyncio.to_thread(node.call, "CLUSTER", "FAILOVER")
-            await until(lambda: sure >= enough or any(task.done() for task in tasks))  # noqa: B023
+            await until(lambda: confirmed >= enough or any(task.done() for task in tasks))  # noqa: B023
             assert not any(task.done() for task in tasks)
     finally:
         stop.set()
@@ -182,7 +182,7 @@ async def test_watch_never_loses_an_update_while_leaders_change(trio: Trio) -> N
     counted = (await ClusterClient(ports, random.Random(0)).call(b"counter", [b"GET", b"counter"]))[
         0
     ]
-    assert sure <= int(counted) <= sure + unknown
+    assert confirmed <= int(counted) <= confirmed + unknown
 
 
 def run(*words: object) -> subprocess.CompletedProcess[str]:
@@ -221,7 +221,7 @@ def test_redis_cli_checks_the_cluster(trio: Trio) -> None:
 
 
 @pytest.mark.reference
-def test_redis_benchmark_ends_cleanly(trio: Trio) -> None:
+def test_redis_benchmark_finishes_without_errors(trio: Trio) -> None:
     text = command_line(
         "redis-benchmark", "--cluster", "-p", trio.nodes[0].port,
         "-n", 1500, "-c", 12, "-P", 4, "-r", 1000, "-q", "-t", "set,get,incr,mset",

@@ -1,4 +1,4 @@
-"""What clients of one node are told, and can do, where a cluster of ours is not Redis'."""
+"""CLUSTER subcommands whose behaviour differs from Redis, on servers with a fixed view."""
 
 import subprocess
 from collections.abc import Callable, Iterator
@@ -17,7 +17,7 @@ IDS = {number: f"{number}" * 40 for number in (1, 2, 3)}
 
 
 class Node:
-    """A server process with a view, and a client of it."""
+    """A server process with a fixed cluster view, and a client connected to it."""
 
     def __init__(self, directory: Path, own: int, ports: list[int], leaders: list[int]) -> None:
         nodes = {number: describe_node(IDS[number], port) for number, port in enumerate(ports, 1)}
@@ -46,7 +46,7 @@ Start = Callable[[int, list[int], list[int]], Node]
 
 @pytest.fixture
 def start(tmp_path: Path) -> Iterator[Start]:
-    """Starts a node with its number, all ports, and the leaders; all are stopped in the end."""
+    """A function that starts a node from its number, all ports and the leaders."""
     with ExitStack() as stack:
 
         def start_node(own: int, ports: list[int], leaders: list[int]) -> Node:
@@ -64,7 +64,7 @@ def raw(node: Node, line: str) -> str:
 
 
 @pytest.mark.reference
-def test_hosts_that_nobody_announced_are_where_the_client_has_reached_this_node(
+def test_unannounced_hosts_default_to_the_address_the_client_connected_to(
     start: Start,
 ) -> None:
     ports = ports_of(3)
@@ -76,13 +76,14 @@ def test_hosts_that_nobody_announced_are_where_the_client_has_reached_this_node(
 
 
 @pytest.mark.system
-def test_followers_are_named_on_request(start: Start) -> None:
+def test_cluster_announce_replicas_lists_followers(start: Start) -> None:
     ports = ports_of(3)
     node = start(1, ports, LEADERS)
     assert node.client.config_set("cluster-announce-replicas", "yes")
     with RedisCluster(host="127.0.0.1", port=ports[0]) as client:
         slots = client.nodes_manager.slots_cache
-        assert [server.port for server in slots[0]] == [ports[0]]  # so it is known as a master
+        # So the client first sees the node as a master
+        assert [server.port for server in slots[0]] == [ports[0]]
         assert [server.port for server in slots[1]] == [ports[0], ports[1], ports[2]]
         assert [server.port for server in slots[16383]] == [ports[2], ports[0], ports[1]]
 
@@ -135,7 +136,7 @@ REFUSED = {
 
 
 @pytest.mark.reference
-def test_what_consensus_decides_is_refused_and_the_refusal_says_what_to_use_instead(
+def test_manual_slot_and_epoch_commands_are_refused_with_an_alternative(
     start: Start,
 ) -> None:
     node = start(1, ports_of(3), LEADERS)
@@ -150,7 +151,7 @@ def test_what_consensus_decides_is_refused_and_the_refusal_says_what_to_use_inst
 
 
 @pytest.mark.reference
-def test_cluster_clients_work_through_what_they_are_shown(start: Start) -> None:
+def test_cluster_clients_work_with_the_announced_slot_map(start: Start) -> None:
     node = start(1, ports_of(1), [1] * 8)
     with RedisCluster(host="127.0.0.1", port=node.process.port) as client:
         assert client.set("{user}1", "one")

@@ -1,4 +1,4 @@
-"""INFO and `respkv cluster status --json` on three nodes, one of which has stopped."""
+"""INFO, CLUSTER and `respkv cluster status --json` report the replication state of a cluster."""
 
 import json
 import subprocess
@@ -33,7 +33,7 @@ def test_followers_are_shown_as_redis_shows_replicas(cluster: SimulatedCluster) 
 
 
 def offsets(node: SimulatedNode) -> dict[int, int]:
-    """Return the replication offset that CLUSTER SHARDS tells of each node, by its port."""
+    """Return each node's replication offset from CLUSTER SHARDS, by port."""
     found = {}
     for shard in node.call("CLUSTER", "SHARDS"):
         words = shard[3][0]
@@ -42,12 +42,12 @@ def offsets(node: SimulatedNode) -> dict[int, int]:
     return found
 
 
-def test_shards_tells_how_far_each_node_is(cluster: SimulatedCluster) -> None:
+def test_cluster_shards_reports_each_nodes_offset(cluster: SimulatedCluster) -> None:
     for node in cluster.nodes:
         for key in cluster.keys_led_by(node, 5):
             assert cluster.at_leader(b"SET", key, b"v") == b"OK"
 
-    def agree() -> bool:  # once no leader changes
+    def agree() -> bool:  # true once leadership is stable
         own = {
             node.port: int(node.info("replication")["master_repl_offset"]) for node in cluster.nodes
         }
@@ -56,7 +56,7 @@ def test_shards_tells_how_far_each_node_is(cluster: SimulatedCluster) -> None:
     wait_until(agree, lambda: str([offsets(node) for node in cluster.nodes]))
 
 
-def test_the_section_of_our_own_counts_terms_entries_and_elections(
+def test_info_respkv_counts_terms_entries_and_elections(
     cluster: SimulatedCluster,
 ) -> None:
     node, *others = cluster.nodes
@@ -79,7 +79,7 @@ def test_the_section_of_our_own_counts_terms_entries_and_elections(
     assert numbers()["term"] > before["term"]
 
 
-def test_a_lease_serves_reads_without_asking_each_time(cluster: SimulatedCluster) -> None:
+def test_a_lease_serves_reads_without_a_quorum_round(cluster: SimulatedCluster) -> None:
     node = cluster.nodes[0]
     key = cluster.key_led_by(node)
     assert node.call("SET", key, "1") == b"OK"
@@ -87,7 +87,7 @@ def test_a_lease_serves_reads_without_asking_each_time(cluster: SimulatedCluster
     assert node.info("respkv")["read_consistency"] == "lease"
 
 
-def test_leadership_given_up_is_counted(cluster: SimulatedCluster) -> None:
+def test_leadership_transfers_are_counted(cluster: SimulatedCluster) -> None:
     node = cluster.nodes[0]
     cluster.key_led_by(node)
     before = int(node.info("respkv")["transfers"])
@@ -98,8 +98,8 @@ def test_leadership_given_up_is_counted(cluster: SimulatedCluster) -> None:
 # --- real processes -------------------------------------------------------------------------------
 
 
-def behind(node: TrioProcess, follower: TrioProcess) -> tuple[int, int]:
-    """Return how many entries and seconds a node shows another to be behind."""
+def lag_of(node: TrioProcess, follower: TrioProcess) -> tuple[int, int]:
+    """Return the follower's lag in entries and in seconds, as `node` reports it."""
     shown = node.info("replication")
     slave = next(
         fields(text)
@@ -109,46 +109,47 @@ def behind(node: TrioProcess, follower: TrioProcess) -> tuple[int, int]:
     return int(shown["master_repl_offset"]) - int(slave["offset"]), int(slave["lag"])
 
 
-def entries_lacked(node: TrioProcess) -> list[int]:
-    """Return how many entries each of its followers lacks, as a node sees it."""
+def lag_entries(node: TrioProcess) -> list[int]:
+    """Return each follower's lag in entries, as `node` reports it."""
     shown = node.info("respkv").items()
     return [int(fields(text)["lag_entries"]) for name, text in shown if "follower_" in name]
 
 
 @pytest.mark.system
-def test_who_has_stopped_falls_behind(tmp_path: Path) -> None:
+def test_a_paused_follower_is_reported_as_lagging(tmp_path: Path) -> None:
     with Trio(tmp_path, default_timeout=True) as trio:
         node, stopped = trio.nodes[0], trio.nodes[2]
         key = trio.key_led_by(node)
         stopped.pause()
         try:
             assert node.call("SET", key, "v") == b"OK"
-            assert behind(node, stopped)[0] > 0
-            wait_until(lambda: behind(node, stopped)[1])
-            # What the paused one led is taken over meanwhile, and its entries are new to all.
-            wait_until(lambda: sorted(lag > 0 for lag in entries_lacked(node)) == [False, True])
+            assert lag_of(node, stopped)[0] > 0
+            wait_until(lambda: lag_of(node, stopped)[1])
+            # Meanwhile the paused node's partitions elect new leaders, whose entries briefly lag on
+            # every follower.
+            wait_until(lambda: sorted(lag > 0 for lag in lag_entries(node)) == [False, True])
         finally:
             trio.resume(stopped)
-        wait_until(lambda: behind(node, stopped) == (0, 0))
+        wait_until(lambda: lag_of(node, stopped) == (0, 0))
         assert trio.faults_logged() == []
 
 
 def pongs(node: TrioProcess) -> list[int]:
-    """Return when a node last heard each of the three, in order of time."""
+    """Return the sorted pong times of the three nodes in CLUSTER NODES."""
     return sorted(int(line.split()[5]) for line in node.call("CLUSTER", "NODES").splitlines())
 
 
 @pytest.mark.system
-def test_nodes_tells_when_each_other_node_was_heard(trio: Trio) -> None:
+def test_cluster_nodes_reports_the_last_pong_of_each_peer(trio: Trio) -> None:
     node = trio.nodes[0]
     wait_until(lambda: pongs(node)[1])
-    own, *heard = pongs(node)
+    own, *received = pongs(node)
     assert own == 0
-    wait_until(lambda: all(later > max(heard) for later in pongs(node)[1:]))
+    wait_until(lambda: all(later > max(received) for later in pongs(node)[1:]))
 
 
 @pytest.mark.system
-def test_links_tells_of_both_directions_and_since_when(trio: Trio) -> None:
+def test_cluster_links_reports_both_directions_and_creation_times(trio: Trio) -> None:
     node, *others = trio.nodes
     ids = {other.call("CLUSTER", "MYID") for other in others}
 
@@ -166,7 +167,7 @@ def test_links_tells_of_both_directions_and_since_when(trio: Trio) -> None:
 
 
 @pytest.mark.system
-def test_status_tells_of_each_partition(trio: Trio) -> None:
+def test_status_reports_each_partition(trio: Trio) -> None:
     node = trio.nodes[0]
     run = subprocess.run(
         [sys.executable, "-m", "respkv", "cluster", "status", "--json", "--port", str(node.port)],

@@ -1,4 +1,4 @@
-"""FLUSHALL, DBSIZE, KEYS, SCAN and RANDOMKEY cover all keys, or say so, whatever map a client has."""
+"""Fan-out: FLUSHALL, DBSIZE, KEYS, SCAN and RANDOMKEY cover all keys or fail, with any slot map."""
 
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
@@ -22,7 +22,7 @@ def filled(cluster: SimulatedCluster) -> SimulatedCluster:
 
 
 def ask(node: SimulatedNode, *argv: bytes | str) -> Any:
-    """Return a reply; as clients do, ask again where the leaders or the map have just changed."""
+    """Return a reply, retrying as clients do after a change of leader or slot map."""
     while True:
         reply = node.call(*argv)
         if not str(reply).startswith(("CLUSTERDOWN", "TRYAGAIN")):
@@ -30,7 +30,7 @@ def ask(node: SimulatedNode, *argv: bytes | str) -> Any:
 
 
 def scan(node: SimulatedNode) -> list[bytes]:
-    """Return what a whole SCAN of one node finds."""
+    """Return the keys that a full SCAN of one node finds."""
     found: list[bytes] = []
     cursor = b"0"
     while True:
@@ -45,8 +45,8 @@ def leads(node: SimulatedNode, key: bytes) -> bool:
 
 
 @contextmanager
-def away(cluster: SimulatedCluster, node: SimulatedNode) -> Iterator[list[SimulatedNode]]:
-    """A node is killed, and back in its place afterwards; yields the others once they lead all."""
+def killed(cluster: SimulatedCluster, node: SimulatedNode) -> Iterator[list[SimulatedNode]]:
+    """Kill a node during the block; yield the other nodes once they lead all partitions."""
     others = [other for other in cluster.nodes if other is not node]
     node.kill()
     cluster.wait_ready()
@@ -60,7 +60,7 @@ def test_flushall_at_any_node_removes_all_keys(filled: SimulatedCluster) -> None
 
 
 def test_flushall_by_a_client_that_does_not_know_a_master(filled: SimulatedCluster) -> None:
-    with away(filled, filled.nodes[1]) as others:
+    with killed(filled, filled.nodes[1]) as others:
         client = others[0].redis_cluster()
     assert len(client.get_primaries()) == 2
     assert client.flushall()
@@ -74,7 +74,7 @@ def test_randomkey_at_any_node_finds_the_only_key(cluster: SimulatedCluster) -> 
     assert [node.call("RANDOMKEY") for node in cluster.nodes] == [key] * 3
 
 
-def test_nodes_tell_of_the_same_keys_while_leaders_move(filled: SimulatedCluster) -> None:
+def test_nodes_report_the_same_keys_while_leaders_move(filled: SimulatedCluster) -> None:
     first, *others = filled.nodes
     sizes = [ask(node, "DBSIZE") for node in filled.nodes]
     assert sum(sizes) == len(KEYS)
@@ -83,7 +83,7 @@ def test_nodes_tell_of_the_same_keys_while_leaders_move(filled: SimulatedCluster
     assert first.call("CLUSTER", "FAILOVER") == b"OK"
 
     def has_taken_over() -> bool:
-        first.call("CLUSTER", "FAILOVER")  # who should lead may have got it back already
+        first.call("CLUSTER", "FAILOVER")  # the preferred leader may already have reclaimed it
         return leads(first, key)
 
     wait_until(has_taken_over)
@@ -94,9 +94,9 @@ def test_nodes_tell_of_the_same_keys_while_leaders_move(filled: SimulatedCluster
     assert sum([len(ask(node, "KEYS", "*")) for node in filled.nodes]) == len(KEYS)
 
 
-def test_the_others_tell_of_the_keys_of_a_node_that_is_away(filled: SimulatedCluster) -> None:
+def test_other_nodes_report_the_keys_of_an_unreachable_node(filled: SimulatedCluster) -> None:
     key = filled.key_led_by(filled.nodes[2])
-    with away(filled, filled.nodes[2]) as others:
+    with killed(filled, filled.nodes[2]) as others:
         found: list[bytes] = []
         for leader, scanned in (others[::-1], others):  # leaders move between the two scans
             assert leader.call("CLUSTER", "FAILOVER") == b"OK"
@@ -107,10 +107,10 @@ def test_the_others_tell_of_the_keys_of_a_node_that_is_away(filled: SimulatedClu
 
 
 @pytest.mark.parametrize("command", [["DBSIZE"], ["KEYS", "*"], ["SCAN", "0"]])
-def test_who_asked_for_the_map_without_a_master_is_told_once_that_it_is_back(
+def test_a_client_with_a_stale_slot_map_gets_one_error_when_a_master_returns(
     filled: SimulatedCluster, command: list[str]
 ) -> None:
-    with away(filled, filled.nodes[0]) as others:
+    with killed(filled, filled.nodes[0]) as others:
         client = others[0].redis(single_connection_client=True)
         client.execute_command("CLUSTER SLOTS")
     with pytest.raises(redis.exceptions.ClusterDownError, match="A master has come back"):
@@ -120,15 +120,15 @@ def test_who_asked_for_the_map_without_a_master_is_told_once_that_it_is_back(
 
 
 def test_redis_py_finds_all_keys_with_a_map_that_lacks_a_master(filled: SimulatedCluster) -> None:
-    with away(filled, filled.nodes[0]) as others:
+    with killed(filled, filled.nodes[0]) as others:
         client = others[0].redis_cluster()
         assert len(client.get_primaries()) == 2
     assert sorted(client.scan_iter(count=50)) == sorted(KEYS)
     client.close()
 
 
-def test_redis_py_takes_no_master_for_a_replica(filled: SimulatedCluster) -> None:
-    """With cluster-announce-replicas each node is in rows of others as well."""
+def test_redis_py_mistakes_no_master_for_a_replica(filled: SimulatedCluster) -> None:
+    """With cluster-announce-replicas, each node also appears as a replica in CLUSTER SLOTS."""
     for node in filled.nodes:
         assert node.call("CONFIG", "SET", "cluster-announce-replicas", "yes") == b"OK"
     with closing(filled.nodes[0].redis_cluster()) as client:

@@ -1,4 +1,4 @@
-"""READONLY: a connection that reads what followers have applied."""
+"""READONLY connections read the state that a follower has applied."""
 
 from collections.abc import Iterator
 
@@ -16,8 +16,8 @@ def cluster() -> Iterator[SimulatedCluster]:
         yield three
 
 
-def replicated(cluster: SimulatedCluster, key: bytes, value: bytes) -> None:
-    """Write a key, and wait until all have applied it."""
+def write_and_replicate(cluster: SimulatedCluster, key: bytes, value: bytes) -> None:
+    """Write a key, and wait until every node has applied the write."""
     assert cluster.at_leader(b"SET", key, value) == b"OK"
     for node in cluster.nodes:
         wait_until(lambda node=node: read_only(node, [b"GET", key])[-1] == value)
@@ -27,12 +27,12 @@ def read_only(node: SimulatedNode, *commands: list[bytes]) -> list[object]:
     return node.pipeline("READONLY", *commands)[1:]
 
 
-def texts(replies: list[object]) -> list[str]:
+def first_words(replies: list[object]) -> list[str]:
     return [str(reply).split(" ")[0] for reply in replies]
 
 
 def test_followers_serve_reads_and_redirect_writes(cluster: SimulatedCluster) -> None:
-    replicated(cluster, b"{a}k", b"v")
+    write_and_replicate(cluster, b"{a}k", b"v")
     leader = cluster.leader_of(b"{a}k")
     for node in cluster.nodes:
         if node is leader:
@@ -43,7 +43,7 @@ def test_followers_serve_reads_and_redirect_writes(cluster: SimulatedCluster) ->
             [b"GET", b"{a}k"],
         )  # fmt: skip
         assert replies[:2] == [b"v", [b"v", None]]
-        assert texts(replies[2:]) == [
+        assert first_words(replies[2:]) == [
             "MOVED",
             "b'OK'",
             "MOVED",
@@ -56,18 +56,18 @@ def test_followers_serve_reads_and_redirect_writes(cluster: SimulatedCluster) ->
 
 
 def test_a_transaction_that_only_reads_runs_on_a_follower(cluster: SimulatedCluster) -> None:
-    replicated(cluster, b"{b}k", b"v")
+    write_and_replicate(cluster, b"{b}k", b"v")
     follower = next(node for node in cluster.nodes if node is not cluster.leader_of(b"{b}k"))
     reads = [[b"MULTI"], [b"GET", b"{b}k"], [b"EXISTS", b"{b}k"], [b"EXEC"]]
     assert read_only(follower, *reads)[-1] == [b"v", 1]
     writes = [[b"MULTI"], [b"GET", b"{b}k"], [b"SET", b"{b}k", b"w"], [b"EXEC"]]
-    assert texts(read_only(follower, *writes)) == ["b'OK'", "b'QUEUED'", "MOVED", "EXECABORT"]
+    assert first_words(read_only(follower, *writes)) == ["b'OK'", "b'QUEUED'", "MOVED", "EXECABORT"]
 
 
-def test_without_it_every_read_is_redirected_to_the_preferred_endpoint(
+def test_without_readonly_every_read_is_redirected_to_the_preferred_endpoint(
     cluster: SimulatedCluster,
 ) -> None:
-    replicated(cluster, b"{c}k", b"v")
+    write_and_replicate(cluster, b"{c}k", b"v")
     leader = cluster.leader_of(b"{c}k")
     follower = next(node for node in cluster.nodes if node is not leader)
     for endpoint, host in (("ip", "127.0.0.1"), ("unknown-endpoint", "")):
@@ -84,12 +84,12 @@ def test_a_value_expires_on_a_follower_by_log_time(cluster: SimulatedCluster) ->
         wait_until(lambda node=node: read_only(node, [b"GET", b"{d}k"])[0] is None)
 
 
-def test_who_hears_no_leader_serves_nothing_old(cluster: SimulatedCluster) -> None:
+def test_a_follower_without_a_leader_serves_no_stale_reads(cluster: SimulatedCluster) -> None:
     left = cluster.nodes[2]
     others = cluster.nodes[:2]
     for node in others:
         node.pause()
-    wait_until(lambda: texts(read_only(left, [b"GET", b"{e}k"])) == ["CLUSTERDOWN"])
+    wait_until(lambda: first_words(read_only(left, [b"GET", b"{e}k"])) == ["CLUSTERDOWN"])
     cluster.resume(*others)
 
 

@@ -1,11 +1,11 @@
-"""Cluster mode, one connection: replies keep their order, and logs hold what was applied."""
+"""One connection across several partitions: reply order, routing errors and logged commands."""
 
 import hiredis
 
 from tests.harness.simulated import SimulatedCluster
 
 
-def test_tracking_hears_of_changes_in_every_partition(cluster: SimulatedCluster) -> None:
+def test_tracking_invalidates_keys_of_every_partition(cluster: SimulatedCluster) -> None:
     node = cluster.nodes[0]
     with node.raw_client(resp=3) as client:
         assert client.call("CLIENT", "TRACKING", "ON") == b"OK"
@@ -39,7 +39,7 @@ def test_a_command_without_keys_that_reads_none_is_answered_anywhere(
         assert node.call("OBJECT", "HELP")[0].startswith(b"OBJECT")
 
 
-def test_a_client_that_leaves_while_its_commands_are_gathered_leaves_nothing(
+def test_a_client_may_disconnect_during_a_fan_out(
     cluster: SimulatedCluster,
 ) -> None:
     node = cluster.nodes[0]
@@ -64,7 +64,7 @@ def test_a_cursor_is_read_as_redis_reads_it(cluster: SimulatedCluster) -> None:
     assert replies[4] == replies[5]
 
 
-def test_a_huge_count_goes_through_one_partition_after_the_other(cluster: SimulatedCluster) -> None:
+def test_scan_with_a_huge_count_visits_one_partition_per_call(cluster: SimulatedCluster) -> None:
     node = cluster.nodes[0]
     few = cluster.keys_led_by(node, 12, "few")
     tag = b"{%b}" % few[0]
@@ -79,11 +79,11 @@ def test_a_huge_count_goes_through_one_partition_after_the_other(cluster: Simula
         cursors.append(cursor)
         found += some
     assert sorted(found) == sorted([*many, *few])
-    assert len(cursors) <= 17  # a partition a call
+    assert len(cursors) <= 17  # one partition per call
 
 
 def test_commands_for_all_slots_are_refused_inside_a_transaction(cluster: SimulatedCluster) -> None:
-    """EXEC runs on one partition; FLUSHALL there would leave the others as they are."""
+    """EXEC runs on one partition, so a FLUSHALL in it would miss the other partitions."""
     node = cluster.nodes[0]
     key = cluster.key_led_by(node)
     replies = node.pipeline([b"MULTI"], [b"SET", key, b"v"], [b"FLUSHALL"], [b"EXEC"])
@@ -95,7 +95,7 @@ def test_commands_for_all_slots_are_refused_inside_a_transaction(cluster: Simula
 def test_watch_of_another_slot_is_noticed_also_when_it_is_pipelined(
     cluster: SimulatedCluster,
 ) -> None:
-    """The counters come later than EXEC here; the transaction must not run without them."""
+    """WATCH's key versions arrive after EXEC here; the transaction must not run without them."""
     node = cluster.nodes[0]
     one, two = cluster.keys_led_by(node, 2)
     replies = node.pipeline(
@@ -105,7 +105,7 @@ def test_watch_of_another_slot_is_noticed_also_when_it_is_pipelined(
     assert replies[4] is None
 
 
-def test_crossslot_and_moved_have_the_words_of_redis(cluster: SimulatedCluster) -> None:
+def test_crossslot_and_moved_errors_match_redis(cluster: SimulatedCluster) -> None:
     one, two = cluster.nodes[:2]
     foreign = cluster.key_led_by(two)
     slot = one.call("CLUSTER", "KEYSLOT", foreign)
@@ -117,7 +117,7 @@ def test_crossslot_and_moved_have_the_words_of_redis(cluster: SimulatedCluster) 
     ] == [text, "EXECABORT Transaction discarded because of previous errors."]
 
 
-def test_info_counts_what_the_node_leads(cluster: SimulatedCluster) -> None:
+def test_info_counts_the_keys_of_led_partitions(cluster: SimulatedCluster) -> None:
     for node in cluster.nodes:
         for key in cluster.keys_led_by(node, 3):
             assert node.call("SET", key, "v", "EX", "1000") == b"OK"
@@ -127,10 +127,10 @@ def test_info_counts_what_the_node_leads(cluster: SimulatedCluster) -> None:
         assert "term:0\r\n" not in info
 
 
-def test_a_run_of_which_a_part_is_redirected_logs_only_the_other_part(
+def test_a_partly_redirected_pipeline_logs_only_the_local_commands(
     cluster: SimulatedCluster,
 ) -> None:
-    """Otherwise followers, and the node itself after a restart, would hold more than it did."""
+    """Otherwise followers, and the leader after a restart, would apply redirected writes."""
     node, other = cluster.nodes[:2]
     own = cluster.key_led_by(node, "own")
     foreign = cluster.key_led_by(other, "own")

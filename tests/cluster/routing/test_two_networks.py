@@ -1,4 +1,4 @@
-"""Nodes that two networks share: from each of them only some addresses of the nodes are reached."""
+"""Nodes on two networks, where each network reaches only its own addresses of the nodes."""
 
 import contextlib
 import shutil
@@ -35,10 +35,10 @@ class Host:
         holds = ("sh", "-c", "echo; exec sleep 600")
         self.process = subprocess.Popen([*command, *holds], stdout=subprocess.PIPE)
         assert self.process.stdout is not None
-        self.process.stdout.readline()  # it is in its namespace now
+        self.process.stdout.readline()  # the process has entered its namespace
 
     def command(self, *words: str) -> list[str]:
-        """Return the command line that runs a command there."""
+        """Return the command line that runs a command in this namespace."""
         namespaces = ("--user", "--net", "--preserve-credentials")
         return ["nsenter", "--target", str(self.process.pid), *namespaces, *words]
 
@@ -46,7 +46,7 @@ class Host:
         subprocess.run(self.command(*line.split()), check=True)
 
     def neighbour(self, name: str, network: str) -> "Host":
-        """Return a new host that is joined to this one by a cable, and reaches nothing else."""
+        """Return a new host that is connected only to this one, by a veth pair."""
         other = Host(*self.command("unshare", "--net"))
         self.run(f"ip link add {name} type veth peer name cable netns {other.process.pid}")
         other.run(f"ip address add {network}.100/24 dev cable")
@@ -104,4 +104,5 @@ def test_a_client_in_each_network_reaches_every_node(nodes_host: Host, tmp_path:
             done = ask(host, network, port)
             assert done.returncode == 0, done.stderr
             assert done.stdout.split() == [f"{network}.{number}:{port}" for number in NODES]
-        assert ask(outside, OUTSIDE, 6379).returncode != 0  # it is told addresses of the inside
+        # The main port announces inside addresses
+        assert ask(outside, OUTSIDE, 6379).returncode != 0

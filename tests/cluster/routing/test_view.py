@@ -1,4 +1,4 @@
-"""What a node knows of its cluster, and where it sends clients."""
+"""`ClusterView`: the slot map that a node shows to clients, and its redirects."""
 
 import pytest
 from hypothesis import given
@@ -59,7 +59,7 @@ def test_followers_are_shown_where_they_are_up_and_split_ranges_where_they_diffe
 
 
 def test_masters_come_first_where_they_are_replicas_as_well() -> None:
-    """Clients keep the role in which they see a node first."""
+    """Clients remember the role in which they first see a node."""
     view = three_nodes(2)
     view.voters[:] = [(1, 2, 3)] * 2
     view.set_leader(0, 2, 1)
@@ -82,7 +82,7 @@ def test_a_node_that_is_back_and_does_not_lead_yet_is_a_master_of_one_slot() -> 
     assert view.shown_ranges(followers=False) == [(0, 16383, (1, 3))]
 
 
-def test_who_tells_of_keys_does_not_depend_on_who_leads_them() -> None:
+def test_the_node_that_reports_keys_does_not_depend_on_the_leader() -> None:
     view = three_nodes(1)
     view.voters[:] = [(2, 3, 1)]
     view.preferred[:] = [3]
@@ -96,7 +96,7 @@ def test_who_tells_of_keys_does_not_depend_on_who_leads_them() -> None:
     assert view.shown_ranges(followers=False) == [(0, 16383, (2, 1))]
 
 
-def test_a_newcomer_without_a_copy_tells_of_nothing() -> None:
+def test_a_joining_node_without_a_replica_reports_no_keys() -> None:
     view = three_nodes(1)
     view.voters[:] = [(1, 2)]
     view.preferred[:] = [3]
@@ -106,7 +106,7 @@ def test_a_newcomer_without_a_copy_tells_of_nothing() -> None:
 
 
 def test_a_node_that_leads_nothing_is_shown_as_a_follower() -> None:
-    """Else a client that has asked only now would be lost with the one it knows."""
+    """Otherwise a new client would know only one node, and be stranded if that node fails."""
     view = three_nodes(4)
     view.voters[:] = [(1, 2, 3)] * 4
     for partition, leader in enumerate([1, 1, 2, 1]):
@@ -119,22 +119,22 @@ def test_a_node_that_leads_nothing_is_shown_as_a_follower() -> None:
 
 
 @given(st.lists(st.integers(0, 3), min_size=16, max_size=16))
-def test_ranges_say_of_each_slot_who_leads_it_and_are_maximal(leaders: list[int]) -> None:
+def test_ranges_name_the_leader_of_each_slot_and_are_maximal(leaders: list[int]) -> None:
     view = three_nodes(16)
     for partition, leader in enumerate(leaders):
         view.set_leader(partition, leader, 1)
-    said = [0] * SLOTS
+    shown = [0] * SLOTS
     for first, last, leader in view.ranges():
-        said[first : last + 1] = [leader] * (last - first + 1)
-    assert said == [leaders[partition] for partition in view.partition_of_slot]
+        shown[first : last + 1] = [leader] * (last - first + 1)
+    assert shown == [leaders[partition] for partition in view.partition_of_slot]
     for (_, last, leader), (first, _, other) in zip(view.ranges(), view.ranges()[1:], strict=False):
         assert last < first
         assert last < first - 1 or leader != other
     assert view.is_ok() == (0 not in leaders)
 
 
-def test_who_led_last_is_shown_to_clients_during_an_election() -> None:
-    """Their libraries refuse to work with a map that has holes."""
+def test_the_last_leader_is_shown_during_an_election() -> None:
+    """Client libraries reject a slot map with gaps."""
     view = ClusterView(1, 2, 3)
     for number in (1, 2):
         view.nodes[number] = NodeInfo(f"{number}" * 40, "127.0.0.1", 7000 + number)
@@ -153,14 +153,14 @@ def test_who_led_last_is_shown_to_clients_during_an_election() -> None:
     assert view.leader_of_slot(0) == 0
 
 
-def test_old_news_changes_nothing() -> None:
+def test_stale_leader_reports_are_ignored() -> None:
     view = three_nodes()
     assert view.set_leader(0, 2, 5)
     assert not view.set_leader(0, 2, 5)
     assert not view.set_leader(0, 3, 4)
     assert view.leader_of_slot(0) == 2
-    assert view.set_leader(0, 0, 5)  # lost sight of it
-    assert view.set_leader(0, 2, 5)  # and found it again
+    assert view.set_leader(0, 0, 5)  # the leader became unreachable
+    assert view.set_leader(0, 2, 5)  # and reachable again
     assert view.set_leader(0, 0, 6)  # an election
     assert not view.set_leader(0, 2, 5)
     assert (view.leader_of_slot(0), view.epoch()) == (0, 6)
@@ -168,8 +168,8 @@ def test_old_news_changes_nothing() -> None:
     assert (view.ranges()[0], view.epoch_of(3), view.epoch_of(2)) == ((0, 2047, 3), 6, 0)
 
 
-def test_who_is_only_shown_as_the_leader_does_not_make_the_cluster_ok() -> None:
-    """redis-py refuses a map that lacks slots, also while nobody has led anything yet."""
+def test_a_placeholder_leader_does_not_make_the_cluster_ok() -> None:
+    """redis-py rejects a slot map with gaps, even before the first election."""
     view = three_nodes(1)
     view.show(0, 3)
     assert (view.ranges(), view.is_ok(), view.leader_of_slot(0)) == ([(0, 16383, 3)], False, 0)
@@ -194,7 +194,7 @@ def test_a_leader_whose_address_is_not_known_yet_is_not_shown() -> None:
     assert (view.ranges(), view.leader_of_slot(0)) == ([(0, 2047, 4)], 4)
 
 
-def test_a_node_is_asked_to_take_over_what_it_votes_in_and_does_not_lead() -> None:
+def test_followed_lists_partitions_the_node_votes_in_and_does_not_lead() -> None:
     view = three_nodes(4)
     view.voters[:] = [(1, 2), (2, 3), (3, 1), (1, 2, 3)]
     view.set_leader(0, 1, 1)
@@ -202,7 +202,7 @@ def test_a_node_is_asked_to_take_over_what_it_votes_in_and_does_not_lead() -> No
     assert view.followed() == [2, 3]
 
 
-def test_clients_are_sent_to_the_leader_or_told_that_there_is_none() -> None:
+def test_redirect_gives_moved_or_clusterdown() -> None:
     view = three_nodes()
     assert redirect(view, 0, Entrance("127.0.0.1")).text == b"CLUSTERDOWN Hash slot not served"
     view.set_leader(0, 2, 1)
@@ -213,7 +213,7 @@ def test_clients_are_sent_to_the_leader_or_told_that_there_is_none() -> None:
     assert redirect(view, 0, Entrance("127.0.0.1")).text == b"CLUSTERDOWN Hash slot not served"
 
 
-def test_the_endpoint_is_what_the_options_prefer_and_always_usable() -> None:
+def test_the_endpoint_has_the_preferred_type_and_is_always_usable() -> None:
     view = three_nodes()
     view.set_leader(0, 2, 1)
     view.nodes[2].host = ""
@@ -225,7 +225,7 @@ def test_the_endpoint_is_what_the_options_prefer_and_always_usable() -> None:
     assert redirect(view, 0, Entrance("192.0.2.9"), "unknown-endpoint").text == b"MOVED 0 :6379"
 
 
-def test_a_client_of_a_listener_is_told_the_one_of_the_same_place_or_the_ordinary_address() -> None:
+def test_redirects_use_the_listener_at_the_same_position_or_the_main_address() -> None:
     view = three_nodes()
     view.set_leader(0, 2, 1)
     first, second = Entrance("192.0.2.9", 1), Entrance("192.0.2.9", 2)
@@ -255,7 +255,7 @@ def test_a_node_announces_its_options() -> None:
     ) == ("203.0.113.5", 31000, 31001, "n1.example", "a")
 
 
-def test_before_the_cluster_has_formed_a_node_knows_itself_and_serves_nothing() -> None:
+def test_before_bootstrap_a_node_knows_only_itself_and_serves_nothing() -> None:
     view = ClusterView(1, 1, 1)
     view.nodes[1] = NodeInfo("a" * 40, "", 7000)
     assert (view.own.port, view.ranges(), view.is_ok(), view.followed()) == (7000, [], False, [])

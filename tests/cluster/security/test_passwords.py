@@ -8,7 +8,7 @@ import pytest
 
 from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS, join_refusal
 from respkv.simulation.faulty_disk import FaultyDisk
-from tests.cluster.membership.test_scaling import address, order
+from tests.cluster.membership.test_scaling import address, cluster_cli
 from tests.conftest import ServerProcess
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.text_client import Talk
@@ -58,7 +58,7 @@ def test_a_node_cannot_ask_to_join_until_it_has_a_password(
 
 
 @pytest.mark.parametrize("open_node", range(3))
-def test_a_cluster_does_not_form_with_one_open_node(open_node: int) -> None:
+def test_bootstrap_fails_if_only_one_node_has_no_password(open_node: int) -> None:
     with SimulatedCluster() as cluster:
         for number, node in enumerate(cluster.nodes):
             restart(node, "" if number == open_node else "secret", empty=True)
@@ -91,7 +91,7 @@ def test_a_password_is_introduced_and_changed_node_by_node_but_not_lost(
         first, second, last = cluster.nodes
         restart(first, "old")
         shake_hands(cluster)
-        restart(last, "")  # its turn has not come
+        restart(last, "")  # the rolling change has not reached this node yet
         shake_hands(cluster)
         assert "set requirepass" in last.info()["alarm_no_password"]
         for node, password in ((second, "old"), (last, "old"), (first, "new"), (second, "new")):
@@ -108,7 +108,7 @@ def test_a_password_is_introduced_and_changed_node_by_node_but_not_lost(
 def test_a_grown_server_keeps_its_password_until_it_is_removed_on_purpose(tmp_path: Path) -> None:
     login = ("--password", "secret")
     with ServerProcess(tmp_path / "first", "--requirepass", "secret") as first:
-        assert "warning: cluster-secret is empty" in order(first, "grow", *login).stdout
+        assert "warning: cluster-secret is empty" in cluster_cli(first, "grow", *login).stdout
         assert "cluster-secret is empty" in first.log.read_text()
         joining = ("--cluster-join", address(first))
         second = ServerProcess(tmp_path / "second", *joining)
@@ -116,7 +116,7 @@ def test_a_grown_server_keeps_its_password_until_it_is_removed_on_purpose(tmp_pa
             second.launch()
             stack.push(second)
             wait_until(lambda: "Start it with --requirepass" in second.log.read_text())
-            assert order(first, "add", address(second), *login).returncode != 0
+            assert cluster_cli(first, "add", address(second), *login).returncode != 0
 
             def relaunch(*options: str) -> None:
                 second.stop()
@@ -124,7 +124,7 @@ def test_a_grown_server_keeps_its_password_until_it_is_removed_on_purpose(tmp_pa
                 second.launch()
 
             relaunch("--requirepass", "secret")
-            wait_until(lambda: order(first, "add", address(second), *login).returncode == 0)
+            wait_until(lambda: cluster_cli(first, "add", address(second), *login).returncode == 0)
             relaunch()
             assert second.process.wait(PATIENCE_SECONDS) == 1
             assert "CONFIG SET requirepass ''" in second.log.read_text()

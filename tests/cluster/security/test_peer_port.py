@@ -1,4 +1,4 @@
-"""Who has no business on the port between nodes is refused and logged once; nothing changes."""
+"""Unauthenticated or corrupt traffic on the peer port is refused, logged once, and harmless."""
 
 import contextlib
 import json
@@ -20,18 +20,18 @@ from tests.harness.wait import PATIENCE_SECONDS, wait_until
 pytestmark = pytest.mark.system
 
 SECRET = "open sesame"
-GARBAGE_CASES = 600
+FUZZ_CASES = 600
 
 
 @dataclass
-class Guarded:
-    """Three nodes with keys, which talk through a proxy."""
+class ProxiedCluster:
+    """Three nodes with keys, whose peer links pass through a proxy."""
 
     trio: Trio
     proxy: FaultProxy
 
     def values(self) -> dict[bytes, bytes]:
-        """Return what all keys hold."""
+        """Return the values of all keys."""
         found: dict[bytes, bytes] = {}
 
         def all_found() -> bool:
@@ -46,13 +46,13 @@ class Guarded:
         return found
 
     def state(self) -> object:
-        """Return what all keys hold, and what the nodes keep of the cluster."""
-        kept = [(node.directory / "cluster").read_bytes() for node in self.trio.nodes]
-        return self.values(), kept
+        """Return the values of all keys, and each node's cluster file."""
+        files = [(node.directory / "cluster").read_bytes() for node in self.trio.nodes]
+        return self.values(), files
 
 
 @pytest.fixture(scope="module")
-def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Guarded]:
+def proxied(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ProxiedCluster]:
     proxy = FaultProxy(3)
     try:
         options = ("--cluster-secret", SECRET)
@@ -60,7 +60,7 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Guarded]:
             for node in trio.nodes:
                 for key in trio.keys_led_by(node, 20):
                     assert node.call("SET", key, b"value of " + key) == b"OK"
-            yield Guarded(trio, proxy)
+            yield ProxiedCluster(trio, proxy)
             assert trio.faults_logged() == []
     finally:
         proxy.close()
@@ -76,7 +76,7 @@ def identities(trio: Trio) -> list[Identity]:
 
 
 def dial(node: TrioProcess, identity: Identity, wanted: str) -> list[int]:
-    """Speak the handshake to its end; return the kinds of the frames that came."""
+    """Run the peer handshake to its end, and return the kinds of the frames received."""
     dialer = Dialer(identity, wanted, bytes(NONCE_BYTES))
     splitter = FrameSplitter()
     kinds: list[int] = []
@@ -104,18 +104,18 @@ def dial(node: TrioProcess, identity: Identity, wanted: str) -> list[int]:
     ids=["secret", "cluster id", "version", "node id"],
 )
 def test_a_wrong_peer_is_refused_and_logged_once(
-    guarded: Guarded, wrong: dict[str, object], answers: list[int], reason: str
+    proxied: ProxiedCluster, wrong: dict[str, object], answers: list[int], reason: str
 ) -> None:
-    before = guarded.state()
-    one, two, _ = identities(guarded.trio)
-    node = guarded.trio.nodes[1]
+    before = proxied.state()
+    one, two, _ = identities(proxied.trio)
+    node = proxied.trio.nodes[1]
     for _ in range(5):
         assert dial(node, replace_fields(one, wrong), two.node_id) == answers
     lines = [line for line in node.log_text().splitlines() if reason in line]
     assert len(lines) == 1
     assert "sesame" not in node.log_text()
     assert "barley" not in node.log_text()
-    assert guarded.state() == before
+    assert proxied.state() == before
 
 
 def replace_fields(identity: Identity, fields: dict[str, object]) -> Identity:
@@ -127,71 +127,73 @@ def replace_fields(identity: Identity, fields: dict[str, object]) -> Identity:
     return Identity(**{**known, **fields})  # type: ignore[arg-type]
 
 
-def garbage(chance: random.Random, conversations: list[bytes]) -> bytes:
-    """Random bytes, or a real conversation that is repeated, cut short, damaged or mixed up."""
-    said = bytearray(chance.choice(conversations))
-    kind = chance.randrange(5)
+def fuzzed_input(rng: random.Random, conversations: list[bytes]) -> bytes:
+    """Return random bytes, or a recorded conversation that is truncated, corrupted or padded."""
+    stream = bytearray(rng.choice(conversations))
+    kind = rng.randrange(5)
     if kind == 0:
-        return chance.randbytes(chance.randrange(2000))
+        return rng.randbytes(rng.randrange(2000))
     if kind == 1:
-        return bytes(said[: chance.randrange(len(said))])
+        return bytes(stream[: rng.randrange(len(stream))])
     if kind == 2:
-        for _ in range(chance.randrange(1, 20)):
-            said[chance.randrange(len(said))] ^= 1 << chance.randrange(8)
+        for _ in range(rng.randrange(1, 20)):
+            stream[rng.randrange(len(stream))] ^= 1 << rng.randrange(8)
     elif kind == 3:
-        at = chance.randrange(len(said))
-        said[at:at] = chance.randbytes(chance.randrange(1, 100))
+        at = rng.randrange(len(stream))
+        stream[at:at] = rng.randbytes(rng.randrange(1, 100))
     elif kind == 4:
-        body = chance.randbytes(chance.randrange(200))
-        said[:0] = pack_frame(chance.randrange(9), chance.randrange(3), body)
-    return bytes(said)
+        body = rng.randbytes(rng.randrange(200))
+        stream[:0] = pack_frame(rng.randrange(9), rng.randrange(3), body)
+    return bytes(stream)
 
 
-def test_garbage_changes_nothing(guarded: Guarded) -> None:
-    """Each kind of refusal is logged once an address, so the log stays short."""
-    key = guarded.trio.key_led_by(guarded.trio.nodes[0])
+def test_fuzzed_input_changes_nothing(proxied: ProxiedCluster) -> None:
+    """Each kind of refusal is logged once per address, so the log stays short."""
+    key = proxied.trio.key_led_by(proxied.trio.nodes[0])
 
-    def all_have_spoken() -> bool:  # each of the three dials the two others
-        assert guarded.trio.at_leader(b"SET", key, b"x" * 999) == b"OK"
-        return len(guarded.proxy.conversations) == 6
+    def all_links_recorded() -> bool:  # each of the three dials the two others
+        assert proxied.trio.at_leader(b"SET", key, b"x" * 999) == b"OK"
+        return len(proxied.proxy.conversations) == 6
 
-    wait_until(all_have_spoken)
-    assert all(len(said) == RECORDED_BYTES for said in guarded.proxy.conversations)
-    before = guarded.state()
-    chance = random.Random(2026)
-    for number in range(GARBAGE_CASES):
-        node = guarded.trio.nodes[number % 3]
+    wait_until(all_links_recorded)
+    assert all(len(stream) == RECORDED_BYTES for stream in proxied.proxy.conversations)
+    before = proxied.state()
+    rng = random.Random(2026)
+    for number in range(FUZZ_CASES):
+        node = proxied.trio.nodes[number % 3]
         address = ("127.0.0.1", node.bus_port)
         with socket.create_connection(address, PATIENCE_SECONDS) as connection:
             try:
-                connection.sendall(garbage(chance, guarded.proxy.conversations))
+                connection.sendall(fuzzed_input(rng, proxied.proxy.conversations))
                 connection.shutdown(socket.SHUT_WR)
                 while connection.recv(65536):
                     pass
             except (ConnectionError, BrokenPipeError):
                 pass
-    assert guarded.state() == before
-    for node in guarded.trio.nodes:
+    assert proxied.state() == before
+    for node in proxied.trio.nodes:
         refusals = [line for line in node.log_text().splitlines() if " refused: " in line]
         assert 0 < len(refusals) <= 12
 
 
-def test_bits_that_flip_between_nodes_end_connections_and_change_nothing(guarded: Guarded) -> None:
+def test_bit_flips_between_nodes_close_connections_and_change_nothing(
+    proxied: ProxiedCluster,
+) -> None:
     written = 0
-    guarded.proxy.flip_bits(0.05)
+    proxied.proxy.flip_bits(0.05)
     try:
-        while guarded.proxy.flips < 50:
-            # Leaders change when their connections end again and again.
+        while proxied.proxy.flips < 50:
+            # Leaders change when their connections keep closing.
             with contextlib.suppress(LookupError, OSError):
-                node = guarded.trio.nodes[written % 3]
-                key = guarded.trio.key_led_now(node, f"flipped{written}")
+                node = proxied.trio.nodes[written % 3]
+                key = proxied.trio.key_led_now(node, f"flipped{written}")
                 written += node.call("SET", key, b"value of " + key) == b"OK"
     finally:
-        guarded.proxy.flip_bits(0)
-    # A flipped length is noticed once so many bytes have come, or else after FRAME_SECONDS.
-    for node in guarded.trio.nodes:
+        proxied.proxy.flip_bits(0)
+    # A corrupt frame length is detected once that many bytes arrive, or after FRAME_SECONDS.
+    for node in proxied.trio.nodes:
         assert node.call("PUBLISH", "filler", bytes(BODY_BYTES_MAX)) == 0
-    guarded.trio.wait_settled()
+    proxied.trio.wait_settled()
     assert written
-    for key, value in guarded.values().items():
+    for key, value in proxied.values().items():
         assert value in (b"value of " + key, b"x" * 999)

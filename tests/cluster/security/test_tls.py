@@ -1,4 +1,4 @@
-"""A cluster with TLS between its nodes, and clients that come by TLS."""
+"""A cluster with TLS on its peer links and its client connections."""
 
 import re
 import socket
@@ -28,8 +28,8 @@ def trio(authority: Authority, tmp_path_factory: pytest.TempPathFactory) -> Iter
         assert running.faults_logged() == []
 
 
-def takes_plain_links(node: TrioProcess) -> bool:
-    """Return whether a peer without TLS would get an answer: ours refuse what is no handshake."""
+def accepts_plain_links(node: TrioProcess) -> bool:
+    """Send a plaintext frame to the peer port; return False if the node demands TLS."""
     with socket.create_connection(("127.0.0.1", node.bus_port), 30) as connection:
         connection.sendall(b"rK" + bytes(20))
         connection.shutdown(socket.SHUT_WR)
@@ -39,7 +39,7 @@ def takes_plain_links(node: TrioProcess) -> bool:
 
 
 @pytest.mark.system
-def test_a_cluster_client_goes_from_node_to_node_by_tls(trio: TlsTrio) -> None:
+def test_a_cluster_client_reaches_every_node_over_tls(trio: TlsTrio) -> None:
     with trio.connect(trio.nodes[0]) as client:
         for number in range(100):
             assert client.set(f"key:{number}", number)
@@ -48,21 +48,21 @@ def test_a_cluster_client_goes_from_node_to_node_by_tls(trio: TlsTrio) -> None:
 
 
 @pytest.mark.reference
-def test_each_client_is_told_the_ports_of_its_kind(trio: TlsTrio) -> None:
+def test_plain_and_tls_clients_are_given_matching_ports(trio: TlsTrio) -> None:
     node = trio.nodes[0]
     for port, options, ports in (
         (node.port, (), list(trio.tls_ports)),
         (trio.tls_ports[node.port], trio.files, list(trio.tls_ports.values())),
     ):
 
-        def ask(*words: str, place: int = port, tls: tuple[str, ...] = options) -> str:
-            command = ["redis-cli", "-p", str(place), *tls, *words]
+        def ask(*words: str, target_port: int = port, tls: tuple[str, ...] = options) -> str:
+            command = ["redis-cli", "-p", str(target_port), *tls, *words]
             return subprocess.run(command, capture_output=True, text=True, timeout=60).stdout
 
         elsewhere = trio.key_led_by(trio.nodes[1])
         assert ask("GET", elsewhere.decode()).strip().endswith(f"127.0.0.1:{ports[1]}")
-        told = re.findall(r"127\.0\.0\.1\n(\d+)", ask("CLUSTER", "SLOTS"))
-        assert set(map(int, told)) == set(ports)
+        announced = re.findall(r"127\.0\.0\.1\n(\d+)", ask("CLUSTER", "SLOTS"))
+        assert set(map(int, announced)) == set(ports)
         nodes = ask("CLUSTER", "NODES")
         assert all(f"127.0.0.1:{port}@" in nodes for port in ports)
         shards = ask("CLUSTER", "SHARDS").split()
@@ -72,23 +72,23 @@ def test_each_client_is_told_the_ports_of_its_kind(trio: TlsTrio) -> None:
 
 @pytest.mark.system
 def test_a_link_without_tls_is_refused(trio: TlsTrio) -> None:
-    assert not takes_plain_links(trio.nodes[0])
+    assert not accepts_plain_links(trio.nodes[0])
 
 
 @pytest.mark.system
-def test_a_node_with_a_certificate_of_somebody_else_stays_out(
+def test_a_node_with_a_certificate_from_another_ca_is_refused(
     trio: TlsTrio, tmp_path: Path
 ) -> None:
     node = trio.nodes[2]
-    kept = node.options
+    original_options = node.options
     node.stop()
     stranger = Authority(tmp_path, "stranger")
-    node.options = (*kept, *tls_options(stranger, stranger.issue("node")))
+    node.options = (*original_options, *tls_options(stranger, stranger.issue("node")))
     node.launch()
     wait_until(lambda: "TLS: certificate verify failed" in trio.nodes[0].log_text())
     assert trio.at_leader(b"SET", b"still", b"written") == b"OK"
     node.stop()
-    node.options = kept
+    node.options = original_options
     trio.start(node)
 
 
@@ -106,15 +106,15 @@ def test_a_killed_leader_is_replaced(trio: TlsTrio) -> None:
 def test_a_node_joins_and_another_one_leaves(authority: Authority, tmp_path: Path) -> None:
     with TlsTrio(tmp_path / "trio", authority) as trio:
         first, second, _ = trio.nodes
-        newcomer = TrioProcess(
+        new_node = TrioProcess(
             tmp_path / "new", "--cluster-join", f"127.0.0.1:{trio.tls_ports[first.port]}"
         )
-        trio.give_tls(newcomer)
-        trio.nodes.append(newcomer)
-        newcomer.launch()
-        wait_for_log(newcomer, "respkv cluster add")
+        trio.enable_tls(new_node)
+        trio.nodes.append(new_node)
+        new_node.launch()
+        wait_for_log(new_node, "respkv cluster add")
 
-        def order(*words: str) -> str:
+        def cluster_cli(*words: str) -> str:
             port = ("--port", str(trio.tls_ports[second.port]))
             done = subprocess.run(
                 [sys.executable, "-m", "respkv", "cluster", *words, *port, *trio.files],
@@ -126,9 +126,9 @@ def test_a_node_joins_and_another_one_leaves(authority: Authority, tmp_path: Pat
             return done.stdout
 
         assert trio.at_leader(b"SET", b"kept", b"yes") == b"OK"
-        order("add", f"127.0.0.1:{trio.tls_ports[newcomer.port]}")
-        assert order("check").startswith("nothing is wrong: 4 nodes")
-        order("remove", f"127.0.0.1:{trio.tls_ports[first.port]}")
+        cluster_cli("add", f"127.0.0.1:{trio.tls_ports[new_node.port]}")
+        assert cluster_cli("check").startswith("nothing is wrong: 4 nodes")
+        cluster_cli("remove", f"127.0.0.1:{trio.tls_ports[first.port]}")
         assert first.process.wait(PATIENCE_SECONDS) == 0
         trio.nodes.remove(first)
         trio.wait_ready()
@@ -157,11 +157,11 @@ def test_nodes_without_certificates_are_named_when_one_wants_tls(
 def test_tls_can_be_switched_on_node_by_node(authority: Authority, tmp_path: Path) -> None:
     with TlsTrio(tmp_path / "trio", authority, wanted="no") as trio:
         for count, node in enumerate(trio.nodes, 1):
-            assert takes_plain_links(node)
+            assert accepts_plain_links(node)
             assert node.call("CONFIG", "SET", "tls-cluster", "yes") == b"OK"
             for number, other in enumerate(trio.nodes):
                 key = trio.key_led_by(other)
                 assert trio.at_leader(b"SET", key, b"%d:%d" % (count, number)) == b"OK"
         trio.wait_ready()
-        assert not any([takes_plain_links(node) for node in trio.nodes])
+        assert not any([accepts_plain_links(node) for node in trio.nodes])
         assert trio.faults_logged() == []

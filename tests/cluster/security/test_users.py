@@ -21,7 +21,7 @@ def may_log_in(node: SimulatedNode) -> bool:
 
 
 @pytest.mark.parametrize("kind", [SimulatedCluster, SimulatedReplicatedCluster])
-def test_all_nodes_go_by_a_change_once_it_is_acknowledged(kind: type[SimulatedCluster]) -> None:
+def test_all_nodes_enforce_a_change_once_it_is_acknowledged(kind: type[SimulatedCluster]) -> None:
     with kind() as nodes:
         for node in nodes.nodes:
             assert node.call("ACL", "SETUSER", "bob", "on", ">pw", "~*", "+@all") == b"OK"
@@ -34,7 +34,7 @@ def test_all_nodes_go_by_a_change_once_it_is_acknowledged(kind: type[SimulatedCl
             assert node.call("ACL", "DELUSER", "bob") == 1
             assert not any(map(may_log_in, nodes.nodes))
             for client in clients:
-                with pytest.raises(redis.AuthenticationError):  # it has to log in again
+                with pytest.raises(redis.AuthenticationError):  # the client must authenticate again
                     client.ping()
         assert nodes.nodes[0].call("ACL", "SETUSER", "default", "resetkeys") == b"OK"
         for node in nodes.nodes:
@@ -42,12 +42,12 @@ def test_all_nodes_go_by_a_change_once_it_is_acknowledged(kind: type[SimulatedCl
                 node.redis().get("a")
 
 
-@pytest.mark.parametrize("place", [0, 1, 2])
-def test_a_script_has_the_rights_of_its_sender_whoever_runs_it(place: int) -> None:
+@pytest.mark.parametrize("position", [0, 1, 2])
+def test_a_script_has_the_permissions_of_its_caller_on_any_node(position: int) -> None:
     with SimulatedReplicatedCluster() as nodes:
         nodes.nodes[0].call("ACL", "SETUSER", "bob", "on", ">pw", "~a*", "+@all")
         nodes.nodes[0].call("SET", "b", "secret")
-        client = as_bob(nodes.nodes[place])
+        client = as_bob(nodes.nodes[position])
         for text in ("return redis.call('GET', 'b')", "redis.call('SET', 'b', 'x')"):
             with pytest.raises(redis.ResponseError, match="can't access at least one of the keys"):
                 client.eval(text, 0)
@@ -56,8 +56,8 @@ def test_a_script_has_the_rights_of_its_sender_whoever_runs_it(place: int) -> No
                 with pytest.raises(redis.ResponseError, match="can't access at least one"):
                     transaction.execute()
         assert client.eval("return redis.call('SET', 'a', 'x')", 0) == b"OK"
-        assert nodes.nodes[place].call("GET", "b") == b"secret"
-        with nodes.nodes[place].raw_client() as connection:
+        assert nodes.nodes[position].call("GET", "b") == b"secret"
+        with nodes.nodes[position].raw_client() as connection:
             connection.socket.sendall(b"AUTH bob pw\r\n")
             assert connection.replies(1) == [b"OK"]
             connection.socket.sendall(
@@ -66,14 +66,14 @@ def test_a_script_has_the_rights_of_its_sender_whoever_runs_it(place: int) -> No
             refused, login = connection.replies(2)
             assert "can't access at least one" in str(refused)
             assert login == b"OK"
-        assert client.execute_command("ACL", "DELUSER", "bob") == 1  # it is told, then closed
+        assert client.execute_command("ACL", "DELUSER", "bob") == 1  # the reply precedes the close
 
 
 @pytest.mark.parametrize(("reads", "at_leader"), [("READONLY", False), ("READWRITE", True)])
-def test_a_read_that_has_waited_sees_nothing_written_after_its_right_was_taken(
+def test_a_delayed_read_sees_nothing_written_after_its_permission_was_revoked(
     reads: str, at_leader: bool
 ) -> None:
-    """Neither from a follower's copy nor in a lease."""
+    """This holds for follower reads and for lease reads."""
     with (
         SimulatedReplicatedCluster("--read-consistency", "lease") as nodes,
         Talk(nodes.leader()) as admin,
@@ -89,20 +89,20 @@ def test_a_read_that_has_waited_sees_nothing_written_after_its_right_was_taken(
             assert [bob.reply() for _ in lines[1:]][-1] != b"hidden"
 
 
-def test_what_a_cut_off_node_lets_in_gets_nothing_and_does_not_stay() -> None:
+def test_clients_of_a_cut_off_node_are_refused_and_then_disconnected() -> None:
     with SimulatedReplicatedCluster() as nodes:
-        leader, away = nodes.leader(), nodes.followers()[0]
-        with Talk(away) as bob:
+        leader, isolated = nodes.leader(), nodes.followers()[0]
+        with Talk(isolated) as bob:
             insist(leader, "ACL SETUSER bob on >pw ~* &* +@all")
             wait_until(lambda: bob("AUTH bob pw") == b"OK")
             assert [bob("MULTI"), bob.until_run("SET a 1")] == [b"OK", b"QUEUED"]
-            assert away.call("CONFIG", "SET", "cluster-hold-ms", "300") == b"OK"
-            nodes.cut(away)
+            assert isolated.call("CONFIG", "SET", "cluster-hold-ms", "300") == b"OK"
+            nodes.cut(isolated)
             insist(leader, "ACL DELUSER bob")
             insist(leader, "ACL SETUSER default >sesame")
             for reply in bob.all("EXEC", "MONITOR", "PUBLISH a b", "ACL SETUSER bob on"):
                 assert "TRYAGAIN no leader has confirmed" in reply
-            with Talk(away) as stranger:
+            with Talk(isolated) as stranger:
                 assert stranger("PING") == b"PONG"
                 nodes.heal(settle=False)  # the harness does not know the new password
                 wait_until(lambda: stranger("PING") == "closed")
