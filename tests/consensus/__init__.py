@@ -1,1 +1,1 @@
-"""Raft's rules, one by one, on a group whose every message and sync is moved by hand."""
+"""Tests of Raft's rules, on a group whose messages and syncs are driven by the test."""

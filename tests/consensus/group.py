@@ -1,4 +1,4 @@
-"""A Raft group in memory: messages are delivered, dropped or cut by hand, disks synced by hand."""
+"""An in-memory Raft group: the test delivers, drops or cuts messages, and syncs the disks."""
 
 from respkv.clock import Chance
 from respkv.consensus.configuration import Configuration
@@ -10,7 +10,7 @@ from respkv.entry import Entry
 
 
 class LongestTimeout:
-    """Chance that draws the longest election timeout, so that nobody stands up unasked."""
+    """An rng that draws the longest election timeout, so that no member campaigns by itself."""
 
     def below(self, bound: int) -> int:
         return bound - 1
@@ -25,13 +25,13 @@ def entries_of(terms: list[int], first_index: int = 1) -> list[Entry]:
 
 
 class Member:
-    """One voter, its disk, what it has handed to the disk, and what it has told its owner."""
+    """One Raft member with its durable state, its unsynced writes and its outputs."""
 
     def __init__(self, node_id: int, voters: list[int], terms: list[int], term: int) -> None:
         self.id = node_id
         self._voters = voters
-        self.chance: Chance = LongestTimeout()
-        # On disk: this is all that a restart finds.
+        self.rng: Chance = LongestTimeout()
+        # Durable state: all that survives a restart.
         self.term = term
         self.vote = 0
         self.snapshot = (0, 0)  # index, term
@@ -43,18 +43,18 @@ class Member:
         self.start()
 
     def start(self) -> None:
-        """Begin with what is on disk."""
+        """Start, or restart, from the durable state."""
         self.unsynced = []
         self.applied: list[Entry] = []
         self.reads: list[tuple[int, int]] = []
         self.snapshot_peers: list[int] = []
         self.raft = Raft(
             self.id, self._voters, self.term, self.vote, *self.snapshot, list(self.entries),
-            self.chance, self.configuration,
+            self.rng, self.configuration,
         )  # fmt: skip
 
-    def take_ready(self) -> list[Message]:
-        """Drain `ready()`; return the messages that may go now."""
+    def drain_ready(self) -> list[Message]:
+        """Drain `ready()`, and return the messages that may be sent now."""
         messages: list[Message] = []
         while (ready := self.raft.ready()) is not None:
             messages += ready.messages
@@ -100,7 +100,7 @@ class Member:
         return True
 
     def compact(self, index: int) -> None:
-        """Let a durable snapshot replace the log up to `index`; see `install` for messages."""
+        """Compact the log up to `index` into a durable snapshot; see `install` for messages."""
         while self.unsynced:
             self.sync()
         self.configuration = self.raft.configuration_at(index)
@@ -115,7 +115,7 @@ class Member:
 
 
 class Group:
-    """Members 1 .. n and the messages between them, oldest first; `spares` more do not vote."""
+    """Voters 1 .. n, `spares` more non-members, and the messages in flight, oldest first."""
 
     def __init__(
         self,
@@ -137,12 +137,12 @@ class Group:
         return self.members[node_id].raft
 
     def collect(self) -> None:
-        """Put on the network what members want to send now."""
+        """Move the members' outgoing messages onto the network."""
         for member in self.members.values():
-            self.post(member.take_ready())
+            self.post(member.drain_ready())
 
     def post(self, messages: list[Message]) -> None:
-        """Send, unless one end is cut off."""
+        """Send the messages whose sender and recipient are both connected."""
         self.messages += [
             message
             for message in messages
@@ -150,25 +150,25 @@ class Group:
         ]
 
     def cut(self, *node_ids: int) -> None:
-        """Cut members off from all others; what is under way to or from them is lost."""
+        """Isolate members from all others; their messages in flight are lost."""
         self.collect()
         self._cut.update(node_ids)
-        kept = self.messages
+        in_flight = self.messages
         self.messages = []
-        self.post(kept)
+        self.post(in_flight)
 
     def heal(self) -> None:
-        """Let everybody reach everybody."""
+        """Reconnect all members."""
         self.collect()
         self._cut.clear()
 
     def deliver(
-        self, kind: int = 0, sender: int = 0, recipient: int = 0, keep: bool = False
+        self, kind: int = 0, sender: int = 0, recipient: int = 0, duplicate: bool = False
     ) -> list[Message]:
-        """Deliver the messages under way that fit, oldest first; `keep` leaves a copy behind."""
+        """Deliver the matching messages, oldest first; `duplicate` also leaves them in flight."""
         self.collect()
         chosen = self._matching(kind, sender, recipient)
-        if not keep:
+        if not duplicate:
             self.messages = [message for message in self.messages if message not in chosen]
         for message in chosen:
             self[message.recipient].step(message)
@@ -176,7 +176,7 @@ class Group:
         return chosen
 
     def drop(self, kind: int = 0, sender: int = 0, recipient: int = 0) -> list[Message]:
-        """Lose the messages under way that fit."""
+        """Drop and return the matching messages in flight."""
         self.collect()
         chosen = self._matching(kind, sender, recipient)
         self.messages = [message for message in self.messages if message not in chosen]
@@ -192,7 +192,7 @@ class Group:
         ]
 
     def sync(self, *node_ids: int) -> None:
-        """Make durable all that these members (or all) have written."""
+        """Sync all writes of these members, or of all members."""
         self.collect()
         for node_id in node_ids or self.members:
             member = self.members[node_id]
@@ -201,27 +201,27 @@ class Group:
         self.collect()
 
     def settle(self) -> None:
-        """Sync and deliver until nothing moves any more."""
+        """Sync and deliver until the group is quiescent."""
         self.collect()
         while self.messages or any(member.unsynced for member in self.members.values()):
             self.sync()
             self.deliver()
 
     def settle_with_ticks(self, leader_id: int, ticks: int) -> None:
-        """Let the leader's time pass, with everything delivered in between."""
+        """Tick the leader, and settle after each tick."""
         for _ in range(ticks):
             self[leader_id].tick()
             self.settle()
 
     def wait_for_timeouts(self, *node_ids: int) -> None:
-        """Let the shortest election timeout pass at these members: they hear no leader."""
+        """Let the minimum election timeout pass at these followers without leader contact."""
         for node_id in node_ids:
             if self[node_id].role == FOLLOWER:
                 for _ in range(ELECTION_TIMEOUT_TICKS):
                     self[node_id].tick()
 
     def campaign(self, node_id: int) -> None:
-        """Make a member a candidate of the next term, whose requests are under way."""
+        """Make a member a candidate in the next term, with its vote requests in flight."""
         self.wait_for_timeouts(*(other for other in self.members if other not in self._cut))
         self[node_id].campaign()
         self.sync(node_id)
@@ -238,9 +238,9 @@ class Group:
         return self[leader_id].propose(0, payload)
 
     def restart(self, node_id: int) -> None:
-        """Lose what is unsynced, and begin with what is on disk."""
+        """Discard a member's unsynced writes, and restart it from its durable state."""
         self.members[node_id].start()
 
     def leaders(self) -> list[int]:
-        """Return who believes to lead."""
+        """Return the members that consider themselves leader."""
         return [node_id for node_id in self.members if self[node_id].role == LEADER]

@@ -1,4 +1,4 @@
-"""`consensus/DESIGN.md` maps rules to functions: each of them exists, and cites where it is from."""
+"""Each rule in `consensus/DESIGN.md` cites its source, and the functions it names exist."""
 
 import re
 from pathlib import Path
@@ -40,7 +40,7 @@ NAMES = sorted({name for row in ROWS for name in re.findall(r"`([\w.]+)`", row[2
 
 @pytest.mark.parametrize("name", NAMES)
 def test_a_function_that_the_design_names_exists(name: str) -> None:
-    """A name alone is a class, or a method of Raft; `Ready` has attributes instead."""
+    """An unqualified name is a class or a method of `Raft`; `Ready` has attributes instead."""
     owner_name, _, attribute = name.rpartition(".")
     owner = OWNERS[owner_name or "Raft"]
     attributes = vars(Ready()) if owner is Ready else vars(owner)

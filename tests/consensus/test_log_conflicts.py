@@ -1,4 +1,4 @@
-"""Logs that differ become the leader's, and nothing committed is ever replaced."""
+"""Conflicting logs converge to the leader's, and no committed entry is ever replaced."""
 
 import pytest
 
@@ -38,7 +38,7 @@ def test_figure_7_all_six_logs_become_the_leaders() -> None:
         assert member.entries == entries, f"member {member.id}'s disk"
 
 
-def test_figure_7_only_logs_that_are_not_better_vote_for_it() -> None:
+def test_figure_7_only_members_whose_log_is_not_newer_grant_their_vote() -> None:
     """Paper 5.4.1: (c) and (d) would not; the others make a majority."""
     group = figure_7()
     group.deliver()
@@ -48,7 +48,7 @@ def test_figure_7_only_logs_that_are_not_better_vote_for_it() -> None:
 
 
 @pytest.mark.parametrize("name", FIGURE_7)
-def test_figure_7_a_log_is_found_with_one_rejection_per_term_that_differs(name: str) -> None:
+def test_figure_7_backtracking_needs_one_rejection_per_conflicting_term(name: str) -> None:
     """Paper 5.3, end: a rejection names the term that conflicts, so whole terms are skipped."""
     follower = FIGURE_7[name]
     group = Group(3, {1: LEADER_LOG, 2: LEADER_LOG, 3: follower}, term=7)
@@ -71,7 +71,7 @@ def test_a_follower_skips_its_own_later_terms() -> None:
     """Paper 5.3, end: entries of terms later than the one asked for cannot match."""
     group = Group(3, {1: [1] * 9, 2: [1] * 9, 3: [1] + [2] * 8}, term=2)
     group.wait_for_timeouts(1, 3)
-    group[2].campaign()  # with its log in the way, member 3 must not be asked
+    group[2].campaign()  # member 3 would reject the vote, so its request is dropped
     group.sync(2)
     group.drop(recipient=3)
     rejections = 0
@@ -116,7 +116,7 @@ def figure_8() -> Group:
     group.sync()
     assert group[1].role == LEADER
     group.cut(4)
-    group.deliver(APPEND)  # "here is the entry of term 4": refused, the one before is missing
+    group.deliver(APPEND)  # the entry of term 4 is rejected: its predecessor is missing
     group.deliver(APPEND_REPLY)
     carried = group.deliver(APPEND)
     assert {(m.recipient, *(entry.term for entry in m.entries)) for m in carried} == {
@@ -130,7 +130,7 @@ def figure_8() -> Group:
 
 
 def test_figure_8_an_entry_of_an_older_term_is_not_committed_by_counting() -> None:
-    """Paper 5.4.2, figure 8 (c) and (d): it is on a majority, and yet it can be overwritten."""
+    """Paper 5.4.2, figure 8 (c) and (d): the entry is on a majority, yet can be overwritten."""
     group = figure_8()
     assert group[1].commit_index < 2
     group.heal()
@@ -159,13 +159,13 @@ def test_figure_8_an_entry_of_the_own_term_commits_all_before_it() -> None:
 
 
 def test_a_new_leader_commits_what_it_inherited() -> None:
-    """Paper 8: its first entry, of its own term, commits those of older terms."""
+    """Paper 8: the leader's first entry, of its own term, commits those of older terms."""
     group = Group(3, {1: [1, 1], 2: [1, 1]}, term=1)
     assert group.elect(1).commit_index == 3
     assert group.members[1].terms() == [1, 1, 2]
 
 
-def test_a_commit_index_never_covers_what_was_not_compared() -> None:
+def test_the_commit_index_never_covers_unmatched_entries() -> None:
     """Paper 5.3, figure 2: commitIndex = min(leaderCommit, index of last new entry)."""
     group = Group(3, {3: [1, 1, 1, 1, 1]}, term=1)
     group.cut(3)
@@ -185,7 +185,7 @@ def test_a_commit_index_never_covers_what_was_not_compared() -> None:
 
 
 def test_a_commit_index_beyond_an_append_commits_only_the_append() -> None:
-    """Paper figure 2: entries behind the last new one may still be in conflict."""
+    """Paper figure 2: entries after the last new one may still conflict."""
     group = Group(3, {3: [1, 1, 1]}, term=2)
     group[3].step(Message(APPEND, 1, 3, 2, commit=3, entries=entries_of([1])))
     group.collect()

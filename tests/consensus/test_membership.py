@@ -1,4 +1,4 @@
-"""Replacing a member: learn, leave, vote (thesis, chapter 4), and what a configuration survives."""
+"""Membership changes (thesis, chapter 4): learners, replacement and joint consensus."""
 
 import pytest
 
@@ -9,7 +9,7 @@ from respkv.consensus.raft import FOLLOWER, LEADER
 from respkv.errors import InvariantViolation, NotReady
 from tests.consensus.group import Group
 
-DEAD, NEWCOMER = 3, 4
+DEAD, NEW = 3, 4
 
 
 def change(group: Group, leader: int, voters: list[int], learners: list[int]) -> None:
@@ -28,52 +28,52 @@ def three_and_a_spare() -> Group:
 
 def test_a_dead_member_is_replaced(group: Group) -> None:
     group.cut(DEAD)
-    change(group, 1, [1, 2, DEAD], [NEWCOMER])
-    assert group[1].has_caught_up(NEWCOMER)
-    change(group, 1, [1, 2], [NEWCOMER])
-    change(group, 1, [1, 2, NEWCOMER], [])
-    assert [group[number].voters for number in (1, 2, NEWCOMER)] == [[1, 2, NEWCOMER]] * 3
-    group.cut(2)  # the newcomer counts
+    change(group, 1, [1, 2, DEAD], [NEW])
+    assert group[1].has_caught_up(NEW)
+    change(group, 1, [1, 2], [NEW])
+    change(group, 1, [1, 2, NEW], [])
+    assert [group[number].voters for number in (1, 2, NEW)] == [[1, 2, NEW]] * 3
+    group.cut(2)  # the quorum now needs the new voter
     entry = group.propose(1, b"kept")
     group.settle_with_ticks(1, 2)
     assert group[1].commit_index == entry.index
-    assert group.members[NEWCOMER].applied[-1].payload == b"kept"
+    assert group.members[NEW].applied[-1].payload == b"kept"
 
 
-def test_a_newcomer_leads_once_it_votes(group: Group) -> None:
+def test_a_new_member_can_lead_once_it_is_a_voter(group: Group) -> None:
     group.cut(DEAD)
-    change(group, 1, [1, 2, DEAD], [NEWCOMER])
-    change(group, 1, [1, 2], [NEWCOMER])
-    change(group, 1, [1, 2, NEWCOMER], [])
-    group[1].transfer(NEWCOMER)
+    change(group, 1, [1, 2, DEAD], [NEW])
+    change(group, 1, [1, 2], [NEW])
+    change(group, 1, [1, 2, NEW], [])
+    group[1].transfer(NEW)
     group.settle()
-    assert group.leaders() == [NEWCOMER]
+    assert group.leaders() == [NEW]
 
 
 def test_a_learner_neither_counts_nor_campaigns_nor_leads(group: Group) -> None:
-    change(group, 1, [1, 2, DEAD], [NEWCOMER])
+    change(group, 1, [1, 2, DEAD], [NEW])
     group.cut(2, DEAD)
     entry = group.propose(1)
     group.settle()
-    assert group[NEWCOMER].last_index == entry.index
+    assert group[NEW].last_index == entry.index
     assert group[1].commit_index < entry.index
     number = group[1].read_index()
     group.settle()
     assert number not in [confirmed for confirmed, _ in group.members[1].reads]
-    group[1].transfer(NEWCOMER)
+    group[1].transfer(NEW)
     group.settle()
     assert group.leaders() == [1]
     for _ in range(4 * ELECTION_TIMEOUT_TICKS):
-        group[NEWCOMER].tick()
+        group[NEW].tick()
     group.collect()
-    assert not group.drop(PRE_VOTE, sender=NEWCOMER)
-    assert not group.drop(VOTE, sender=NEWCOMER)
-    group[NEWCOMER].step(Message(TIMEOUT_NOW, 1, NEWCOMER, group[1].term))
-    assert group[NEWCOMER].role == FOLLOWER
+    assert not group.drop(PRE_VOTE, sender=NEW)
+    assert not group.drop(VOTE, sender=NEW)
+    group[NEW].step(Message(TIMEOUT_NOW, 1, NEW, group[1].term))
+    assert group[NEW].role == FOLLOWER
 
 
-def test_a_learner_does_not_keep_a_leader_in_office(group: Group) -> None:
-    change(group, 1, [1, 2, DEAD], [NEWCOMER])
+def test_a_learner_does_not_count_for_check_quorum(group: Group) -> None:
+    change(group, 1, [1, 2, DEAD], [NEW])
     group.cut(2, DEAD)
     for _ in range(3 * ELECTION_TIMEOUT_TICKS):
         group[1].tick()
@@ -83,32 +83,32 @@ def test_a_learner_does_not_keep_a_leader_in_office(group: Group) -> None:
 
 def test_a_learner_far_behind_gets_a_snapshot_with_the_configuration(group: Group) -> None:
     group.members[1].compact(group[1].commit_index)
-    group[1].propose_configuration(Configuration([1, 2, DEAD], [NEWCOMER]))
+    group[1].propose_configuration(Configuration([1, 2, DEAD], [NEW]))
     group.settle_with_ticks(1, 2)
-    assert not group[1].has_caught_up(NEWCOMER)
-    assert group.members[1].snapshot_peers == [NEWCOMER]
+    assert not group[1].has_caught_up(NEW)
+    assert group.members[1].snapshot_peers == [NEW]
     index, term = group.members[1].snapshot
-    assert group.members[NEWCOMER].install(index, term, group.members[1].configuration)
-    group[1].snapshot_sent(NEWCOMER, index, True)
+    assert group.members[NEW].install(index, term, group.members[1].configuration)
+    group[1].snapshot_sent(NEW, index, True)
     group.settle_with_ticks(1, 2)
-    assert group[1].has_caught_up(NEWCOMER)
-    assert group[NEWCOMER].learners == [NEWCOMER]
+    assert group[1].has_caught_up(NEW)
+    assert group[NEW].learners == [NEW]
 
 
 def test_a_configuration_survives_a_snapshot_and_a_restart(group: Group) -> None:
-    change(group, 1, [1, 2, DEAD], [NEWCOMER])
-    change(group, 1, [1, 2], [NEWCOMER])
+    change(group, 1, [1, 2, DEAD], [NEW])
+    change(group, 1, [1, 2], [NEW])
     group.members[2].compact(group[2].commit_index)
     group.sync()
     group.restart(2)
-    assert (group[2].voters, group[2].learners) == ([1, 2], [NEWCOMER])
+    assert (group[2].voters, group[2].learners) == ([1, 2], [NEW])
 
 
-def test_a_configuration_that_never_committed_is_taken_back(group: Group) -> None:
+def test_an_uncommitted_configuration_is_rolled_back(group: Group) -> None:
     group.cut(1)
-    group[1].propose_configuration(Configuration([1, 2, DEAD], [NEWCOMER]))
+    group[1].propose_configuration(Configuration([1, 2, DEAD], [NEW]))
     group.sync()
-    assert group[1].learners == [NEWCOMER]
+    assert group[1].learners == [NEW]
     group.elect(2)
     group.heal()
     group.settle_with_ticks(2, 5)
@@ -124,17 +124,17 @@ def test_a_removed_leader_steps_down_when_that_is_committed(group: Group) -> Non
     for _ in range(4 * ELECTION_TIMEOUT_TICKS):
         group[1].tick()
     group.settle()
-    assert group.leaders() == []  # it does not stand again
+    assert group.leaders() == []  # the removed leader does not campaign again
     group.elect(2)
     assert group[2].voters == [2, 3]
 
 
 def test_two_changes_do_not_overlap(group: Group) -> None:
-    group[1].propose_configuration(Configuration([1, 2, DEAD], [NEWCOMER]))
+    group[1].propose_configuration(Configuration([1, 2, DEAD], [NEW]))
     with pytest.raises(NotReady):
-        group[1].propose_configuration(Configuration([1, 2], [NEWCOMER]))
+        group[1].propose_configuration(Configuration([1, 2], [NEW]))
     group.settle()
-    group[1].propose_configuration(Configuration([1, 2], [NEWCOMER]))
+    group[1].propose_configuration(Configuration([1, 2], [NEW]))
 
 
 def test_a_leader_changes_nothing_before_it_has_committed_in_its_term() -> None:
@@ -146,7 +146,7 @@ def test_a_leader_changes_nothing_before_it_has_committed_in_its_term() -> None:
     group.deliver()
     assert group[1].role == LEADER
     with pytest.raises(NotReady):
-        group[1].propose_configuration(Configuration([1, 2, 3], [NEWCOMER]))
+        group[1].propose_configuration(Configuration([1, 2, 3], [NEW]))
 
 
 @pytest.mark.parametrize("cut", [(4, 5), (2, 3)])
@@ -156,7 +156,7 @@ def test_several_voters_change_once_the_old_and_the_new_ones_agree(cut: tuple[in
     group.settle()
     change(group, 1, [1, 2, 3], [4, 5])
     group[1].propose_configuration(Configuration([1, 4, 5], [], outgoing=[1, 2, 3]))
-    group.cut(*cut)  # all of one list are there, and one of the other
+    group.cut(*cut)  # one voter set is complete, the other has no quorum
     group.settle_with_ticks(1, 2)
     assert not group[1].configuration_is_committed
     group.heal()
@@ -172,7 +172,7 @@ def test_several_voters_change_once_the_old_and_the_new_ones_agree(cut: tuple[in
     assert group[1].commit_index == entry.index
 
 
-def test_between_two_lists_of_voters_an_election_needs_both() -> None:
+def test_an_election_in_joint_consensus_needs_both_quorums() -> None:
     group = Group(3, spares=2)
     group.elect(1)
     group.settle()
@@ -188,8 +188,8 @@ def test_between_two_lists_of_voters_an_election_needs_both() -> None:
     group.elect(5)
 
 
-def test_a_member_that_comes_back_votes_as_if_it_had_its_log() -> None:
-    """Voter 2 has missed the change of members; with the vote of 3 it would lead among the old ones."""
+def test_a_removed_member_without_its_log_votes_by_its_last_position() -> None:
+    """Voter 2 missed the change; with 3's vote it would lead the old configuration."""
     group = Group(3, spares=1)
     group.elect(1)
     group.settle()
@@ -213,10 +213,10 @@ def test_a_member_that_comes_back_votes_as_if_it_had_its_log() -> None:
 
 def test_two_voters_at_once_are_refused(group: Group) -> None:
     with pytest.raises(InvariantViolation):
-        group[1].propose_configuration(Configuration([1, 2, NEWCOMER], []))
+        group[1].propose_configuration(Configuration([1, 2, NEW], []))
 
 
-def test_what_is_no_configuration_is_refused() -> None:
+def test_a_malformed_configuration_is_refused() -> None:
     for payload in (b"", b"[]", b"{}", b'{"voters":["x"],"learners":[],"replacements":""}'):
         with pytest.raises(ValueError):
             decode_configuration(payload)

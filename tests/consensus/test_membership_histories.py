@@ -1,7 +1,8 @@
-"""The properties of `test_random_histories` while members are replaced, one voter at a time.
+"""The safety properties of `test_random_histories` under membership changes.
 
-A configuration counts from when it is appended and may be taken back, so members disagree about
-who votes; elections stay safe across them, and nothing that was committed is ever lost.
+A configuration takes effect when it is appended and may be rolled back, so members can disagree
+about the voters. Elections must stay safe across configurations, and no committed entry may be
+lost.
 """
 
 import contextlib
@@ -18,24 +19,24 @@ from tests.consensus.test_random_histories import Histories, picks
 
 
 class MembershipHistories(Histories):
-    """Three voters and three spares; a leader now and then changes one of them."""
+    """Three voters and three spares, with random membership changes by the leader."""
 
     @initialize(size=st.just(3), seed=picks)
     def begin(self, size: int, seed: int) -> None:
         super().begin(size, seed)
         self.group = Group(size, spares=3)
         for member in self.group.members.values():
-            member.chance = SeededChance(seed + member.id)
+            member.rng = SeededChance(seed + member.id)
             member.start()
 
     @rule(member=picks, promote=st.booleans())
     def change_members(self, member: int, promote: bool) -> None:
-        """Whoever leads turns a stranger into a learner, a learner or voter into what it is not."""
+        """Each leader adds the chosen node as a learner, promotes it, or removes it."""
         chosen = self.pick(member).id
         for leader_id in self.group.leaders():
             raft = self.group[leader_id]
             if raft.configuration.outgoing:
-                continue  # `move` goes on with it
+                continue  # `move` completes the joint configuration
             voters = [voter for voter in raft.voters if voter != chosen]
             learners = [learner for learner in raft.learners if learner != chosen]
             if chosen in raft.learners and promote:
@@ -52,7 +53,7 @@ class MembershipHistories(Histories):
 
     @rule(member=picks)
     def replace(self, member: int) -> None:
-        """All goes well while one of the leader's voters is replaced."""
+        """Replace one of the leader's voters without faults."""
         self.heal()
         for leader_id in self.group.leaders():
             raft = self.group[leader_id]
@@ -70,13 +71,13 @@ class MembershipHistories(Histories):
                 try:
                     raft.propose_configuration(configuration)
                 except (NotReady, NotLeader, InvariantViolation):
-                    # It leads no more, has not committed the step before, or began elsewhere.
+                    # The leader is deposed, its last step is uncommitted, or its voters differ.
                     break
-                self.calm(3)
+                self.run_without_faults(3)
 
     @rule(first=picks, second=picks)
     def move(self, first: int, second: int) -> None:
-        """Whoever leads begins to replace up to two voters at once, or goes on with that."""
+        """Each leader enters joint consensus to replace up to two voters, or leaves it."""
         for leader_id in self.group.leaders():
             raft = self.group[leader_id]
             now = raft.configuration
@@ -93,11 +94,11 @@ class MembershipHistories(Histories):
             self.group.collect()
 
     def check_liveness(self) -> None:
-        """The voters have elected a leader, and have committed."""
-        # One that was removed and did not hear of it may still believe in an older configuration.
+        """Assert that the voters have elected a leader and committed its whole log."""
+        # A leader that missed its own removal may still use an older configuration.
         leading = [self.group[leader] for leader in self.group.leaders()]
         newest = max(leading, key=lambda raft: raft.term, default=None)
-        assert newest is not None, "nobody leads"
+        assert newest is not None, "no leader"
         assert newest.commit_index == newest.last_index
         for number in newest.voters:
             assert self.group[number].last_index == newest.last_index

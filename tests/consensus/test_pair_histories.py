@@ -1,7 +1,7 @@
-"""Whatever becomes of heartbeats between pairs of nodes: one leader a term, and none sleeps.
+"""Pair heartbeats under random faults: one leader per term, and no partition stays leaderless.
 
-Hypothesis chooses: who leads what, which messages are lost, late, doubled or out of order, who
-restarts, what is written, read or handed over meanwhile.
+Hypothesis chooses the leaders, the messages that are lost, delayed, duplicated or reordered, the
+restarts, and the concurrent writes, reads and leadership transfers.
 """
 
 import contextlib
@@ -23,7 +23,7 @@ PARTITIONS = 2
 
 
 class PairHistories(RuleBasedStateMachine):
-    """Nodes, and what has been true of each partition once."""
+    """Nodes, and the leaders, applied entries and reads observed in each partition."""
 
     @initialize(size=st.sampled_from([3, 5]), seed=picks)
     def begin(self, size: int, seed: int) -> None:
@@ -32,7 +32,7 @@ class PairHistories(RuleBasedStateMachine):
         self.proposals = 0
         self.leader_of: dict[tuple[int, int], int] = {}  # partition, term
         self.applied: dict[tuple[int, int], Entry] = {}  # partition, index
-        self.reads: dict[tuple[int, int, int, int], int] = {}  # wanted index
+        self.reads: dict[tuple[int, int, int, int], int] = {}  # minimum read index
 
     def node(self, number: int) -> int:
         return 1 + number % self.size
@@ -43,36 +43,36 @@ class PairHistories(RuleBasedStateMachine):
             self.nodes.tick(self.node(node))
 
     @rule(ticks=counts)
-    def live(self, ticks: int) -> None:
-        """All goes well for a while."""
+    def advance(self, ticks: int) -> None:
+        """Run without faults for a while."""
         for _ in range(ticks):
-            self.nodes.live(1)
+            self.nodes.advance(1)
             self.check()
 
     @rule(ticks=counts)
-    def live_without_disks(self, ticks: int) -> None:
+    def advance_without_syncs(self, ticks: int) -> None:
         for _ in range(ticks):
             self.nodes.tick()
             for group in self.nodes.groups:
                 group.deliver()
-            said, self.nodes.said = self.nodes.said, []
-            for message in said:
-                self.nodes.hear(message)
+            in_flight, self.nodes.in_flight = self.nodes.in_flight, []
+            for message in in_flight:
+                self.nodes.deliver(message)
 
-    @rule(message=picks, count=counts, keep=st.booleans())
-    def hear(self, message: int, count: int, keep: bool) -> None:
-        """Out of order, and perhaps again later."""
+    @rule(message=picks, count=counts, duplicate=st.booleans())
+    def deliver(self, message: int, count: int, duplicate: bool) -> None:
+        """Deliver pair messages out of order, and perhaps again later."""
         for _ in range(count):
-            said = self.nodes.said
-            if said:
-                position = message % len(said)
-                self.nodes.hear(said[position] if keep else said.pop(position))
+            in_flight = self.nodes.in_flight
+            if in_flight:
+                position = message % len(in_flight)
+                self.nodes.deliver(in_flight[position] if duplicate else in_flight.pop(position))
 
     @rule(message=picks, count=counts)
     def lose(self, message: int, count: int) -> None:
-        said = self.nodes.said
-        for _ in range(min(count, len(said))):
-            del said[message % len(said)]
+        in_flight = self.nodes.in_flight
+        for _ in range(min(count, len(in_flight))):
+            del in_flight[message % len(in_flight)]
 
     @rule(message=picks, partition=picks, count=counts)
     def lose_ordinary(self, message: int, partition: int, count: int) -> None:
@@ -86,7 +86,7 @@ class PairHistories(RuleBasedStateMachine):
 
     @rule(node=picks, partition=picks)
     def restart_one(self, node: int, partition: int) -> None:
-        """The node forgets what it led there, and goes on leading the rest."""
+        """Restart one partition on a node, which keeps leading its other partitions."""
         self.nodes.restart(self.node(node), partition % PARTITIONS)
 
     @rule(node=picks)
@@ -96,11 +96,11 @@ class PairHistories(RuleBasedStateMachine):
             for member in group.members.values():
                 if member.raft.role == LEADER:
                     member.raft.transfer(self.node(node))
-        self.nodes.live(3)
+        self.nodes.advance(3)
 
     @rule(node=picks, partition=picks)
     def cut(self, node: int, partition: int) -> None:
-        """One partition's own messages, while the pair still hears each other."""
+        """Cut one partition's messages to and from a node; pair heartbeats still arrive."""
         group = self.nodes.groups[partition % PARTITIONS]
         group.heal()
         group.cut(self.node(node))
@@ -115,14 +115,14 @@ class PairHistories(RuleBasedStateMachine):
         self.nodes.groups[partition % PARTITIONS][self.node(node)].leader_lost()
 
     @rule(node=picks, partition=picks)
-    def stand(self, node: int, partition: int) -> None:
+    def campaign(self, node: int, partition: int) -> None:
         group = self.nodes.groups[partition % PARTITIONS]
         if group[self.node(node)].role != LEADER:
             group[self.node(node)].campaign()
             group.sync(self.node(node))
 
     @rule(node=picks, partition=picks)
-    def hand_over(self, node: int, partition: int) -> None:
+    def transfer_leadership(self, node: int, partition: int) -> None:
         for leader in self.nodes.groups[partition % PARTITIONS].leaders():
             self.nodes.groups[partition % PARTITIONS][leader].transfer(self.node(node))
 
@@ -131,7 +131,7 @@ class PairHistories(RuleBasedStateMachine):
         group = self.nodes.groups[partition % PARTITIONS]
         for leader in group.leaders():
             self.proposals += 1
-            with contextlib.suppress(NotReady):  # leadership is being handed over
+            with contextlib.suppress(NotReady):  # a leadership transfer is in progress
                 group.propose(leader, b"%d" % self.proposals)
         group.collect()
 
@@ -148,7 +148,7 @@ class PairHistories(RuleBasedStateMachine):
             self.reads[number, leader, group[leader].term, round_] = wanted
 
     @invariant()
-    def all_is_well(self) -> None:
+    def safety_holds(self) -> None:
         if hasattr(self, "nodes"):
             self.check()
 
@@ -168,24 +168,24 @@ class PairHistories(RuleBasedStateMachine):
                 member.reads.clear()
 
     def teardown(self) -> None:
-        """With a network that is well each partition has one leader, and comes to rest."""
+        """Assert that, without faults, each partition elects one leader and quiesces."""
         if not hasattr(self, "nodes"):
             return
         self.heal()
         for _ in range(12 * ELECTION_TIMEOUT_TICKS):
-            self.nodes.live(1)
+            self.nodes.advance(1)
             self.check()
         for group in self.nodes.groups:
             (leader,) = group.leaders()
             raft = group[leader]
             for node in self.nodes.pairs:
                 assert (group[node].leader_id, group[node].term) == (leader, raft.term)
-                assert group[node].commit_index == raft.last_index, "a follower was not told"
+                assert group[node].commit_index == raft.last_index, "a follower missed a commit"
         for _ in range(ELECTION_TIMEOUT_TICKS):
             self.nodes.tick()
             assert not any(group.messages for group in self.nodes.groups)
-            heard = [message.kind for message in self.nodes.settle()]
-            assert heard == [BEAT] * self.size * (self.size - 1)
+            delivered = [message.kind for message in self.nodes.settle()]
+            assert delivered == [BEAT] * self.size * (self.size - 1)
 
 
 TestPairHistories = PairHistories.TestCase

@@ -1,4 +1,4 @@
-"""Appends run ahead of their acknowledgements, and each disk ahead of the others."""
+"""Pipelined replication: appends precede their acknowledgements, and disks sync independently."""
 
 import pytest
 
@@ -9,14 +9,14 @@ from tests.consensus.group import Group
 
 
 def led(size: int = 3) -> Group:
-    """Member 1 leads, and nothing is under way."""
+    """Return a quiescent group that member 1 leads."""
     group = Group(size)
     group.elect(1)
     return group
 
 
 def append_at_a_time(group: Group, count: int) -> None:
-    """Propose entries that travel in an append each."""
+    """Propose entries so that each is sent in its own append."""
     for number in range(count):
         group.propose(1, b"%d" % number)
         group.collect()
@@ -30,7 +30,7 @@ def test_appends_do_not_wait_for_answers() -> None:
     assert [message.index for message in sent] == [1, 2, 3]
 
 
-def test_one_acknowledgement_stands_for_all_before_it() -> None:
+def test_one_acknowledgement_covers_all_earlier_entries() -> None:
     """Paper 5.3: a match at one index is a match at all before it."""
     group = led()
     append_at_a_time(group, 3)
@@ -41,8 +41,8 @@ def test_one_acknowledgement_stands_for_all_before_it() -> None:
     assert group[1].commit_index == 4
 
 
-def test_appends_in_another_order_end_in_the_same_log() -> None:
-    """Thesis 10.2.2: the consistency check refuses what comes too early; it is sent again."""
+def test_reordered_appends_give_the_same_log() -> None:
+    """Thesis 10.2.2: the consistency check rejects an early append, which is then resent."""
     group = led()
     append_at_a_time(group, 4)
     group.messages.reverse()
@@ -64,7 +64,7 @@ def test_a_lost_append_is_sent_again() -> None:
 
 
 def test_a_lost_last_append_is_sent_again_when_time_passes() -> None:
-    """Paper 5.3: also when nothing comes after it that would be refused."""
+    """Paper 5.3: the leader retries even if no later append is rejected."""
     group = led()
     append_at_a_time(group, 1)
     group.drop(APPEND)
@@ -72,8 +72,8 @@ def test_a_lost_last_append_is_sent_again_when_time_passes() -> None:
     assert group[1].commit_index == 2
 
 
-def test_a_late_acknowledgement_does_not_end_the_search_for_a_restarted_followers_log() -> None:
-    """The probe is lost, and no later append comes that the follower could refuse."""
+def test_a_late_acknowledgement_does_not_end_probing_of_a_restarted_follower() -> None:
+    """The probe is lost, and no later append follows that the follower could reject."""
     group = led()
     append_at_a_time(group, 3)
     first, *_ = group.drop(APPEND, recipient=2)
@@ -87,7 +87,7 @@ def test_a_late_acknowledgement_does_not_end_the_search_for_a_restarted_follower
     assert group.members[2].entries == group.members[1].entries
 
 
-def test_what_is_in_flight_is_bounded() -> None:
+def test_appends_in_flight_are_bounded() -> None:
     """Thesis 10.2.2 leaves flow control to the implementation: here messages and bytes."""
     group = led()
     append_at_a_time(group, 2 * IN_FLIGHT_MESSAGES_MAX)
@@ -97,7 +97,7 @@ def test_what_is_in_flight_is_bounded() -> None:
 
 
 def test_an_append_is_bounded_in_entries_and_bytes() -> None:
-    """So that heartbeats are not stuck behind it."""
+    """The bound prevents heartbeats from queueing behind a large append."""
     group = led()
     for _ in range(2 * APPEND_ENTRIES_MAX):
         group.propose(1, b"")
@@ -123,7 +123,7 @@ def test_a_follower_acknowledges_only_what_is_on_its_disk() -> None:
 
 
 def test_the_leader_counts_itself_only_once_its_disk_has_it() -> None:
-    """Thesis 10.2.1: it sends before its own sync, and is one of the majority after it."""
+    """Thesis 10.2.1: the leader sends before its own sync, and counts itself only after it."""
     group = led()
     append_at_a_time(group, 1)
     group.deliver(APPEND, recipient=2)
@@ -147,7 +147,7 @@ def test_followers_alone_may_commit_what_the_leaders_disk_does_not_have() -> Non
 
 @pytest.mark.parametrize("synced", [True, False], ids=["synced before", "synced late"])
 def test_a_sync_of_entries_that_were_replaced_proves_nothing(synced: bool) -> None:
-    """Thesis 10.2.1: what became durable is (term, index), not the index alone."""
+    """Thesis 10.2.1: a sync confirms a (term, index) pair, not an index alone."""
     group = led()
     group.cut(1)
     for _ in range(4):

@@ -1,8 +1,8 @@
-"""Whatever the network and the disks do: the five properties of the Raft paper's figure 3.
+"""The five safety properties of the Raft paper's figure 3, under random network and disk faults.
 
-Hypothesis chooses what happens next: a tick, a delivery, a loss, a duplicate, a sync, a restart that
-forgets what was not synced, a proposal, a snapshot. (Leader append-only is not checked by itself:
-log matching and leader completeness would not survive without it.)
+Hypothesis chooses each step: a tick, a delivery, a loss, a duplicate, a sync, a restart that loses
+unsynced writes, a proposal or a snapshot. Leader append-only is not checked separately: log
+matching and leader completeness would fail without it.
 """
 
 from hypothesis import settings
@@ -21,14 +21,14 @@ counts = st.integers(1, 8)
 
 
 class Histories(RuleBasedStateMachine):
-    """A group, and what has been true of it once."""
+    """A Raft group, and the leaders, committed entries and reads observed so far."""
 
     @initialize(size=st.sampled_from([3, 5]), seed=picks)
     def begin(self, size: int, seed: int) -> None:
         self.group = Group(size)
-        self.chance = SeededChance(seed)
+        self.rng = SeededChance(seed)
         for member in self.group.members.values():
-            member.chance = self.chance
+            member.rng = self.rng
             member.start()
         self.proposals = 0
         self.leader_of: dict[int, int] = {}
@@ -84,8 +84,8 @@ class Histories(RuleBasedStateMachine):
             self.group.collect()
 
     @rule(rounds=counts)
-    def calm(self, rounds: int) -> None:
-        """All goes well for a while."""
+    def run_without_faults(self, rounds: int) -> None:
+        """Sync and deliver everything for some rounds."""
         for _ in range(rounds):
             self.group.sync()
             self.group.deliver()
@@ -93,7 +93,7 @@ class Histories(RuleBasedStateMachine):
 
     @rule()
     def deliver_without_sync(self) -> None:
-        """The network is fast, and the disks are not."""
+        """Deliver messages while the disks lag."""
         self.group.deliver()
 
     @rule()
@@ -102,7 +102,7 @@ class Histories(RuleBasedStateMachine):
 
     @rule(member=picks)
     def cut(self, member: int) -> None:
-        """One member alone, until `heal`."""
+        """Isolate one member until `heal`."""
         self.group.heal()
         self.group.cut(self.pick(member).id)
 
@@ -116,12 +116,12 @@ class Histories(RuleBasedStateMachine):
 
     @rule(member=picks, proposals=counts)
     def change_leader(self, member: int, proposals: int) -> None:
-        """A leader that nobody hears goes on for a while; another one is elected."""
+        """Isolate the leader after some proposals, and let another member be elected."""
         self.propose(proposals)
         self.heal()
         self.group.cut(*self.group.leaders())
         self.time_out(member)
-        self.calm(4)
+        self.run_without_faults(4)
 
     @rule(member=picks)
     def restart(self, member: int) -> None:
@@ -188,7 +188,7 @@ class Histories(RuleBasedStateMachine):
             indexes = [entry.index for entry in member.applied[done:]]
             if indexes:
                 before = member.applied[done - 1].index if done else member.snapshot[0]
-                assert done == 0 or indexes[0] == before + 1, "an entry was left out"
+                assert done == 0 or indexes[0] == before + 1, "an entry was skipped"
                 assert indexes == list(range(indexes[0], indexes[0] + len(indexes)))
             self.applied_counts[member.id] = len(member.applied)
 
@@ -203,7 +203,7 @@ class Histories(RuleBasedStateMachine):
                     assert held == [entry], f"leader {leader_id} of {raft.term} lacks {entry}"
 
     def check_log_matching(self) -> None:
-        """Two logs that hold an entry of one index and term are the same up to it."""
+        """Log matching: two logs with an entry of equal index and term are equal up to it."""
         logs = [member.raft.log for member in self.group.members.values()]
         for number, one in enumerate(logs):
             for other in logs[number + 1 :]:
@@ -214,7 +214,7 @@ class Histories(RuleBasedStateMachine):
                         break
 
     def check_reads(self) -> None:
-        """A confirmed read waits at least for all that was committed anywhere when it came."""
+        """A confirmed read index covers every entry that was committed when the read arrived."""
         for member in self.group.members.values():
             for number, index in member.reads:
                 wanted = self.reads.get((member.id, member.raft.term, number))
@@ -222,14 +222,14 @@ class Histories(RuleBasedStateMachine):
             member.reads.clear()
 
     def teardown(self) -> None:
-        """Let all be well again, and look whether that is enough."""
+        """Heal all faults, and check that the group recovers."""
         if not hasattr(self, "group"):
             return
         self.group.heal()
         for _ in range(12 * ELECTION_TIMEOUT_TICKS):
             for member in self.group.members.values():
                 member.raft.tick()
-            self.calm(3)
+            self.run_without_faults(3)
             self.transfer_snapshots(works=True)
         self.propose(1)
         for _ in range(4):
@@ -240,7 +240,7 @@ class Histories(RuleBasedStateMachine):
         self.check_liveness()
 
     def check_liveness(self) -> None:
-        """The group has elected a leader, and has committed."""
+        """Assert that the group has one leader, and that all members have applied its log."""
         assert len(self.group.leaders()) == 1
         applied = {
             max([member.snapshot[0], *(entry.index for entry in member.applied)])

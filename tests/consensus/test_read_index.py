@@ -1,4 +1,4 @@
-"""Linearizable reads: the leader proves that it leads after the read arrived."""
+"""ReadIndex: the leader confirms its leadership after a linearizable read arrives."""
 
 import pytest
 
@@ -10,7 +10,7 @@ from tests.consensus.group import Group
 
 
 def led() -> Group:
-    """Member 1 leads, and nothing is under way."""
+    """Return a quiescent group that member 1 leads."""
     group = Group(3)
     group.elect(1)
     return group
@@ -45,7 +45,7 @@ def test_no_read_before_an_entry_of_the_own_term_is_committed() -> None:
 
 
 def test_followers_do_not_read() -> None:
-    """Thesis 6.4: they name the leader."""
+    """Thesis 6.4: a follower refuses and names the leader."""
     group = led()
     with pytest.raises(NotLeader) as error:
         group[2].read_index()
@@ -84,7 +84,7 @@ def test_a_round_that_began_before_the_read_does_not_count_for_it() -> None:
     assert [number for number, _ in group.members[1].reads] == [first, second]
 
 
-def test_a_plain_heartbeat_under_way_when_the_read_came_does_not_count() -> None:
+def test_a_heartbeat_in_flight_before_the_read_does_not_count() -> None:
     """Thesis 6.4, step 3, for heartbeats that no read had asked for."""
     group = led()
     group[1].tick()
@@ -113,7 +113,7 @@ def test_one_follower_answering_twice_is_no_majority() -> None:
     group = Group(5)
     group.elect(1)
     group[1].read_index()
-    group.deliver(HEARTBEAT, recipient=2, keep=True)
+    group.deliver(HEARTBEAT, recipient=2, duplicate=True)
     group.deliver(HEARTBEAT, recipient=2)
     group.deliver(HEARTBEAT_REPLY, sender=2)
     assert group.members[1].reads == []
@@ -123,7 +123,7 @@ def test_one_follower_answering_twice_is_no_majority() -> None:
 
 
 def test_confirmations_of_an_earlier_term_do_not_count() -> None:
-    """Paper 5.1 and thesis 6.4: between its two terms another may have led."""
+    """Paper 5.1 and thesis 6.4: another member may have led between the leader's two terms."""
     group = led()
     for _ in range(2):
         group[1].read_index()
@@ -183,7 +183,7 @@ def test_followers_confirm_before_their_disks_do() -> None:
 
 
 def test_a_sole_voter_reads_at_once() -> None:
-    """Thesis 6.4: it is its own majority."""
+    """Thesis 6.4: a sole voter is a quorum by itself."""
     group = Group(1)
     group.elect(1)
     number = group[1].read_index()
@@ -191,7 +191,7 @@ def test_a_sole_voter_reads_at_once() -> None:
     assert group.members[1].reads == [(number, 1)]
 
 
-def test_the_question_of_a_follower_proves_nothing_for_the_leaders_own_reads() -> None:
+def test_a_followers_read_index_request_does_not_confirm_the_leaders_reads() -> None:
     """Another leader may have been elected since the follower asked."""
     group = led()
     group[2].ask_read_index()

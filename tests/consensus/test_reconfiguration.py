@@ -1,4 +1,4 @@
-"""From any configuration, whoever catches up when: small steps that end with the wanted voters."""
+"""`next_configuration` reaches the target voters in safe steps from any configuration."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -12,7 +12,7 @@ Step = tuple[list[int], list[int], list[int]]  # voters, learners, outgoing
 def steps(
     now: Configuration, wanted: list[int], lost: tuple[int, ...] = (), ready: bool = True
 ) -> list[Step]:
-    """Take steps until there is nothing to do."""
+    """Return the configurations that follow `now`, until no further step is possible."""
     members = {*now.voters, *now.learners, *wanted} - set(lost)
     taken: list[Step] = []
     while True:
@@ -25,7 +25,7 @@ def steps(
         assert len(taken) < 20
 
 
-def test_a_copy_moves_in_one_step_once_the_newcomer_has_learnt() -> None:
+def test_a_replica_moves_by_joint_consensus_once_the_learner_has_caught_up() -> None:
     assert steps(Configuration([1, 2, 3], []), [1, 2, 9]) == [
         ([1, 2, 3], [9], []),
         ([1, 2, 9], [], [1, 2, 3]),
@@ -33,7 +33,7 @@ def test_a_copy_moves_in_one_step_once_the_newcomer_has_learnt() -> None:
     ]
 
 
-def test_a_lost_voter_leaves_before_the_newcomer_votes() -> None:
+def test_a_lost_voter_is_removed_before_the_learner_is_promoted() -> None:
     assert steps(Configuration([1, 2, 3], []), [1, 2, 9], lost=(3,)) == [
         ([1, 2, 3], [9], []),
         ([1, 2], [9], []),
@@ -41,18 +41,18 @@ def test_a_lost_voter_leaves_before_the_newcomer_votes() -> None:
     ]
 
 
-def test_nothing_goes_on_before_the_newcomer_has_caught_up() -> None:
+def test_voters_do_not_change_before_the_learner_has_caught_up() -> None:
     for lost in ((), (3,)):
         learning = [([1, 2, 3], [9], [])]
         assert steps(Configuration([1, 2, 3], []), [1, 2, 9], lost, ready=False) == learning
 
 
-def test_a_newcomer_that_may_not_learn_yet_is_waited_for() -> None:
+def test_a_move_waits_for_a_node_that_may_not_become_a_learner_yet() -> None:
     now = Configuration([1, 2, 3], [])
     assert next_configuration(now, [1, 2, 9], [1, 2, 3, 9], lambda _: False, lambda _: True) is None
 
 
-def test_who_is_not_wanted_any_more_stops_learning() -> None:
+def test_a_learner_that_is_no_longer_wanted_is_removed() -> None:
     assert steps(Configuration([1, 2, 3], [9]), [1, 2, 3]) == [([1, 2, 3], [], [])]
 
 

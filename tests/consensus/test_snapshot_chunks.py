@@ -1,4 +1,4 @@
-"""A snapshot in chunks, to a follower behind the log, while entries go on being committed."""
+"""Chunked snapshot transfer to a lagging follower, while entries continue to commit."""
 
 from respkv.replica.protocol.snapshot_transfer import (
     CHUNK_BYTES,
@@ -28,13 +28,13 @@ class Source:
 
 
 class Follower:
-    """Takes chunks in order; a restart forgets an incomplete file."""
+    """Receives snapshot chunks in order; a restart discards an incomplete file."""
 
     def __init__(self, group: Group, node_id: int) -> None:
         self.member = group.members[node_id]
         self.content = b""
 
-    def take(self, chunk: SnapshotChunk) -> SnapshotAck:
+    def handle_chunk(self, chunk: SnapshotChunk) -> SnapshotAck:
         if chunk.offset == len(self.content):
             self.content += chunk.data
         done = len(self.content) == chunk.size
@@ -47,8 +47,8 @@ class Follower:
 CONTENT = bytes(range(256)) * (5 * CHUNK_BYTES // 512)  # two chunks and a half
 
 
-def test_chunks_one_after_the_other_while_entries_commit() -> None:
-    """Paper 7, figure 13: chunks at growing offsets; the log restarts behind the last one."""
+def test_chunks_are_sent_in_order_while_entries_commit() -> None:
+    """Paper 7, figure 13: chunks have increasing offsets; the log restarts after the last one."""
     group = behind()
     sender = SnapshotSender(Source(5, 1, CONTENT), 3)
     follower = Follower(group, 3)
@@ -59,7 +59,7 @@ def test_chunks_one_after_the_other_while_entries_commit() -> None:
         offsets.append(chunk.offset)
         group.propose(1, b"while chunk %d travels" % len(offsets))
         group.settle()
-        ack = follower.take(chunk)
+        ack = follower.handle_chunk(chunk)
         assert sender.acknowledged(ack)
         done = ack.done
     assert offsets == [0, CHUNK_BYTES, 2 * CHUNK_BYTES]
@@ -73,7 +73,7 @@ def test_chunks_one_after_the_other_while_entries_commit() -> None:
 
 
 def test_a_lost_chunk_is_sent_again_and_a_late_answer_does_no_harm() -> None:
-    """Paper 7: the leader resends what was not acknowledged; a chunk twice changes nothing."""
+    """Paper 7: the leader resends an unacknowledged chunk, and a duplicate has no effect."""
     group = behind()
     sender = SnapshotSender(Source(5, 1, CONTENT), 3)
     follower = Follower(group, 3)
@@ -81,25 +81,25 @@ def test_a_lost_chunk_is_sent_again_and_a_late_answer_does_no_harm() -> None:
     assert [sender.tick() for _ in range(RESEND_AFTER_TICKS)][-1]
     again = sender.chunk(1, 1)
     assert (again.offset, again.data) == (lost.offset, lost.data)
-    first = follower.take(again)
-    follower.take(again)
+    first = follower.handle_chunk(again)
+    follower.handle_chunk(again)
     assert sender.acknowledged(first)
     assert not sender.acknowledged(first)
     assert follower.content == CONTENT[:CHUNK_BYTES]
     assert group[3].commit_index == 0
 
 
-def test_a_follower_that_restarted_gets_the_file_from_where_it_is() -> None:
-    """Paper 7: only a whole snapshot is installed; the offset acknowledged says what comes next."""
+def test_a_transfer_to_a_restarted_follower_resumes_at_its_offset() -> None:
+    """Paper 7: only a complete snapshot is installed; the acknowledged offset is sent next."""
     group = behind()
     sender = SnapshotSender(Source(5, 1, CONTENT), 3)
     follower = Follower(group, 3)
-    assert sender.acknowledged(follower.take(sender.chunk(1, 1)))
+    assert sender.acknowledged(follower.handle_chunk(sender.chunk(1, 1)))
     group.restart(3)
     follower.content = b""
-    assert sender.acknowledged(follower.take(sender.chunk(1, 1)))
+    assert sender.acknowledged(follower.handle_chunk(sender.chunk(1, 1)))
     assert (sender.offset, group[3].commit_index) == (0, 0)
-    while not (ack := follower.take(sender.chunk(1, 1))).done:
+    while not (ack := follower.handle_chunk(sender.chunk(1, 1))).done:
         assert sender.acknowledged(ack)
     assert follower.content == CONTENT
     assert group[3].commit_index == 5

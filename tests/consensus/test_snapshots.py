@@ -1,4 +1,4 @@
-"""A follower behind the leader's log gets a snapshot, and goes on from there."""
+"""A follower behind the leader's compacted log installs a snapshot, and resumes from there."""
 
 import pytest
 
@@ -29,8 +29,8 @@ def test_a_follower_behind_the_log_needs_a_snapshot() -> None:
     assert group[3].last_index == 0
 
 
-def test_serving_goes_on_while_a_snapshot_travels() -> None:
-    """Paper 7: its chunks take their time; entries commit, and no append goes to that follower."""
+def test_entries_commit_during_a_snapshot_transfer() -> None:
+    """Paper 7: entries commit during the transfer, and that follower receives no appends."""
     group = behind()
     for number in range(4):
         group.propose(1, b"more %d" % number)
@@ -39,10 +39,10 @@ def test_serving_goes_on_while_a_snapshot_travels() -> None:
         group.settle()
         group.settle_with_ticks(1, 1)
     assert group[1].commit_index == 9
-    assert group.members[1].snapshot_peers == [3]  # asked for once, not at every turn
+    assert group.members[1].snapshot_peers == [3]  # requested once, not in every turn
 
 
-def test_appends_go_on_behind_an_installed_snapshot() -> None:
+def test_appends_resume_after_an_installed_snapshot() -> None:
     """Paper 7, figure 13: the follower restarts its log at the snapshot's last index and term."""
     group = behind()
     group.propose(1, b"meanwhile")
@@ -70,8 +70,8 @@ def test_an_installed_snapshot_counts_for_the_majority() -> None:
     assert group[1].commit_index == entry.index
 
 
-def test_a_transfer_that_failed_is_asked_for_again() -> None:
-    """Paper 7: the leader retries; nothing is taken for installed."""
+def test_a_failed_transfer_is_retried() -> None:
+    """Paper 7: the leader retries, and does not treat the snapshot as installed."""
     group = behind()
     group[1].snapshot_sent(3, 5, False)
     group.settle_with_ticks(1, STALLED_AFTER_TICKS + 1)
@@ -80,7 +80,7 @@ def test_a_transfer_that_failed_is_asked_for_again() -> None:
 
 
 def test_a_snapshot_that_is_not_ahead_changes_nothing() -> None:
-    """Paper 7: one that comes late or twice describes a prefix of what is there."""
+    """Paper 7: a late or duplicate snapshot describes a prefix of the follower's log."""
     group = behind()
     assert group.members[3].install(5, 1)
     assert not group.members[3].install(5, 1)
@@ -88,7 +88,7 @@ def test_a_snapshot_that_is_not_ahead_changes_nothing() -> None:
     assert (group[3].commit_index, group[3].last_index) == (5, 5)
 
 
-def test_entries_behind_a_snapshot_that_fits_the_log_are_kept() -> None:
+def test_entries_after_a_snapshot_that_matches_the_log_are_retained() -> None:
     """Paper 7, figure 13, step 6: same index and term: retain the log entries following it."""
     group = Group(3, {3: [1, 1, 2, 2]}, term=2)
     assert group.members[3].install(2, 1)
@@ -128,7 +128,7 @@ def test_the_term_of_the_last_entry_of_a_snapshot_is_known() -> None:
 
 
 def test_a_late_append_below_a_snapshot_is_acknowledged_up_to_the_commit() -> None:
-    """Paper 7: what a snapshot covers matches, so nothing is truncated or looked for."""
+    """Paper 7: entries that a snapshot covers match, so nothing is truncated or probed."""
     group = Group(3)
     group.elect(1)
     group.propose(1, b"a")

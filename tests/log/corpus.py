@@ -1,7 +1,7 @@
-"""A sealed log, harmed in every way one bit or one cut can: the right state, or a loud refusal.
+"""Corruption corpus: any bit flip or truncation of a sealed WAL is either harmless or refused.
 
-`python -m tests.log.corpus` cuts every file at every byte and flips every bit of it, and repairs
-what is refused; the tests take samples. DESIGN.md of respkv/log says what must come out (rule 4).
+`python -m tests.log.corpus` truncates every file at every byte, flips every bit, and salvages each
+log that is refused; the tests run samples. Rule 4 in respkv/log/DESIGN.md defines the outcomes.
 """
 
 import sys
@@ -23,7 +23,7 @@ SEGMENT_BYTES = 1536
 DIRECTORY = "data"
 BIT = "bit"
 CUT = "cut"
-Harm = tuple[str, str, int]  # BIT or CUT, the file's name, which bit or the size left
+Corruption = tuple[str, str, int]  # BIT or CUT, file name, bit number or remaining size
 State = dict[int, tuple[object, ...]]
 
 
@@ -32,7 +32,7 @@ def open_wal(disk: FaultyDisk) -> Wal:
 
 
 def state_of(wal: Wal) -> State:
-    """All that recovery promises, by partition."""
+    """Return the state that recovery guarantees, by partition."""
     return {
         number: (
             partition.term,
@@ -50,7 +50,7 @@ def state_of(wal: Wal) -> State:
 
 
 class SealedLog:
-    """Several segments, a conflict, a snapshot, a dropped and a copied partition, a last seal."""
+    """A sealed WAL with a conflict, a snapshot, and dropped and copied partitions."""
 
     def __init__(self) -> None:
         self.disk = FaultyDisk(SeededChance(2026))
@@ -84,7 +84,7 @@ class SealedLog:
             wal.add_entries(1, [_entry(1, index - 6)])
             self._write()
         self._snapshot(1, 40, 3)
-        wal.add_snapshot(1, 40, 3)  # a leader's: the log of the partition restarts
+        wal.add_snapshot(1, 40, 3)  # a leader's snapshot: the partition's log restarts
         wal.add_entries(1, [_entry(3, 41)])
         self._write()
         wal.seal()
@@ -111,11 +111,11 @@ class SealedLog:
 
     @property
     def names(self) -> list[str]:
-        """Every file of the log; the snapshots have a test of their own."""
+        """The names of all log files; snapshots are tested separately."""
         return [name for name in self.disk.names(DIRECTORY) if not name.startswith("snapshot-")]
 
-    def harms(self) -> Iterable[Harm]:
-        """Yield every cut and every bit."""
+    def corruptions(self) -> Iterable[Corruption]:
+        """Yield every possible truncation and bit flip."""
         for name in self.names:
             size = self.disk.open(join(DIRECTORY, name)).size()
             for left in range(size):
@@ -123,54 +123,55 @@ class SealedLog:
             for bit in range(8 * size):
                 yield BIT, name, bit
 
-    def harmed(self, harm: Harm) -> FaultyDisk:
-        """Return a copy of the disk with one harm done."""
-        kind, name, place = harm
+    def corrupted(self, corruption: Corruption) -> FaultyDisk:
+        """Return a copy of the disk with one corruption applied."""
+        kind, name, position = corruption
         disk = self.disk.durable_image()
         path = join(DIRECTORY, name)
         if kind == CUT:
-            disk.cut(path, place)
+            disk.cut(path, position)
         else:
-            disk.flip_bit(path, place)
+            disk.flip_bit(path, position)
         return disk
 
 
-def judge(log: SealedLog, harm: Harm) -> str:
-    """Open the harmed log; return what came of it.
+def check_recovery(log: SealedLog, corruption: Corruption) -> str:
+    """Open the corrupted log, salvage it if it is refused, and return the outcome.
 
     Raises:
-        AssertionError: another state, a refusal that does not say where, a repair that invents.
+        AssertionError: the state is wrong, the error has no location, or salvage invents data.
     """
-    kind, name, place = harm
-    disk = log.harmed(harm)
+    kind, name, position = corruption
+    disk = log.corrupted(corruption)
     try:
         state = state_of(open_wal(disk))
     except LogDamaged as damage:
-        assert damage.file == join(DIRECTORY, name), (harm, str(damage))
-        assert damage.file in str(damage), harm
-        assert f"byte {damage.offset}" in str(damage), harm
+        assert damage.file == join(DIRECTORY, name), (corruption, str(damage))
+        assert damage.file in str(damage), corruption
+        assert f"byte {damage.offset}" in str(damage), corruption
         if kind == CUT:
-            assert damage.offset <= place, (harm, str(damage))
+            assert damage.offset <= position, (corruption, str(damage))
         else:
-            assert damage.offset <= place // 8, (harm, str(damage))
+            assert damage.offset <= position // 8, (corruption, str(damage))
     else:
-        assert state == log.state, harm
+        assert state == log.state, corruption
         return "right state"
     try:
         salvage(disk, DIRECTORY, plan_salvage(disk, DIRECTORY))
     except LogDamaged:
-        assert name == log.names[1], harm  # the first segment, and not even its first batch
+        # Not even the first batch of the first segment survives
+        assert name == log.names[1], corruption
         return "refused, no beginning left"
     state = state_of(open_wal(disk))
     if state == log.state:
         return "refused, repair loses nothing"
     if state in log.states:
         return "refused, repair loses some"
-    # The log's beginning was recycled and what says so is lost: a snapshot stands in for it.
+    # The start of the log was recycled and the record of that is lost, so a snapshot replaces it.
     for number, (_, _, index, term, entries) in state.items():
-        assert (index, term) in ((0, 0), log.snapshots[number]), harm
+        assert (index, term) in ((0, 0), log.snapshots[number]), corruption
         assert isinstance(entries, tuple)
-        assert all(entry in log.written[number] for entry in entries), harm
+        assert all(entry in log.written[number] for entry in entries), corruption
     return "refused, repair by snapshot"
 
 
@@ -186,12 +187,12 @@ def main() -> int:
     started = time.monotonic()
     outcomes: dict[str, Counter[str]] = {CUT: Counter(), BIT: Counter()}
     failed = 0
-    for harm in log.harms():
+    for corruption in log.corruptions():
         try:
-            outcomes[harm[0]][judge(log, harm)] += 1
+            outcomes[corruption[0]][check_recovery(log, corruption)] += 1
         except (AssertionError, UnknownFormat) as error:
             failed += 1
-            print(f"WRONG after {harm}: {error!r}")
+            print(f"WRONG after {corruption}: {error!r}")
     for kind, counter in outcomes.items():
         print(f"{kind}s: {sum(counter.values()):,}")
         for outcome, count in sorted(counter.items()):

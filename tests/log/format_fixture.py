@@ -1,6 +1,7 @@
-"""Writes the log that stands in `fixtures/`, one directory per format a release has written.
+"""Writes the logs in `fixtures/`, one directory per released format.
 
-`python -m tests.log.format_fixture DIRECTORY` is for the next format; a committed one never changes.
+Run `python -m tests.log.format_fixture DIRECTORY` for a new format. Committed fixtures never
+change.
 """
 
 import sys
@@ -21,7 +22,7 @@ TIME_MS = 1_700_000_000_000
 
 
 def commands(index: int) -> list[list[bytes]]:
-    """What entry `index` holds: plain, in another database, with a deadline, in a transaction."""
+    """Return the commands of entry `index`: plain, with SELECT, a deadline and a transaction."""
     number = b"%d" % index
     return [
         [b"SET", b"key:" + number, b"value " + number * 5],
@@ -44,7 +45,7 @@ def entry(index: int, term: int) -> Entry:
 
 
 def write(directory: str) -> None:
-    """Every record type, recycled segments, a snapshot and entries behind it."""
+    """Write a log with every record type, recycled segments, a snapshot and later entries."""
     fs = RealFileSystem()
     wal = Wal.open(fs, directory, SEGMENT_BYTES)
     for partition in (0, 1, 2):
@@ -63,7 +64,7 @@ def write(directory: str) -> None:
     wal.add_snapshot(0, 12, 1)
     wal.add_hard_state(0, 2, 3)
     wal.add_entries(0, [entry(14, 2), entry(15, 2)])
-    wal.add_snapshot(3, 70, 5)  # restarts
+    wal.add_snapshot(3, 70, 5)  # restarts the partition's log
     wal.write()
     wal.recycle()
     for index in range(16, 19):

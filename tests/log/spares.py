@@ -1,10 +1,10 @@
-"""Spare segments without the node that makes them beside its work."""
+"""Creates spare segments synchronously, which a node does in the background."""
 
 from respkv.log.wal import Wal
 
 
 def fill_spares(wal: Wal) -> None:
-    """Make all that are missing, until there is no room."""
+    """Create all missing spare segments, stopping at the first failure."""
     path = wal.begin_spare()
     while path is not None:
         failure = None

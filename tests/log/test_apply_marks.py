@@ -1,4 +1,4 @@
-"""What the next process knows of the entries that have ended the ones before it."""
+"""Apply marks: how a restarted process identifies the poison entries that crashed earlier ones."""
 
 from respkv.clock import SeededChance
 from respkv.entry import Entry
@@ -7,7 +7,7 @@ from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter
 
 
-def test_an_entry_is_remembered_while_others_end_the_process_first():
+def test_a_poison_entry_is_remembered_while_other_entries_crash_first():
     disk = FaultyDisk(SeededChance(1))
     for partition, entry in [(1, 10), (2, 7), (1, 10), (2, 7)]:
         marks = ApplyMarks(disk, "data")
@@ -19,7 +19,7 @@ def test_an_entry_is_remembered_while_others_end_the_process_first():
     ]  # fmt: skip
 
 
-def test_an_entry_that_was_passed_is_forgotten():
+def test_an_entry_that_was_applied_is_forgotten():
     disk = FaultyDisk(SeededChance(1))
     ApplyMarks(disk, "data").of(1)[APPLYING] = 10
     cells = ApplyMarks(disk, "data").of(1)
@@ -30,7 +30,7 @@ def test_an_entry_that_was_passed_is_forgotten():
     assert (cells[FATAL], cells[DEATHS]) == (11, 1)
 
 
-def test_a_replica_whose_snapshot_covers_a_fatal_entry_goes_on():
+def test_a_replica_whose_snapshot_covers_a_poison_entry_does_not_halt():
     replica = OneVoter(FaultyDisk(SeededChance(1))).replica
     marks = no_marks()
     marks[FATAL], marks[DEATHS] = replica.applied_index, 2
@@ -41,7 +41,7 @@ def test_a_replica_whose_snapshot_covers_a_fatal_entry_goes_on():
     assert replica.fatal.stands_before == marks[FATAL]
 
 
-def test_leaving_out_one_fatal_entry_does_not_allow_the_next():
+def test_skipping_one_poison_entry_does_not_allow_the_next():
     replica = OneVoter(FaultyDisk(SeededChance(1))).replica
     first = replica.applied_index + 1
     marks = no_marks()

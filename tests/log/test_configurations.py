@@ -1,4 +1,4 @@
-"""The log knows who votes in each partition, whatever was recycled, restarted or taken back."""
+"""The WAL retains each partition's Raft configuration across recycling, restarts and rollbacks."""
 
 from pathlib import Path
 
@@ -30,14 +30,14 @@ def write(wal: Wal, *entries: Entry) -> None:
 
 
 def cover(wal: Wal, index: int, term: int = 1) -> None:
-    """A snapshot of all up to there is durable."""
+    """Record a durable snapshot up to `index`, and recycle the covered segments."""
     wal.add_snapshot(0, index, term)
     wal.write()
     wal.sync()
     wal.recycle()
 
 
-def test_it_outlives_the_segment_that_its_entry_was_in(tmp_path: Path) -> None:
+def test_a_configuration_outlives_the_segment_of_its_entry(tmp_path: Path) -> None:
     directory = str(tmp_path)
     wal = Wal.open(RealFileSystem(), directory, SEGMENT_BYTES)
     write(wal, configuration(1, b"first"), configuration(2, b"second"))
@@ -46,14 +46,14 @@ def test_it_outlives_the_segment_that_its_entry_was_in(tmp_path: Path) -> None:
     names = len(wal.closed_segments())
     cover(wal, 35)
     assert len(wal.closed_segments()) < names
-    for _ in range(2):  # what the second opening finds comes from checkpoints alone
+    for _ in range(2):  # the second open recovers from checkpoints alone
         wal = reopened(wal, directory)
         assert wal.recovered[0].configurations == [(2, b"second")]
         wal.roll()
     wal.close()
 
 
-def test_one_that_was_taken_back_is_gone(tmp_path: Path) -> None:
+def test_a_rolled_back_configuration_is_not_recovered(tmp_path: Path) -> None:
     directory = str(tmp_path)
     wal = Wal.open(RealFileSystem(), directory, SEGMENT_BYTES)
     write(wal, configuration(1, b"kept"), command(2), configuration(3, b"taken back"))
@@ -65,7 +65,7 @@ def test_one_that_was_taken_back_is_gone(tmp_path: Path) -> None:
     wal.close()
 
 
-def test_that_of_a_leaders_snapshot_replaces_the_earlier_ones(tmp_path: Path) -> None:
+def test_the_configuration_of_a_leaders_snapshot_replaces_earlier_ones(tmp_path: Path) -> None:
     directory = str(tmp_path)
     wal = Wal.open(RealFileSystem(), directory, SEGMENT_BYTES)
     write(wal, configuration(1, b"old"), command(2), configuration(3, b"uncommitted"))

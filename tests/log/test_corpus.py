@@ -1,4 +1,4 @@
-"""Samples of the corpus; `python -m tests.log.corpus` does all of it."""
+"""Samples of the corruption corpus; `python -m tests.log.corpus` runs all of it."""
 
 import pytest
 
@@ -10,32 +10,32 @@ from respkv.log.records import FIRST_BATCH_AT, unpack_batch, unpack_segment_head
 from respkv.log.segment import segment_names
 from respkv.log.snapshot import SnapshotWriter, read_snapshot, snapshot_name
 from respkv.simulation.faulty_disk import FaultyDisk
-from tests.log.corpus import BIT, CUT, DIRECTORY, SealedLog, judge, open_wal, state_of
+from tests.log.corpus import BIT, CUT, DIRECTORY, SealedLog, check_recovery, open_wal, state_of
 
-BITS_STRIDE = 29  # a prime: every bit of a byte and every column of a record come up
+BITS_STRIDE = 29  # a prime, so that every bit position and record offset occurs
 CUTS_STRIDE = 7
 
 
-def test_a_sealed_log_with_a_bit_flipped_gives_all_of_it_or_a_refusal_that_says_where() -> None:
+def test_a_bit_flip_in_a_sealed_log_is_harmless_or_refused_with_its_location() -> None:
     """Durability rule 4 (log/DESIGN.md): only an unsealed last batch may ever be cut."""
     log = SealedLog()
     assert len(segment_names(log.disk, DIRECTORY)) >= 4
-    bits = [harm for harm in log.harms() if harm[0] == BIT][::BITS_STRIDE]
-    outcomes = {judge(log, harm) for harm in bits}
+    bits = [corruption for corruption in log.corruptions() if corruption[0] == BIT][::BITS_STRIDE]
+    outcomes = {check_recovery(log, corruption) for corruption in bits}
     assert {"right state", "refused, repair loses some"} <= outcomes
 
 
-def test_a_sealed_log_cut_anywhere_is_refused_with_the_place() -> None:
-    """Segments say their size, so a missing end is never taken for a torn one (rule 5)."""
+def test_a_truncated_sealed_log_is_refused_with_the_location() -> None:
+    """Segments record their size, so truncation is never mistaken for a torn write (rule 5)."""
     log = SealedLog()
-    cuts = [harm for harm in log.harms() if harm[0] == CUT][::CUTS_STRIDE]
-    assert all(judge(log, harm).startswith("refused") for harm in cuts)
+    cuts = [corruption for corruption in log.corruptions() if corruption[0] == CUT][::CUTS_STRIDE]
+    assert all(check_recovery(log, corruption).startswith("refused") for corruption in cuts)
 
 
 def test_a_log_that_lost_a_file_it_needs_is_refused() -> None:
     """Durability rule 5: the gap shows in the first LSN, the checkpoint or the missing entries.
 
-    Only of the last file nothing is left that could tell.
+    Only the loss of the last segment leaves no evidence.
     """
     log = SealedLog()
     refused = 0
@@ -43,14 +43,15 @@ def test_a_log_that_lost_a_file_it_needs_is_refused() -> None:
         disk = log.disk.durable_image()
         disk.remove(join(DIRECTORY, name))
         try:
-            assert state_of(open_wal(disk)) == log.state  # everything in it was replaced since
+            # The segment's contents were all superseded
+            assert state_of(open_wal(disk)) == log.state
         except LogDamaged:
             refused += 1
     assert refused >= 2
 
 
 def test_a_segment_whose_header_sector_reads_as_zeros_is_refused() -> None:
-    """It looks like a spare that has just got its name, but for the batches behind (rule 5)."""
+    """Only the batches after the header distinguish it from a just-renamed spare (rule 5)."""
     log = SealedLog()
     for name in segment_names(log.disk, DIRECTORY):
         disk = log.disk.durable_image()
@@ -68,7 +69,7 @@ def test_an_emptied_directory_is_refused_while_its_identity_is_there() -> None:
         open_wal(disk)
 
 
-def test_an_unsealed_last_batch_is_kept_whole_or_cut_whole() -> None:
+def test_an_unsealed_last_batch_is_recovered_or_discarded_atomically() -> None:
     """Durability rule 3: the batch is the unit of recovery, for all partitions in it."""
     disk = FaultyDisk(SeededChance(5))
     wal = open_wal(disk)
@@ -92,17 +93,17 @@ def test_an_unsealed_last_batch_is_kept_whole_or_cut_whole() -> None:
     batch = unpack_batch(disk.open(path).read_at(0, header.size), start, header.salt)
     assert batch is not None
     for bit in range(8 * start, 8 * batch.end):
-        harmed = disk.durable_image()
-        harmed.flip_bit(path, bit)
-        assert state_of(open_wal(harmed)) in (before, after), bit
-    for place in range(start, batch.end):
-        harmed = disk.durable_image()
-        harmed.open(path).write_at(place, bytes(batch.end - place))  # the end never arrived
-        assert state_of(open_wal(harmed)) in (before, after), place
+        corrupted = disk.durable_image()
+        corrupted.flip_bit(path, bit)
+        assert state_of(open_wal(corrupted)) in (before, after), bit
+    for position in range(start, batch.end):
+        corrupted = disk.durable_image()
+        corrupted.open(path).write_at(position, bytes(batch.end - position))  # a torn write
+        assert state_of(open_wal(corrupted)) in (before, after), position
 
 
-def test_a_snapshot_with_a_bit_flipped_or_an_end_missing_is_refused_or_read_the_same() -> None:
-    """A snapshot gets its name when it is whole and synced, so nothing of it may be missing."""
+def test_a_snapshot_with_a_bit_flip_or_truncation_is_refused() -> None:
+    """A snapshot is renamed only once it is complete and synced, so no part may be missing."""
     disk = FaultyDisk(SeededChance(1))
     chunks = [b"a chunk " * 5, b"another " * 7]
     writer = SnapshotWriter(disk, DIRECTORY, 0, 12, 3)
@@ -113,12 +114,12 @@ def test_a_snapshot_with_a_bit_flipped_or_an_end_missing_is_refused_or_read_the_
     path = join(DIRECTORY, name)
     size = disk.open(path).size()
     for bit in range(8 * size):
-        harmed = disk.durable_image()
-        harmed.flip_bit(path, bit)
+        corrupted = disk.durable_image()
+        corrupted.flip_bit(path, bit)
         with pytest.raises(LogDamaged, match=name):
-            list(read_snapshot(harmed, DIRECTORY, name))
+            list(read_snapshot(corrupted, DIRECTORY, name))
     for left in range(size):
-        harmed = disk.durable_image()
-        harmed.cut(path, left)
+        corrupted = disk.durable_image()
+        corrupted.cut(path, left)
         with pytest.raises(LogDamaged, match=name):
-            list(read_snapshot(harmed, DIRECTORY, name))
+            list(read_snapshot(corrupted, DIRECTORY, name))

@@ -1,4 +1,4 @@
-"""A crash at every disk operation: what was acknowledged is there, what was not is whole or gone."""
+"""A crash at every disk operation: acknowledged writes survive, and all others are atomic."""
 
 import pytest
 
@@ -26,7 +26,7 @@ def entry(index: int, term: int = 1) -> Entry:
 
 
 class Promises:
-    """What the log has acknowledged; a crash may keep more, never less."""
+    """The writes that the WAL has acknowledged; a crash may preserve more, never less."""
 
     def __init__(self) -> None:
         self.entries: dict[int, dict[int, Entry]] = {BUSY: {}, QUIET: {}, LEAVING: {}}
@@ -37,7 +37,7 @@ class Promises:
 
 
 def scenario(disk: FaultyDisk, promises: Promises) -> None:
-    """Votes, conflicts, entries up to segment borders and over them, recycling, copy_forward."""
+    """Write votes, conflicts and entries across segment boundaries; recycle and copy forward."""
     wal = open_wal(disk)
     fill_spares(wal)
     quiet = [entry(index) for index in range(1, 4)]
@@ -60,7 +60,7 @@ def scenario(disk: FaultyDisk, promises: Promises) -> None:
             wal.sync()
             promises.entries[BUSY][index] = entry(index, term)
         wal.seal()
-        # The next leader replaces two: they are no promise any more once its entry is written.
+        # The next leader replaces two entries, which are no longer guaranteed once it writes.
         del promises.entries[BUSY][index], promises.entries[BUSY][index - 1]
         index -= 2
         if term == 2:
@@ -123,7 +123,7 @@ def test_acknowledged_entries_and_votes_survive_a_crash_at_every_disk_operation(
 
 
 def test_a_crash_at_every_disk_operation_of_recovery_changes_nothing() -> None:
-    """Recovery cuts, zeroes and removes: half of that must be as good as none and all of it."""
+    """Recovery truncates, zeroes and deletes files, and must be idempotent if interrupted."""
     for operation in range(0, operations_of_scenario(), 5):
         disk = FaultyDisk(SeededChance(operation), crash_at=operation)
         promises = Promises()
@@ -143,7 +143,7 @@ def test_a_crash_at_every_disk_operation_of_recovery_changes_nothing() -> None:
 
 
 def test_after_a_failure_and_a_restart_the_log_holds_what_the_disk_has() -> None:
-    """After a sync that failed, the page cache shows what the disk may never have taken."""
+    """After a failed sync, the page cache may show data that never reached the disk."""
     lost = 0
     for operation in range(operations_of_scenario()):
         disk = FaultyDisk(SeededChance(operation))
@@ -171,7 +171,7 @@ def test_the_scenario_recycles_copies_forward_and_outgrows_segments() -> None:
     check(disk.after_kill(), promises)
 
 
-def test_stale_batches_of_a_recycled_segment_never_fit() -> None:
+def test_stale_batches_of_a_recycled_segment_are_never_valid() -> None:
     """Durability rule 3: each use of a segment has a salt of its own, synced before any batch."""
     stale = 0
     for seed in range(40):
@@ -188,7 +188,7 @@ def test_stale_batches_of_a_recycled_segment_never_fit() -> None:
         assert files
         for index in range(30, 50):
             wal.add_entries(0, [Entry(1, index, 1, b"second use " * 5)])
-            wal.write()  # never synced: any of these may be missing, the earlier use shows through
+            wal.write()  # never synced, so old contents may show through
         disk = disk.after_power_loss()
         for name in segment_names(disk, DIRECTORY)[-1:]:
             data = disk.open(join(DIRECTORY, name)).read_at(0, SEGMENT_BYTES)

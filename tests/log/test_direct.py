@@ -1,4 +1,4 @@
-"""A log file past the page cache: what a sync has promised is in the file, and nothing else is."""
+"""Direct I/O for the WAL: synced data is in the file, and unsynced data is not."""
 
 import os
 from pathlib import Path
@@ -19,7 +19,7 @@ SIZES = st.one_of(
 STEPS = st.lists(
     st.one_of(
         st.tuples(st.sampled_from(["stage", "write"]), SIZES),
-        st.tuples(st.sampled_from(["sync", "hand over", "reopen"]), st.just(0)),
+        st.tuples(st.sampled_from(["sync", "background sync", "reopen"]), st.just(0)),
     ),
     max_size=25,
 )
@@ -42,7 +42,7 @@ def filled(path: Path, byte: bytes) -> Path:
 def test_batches_are_in_the_file_once_synced(
     tmp_path_factory: pytest.TempPathFactory, steps: list[tuple[str, int]], start: int
 ) -> None:
-    """In a recycled file, whose old bytes stay behind the block that was written last."""
+    """The file is recycled, so its old bytes must remain after the last written block."""
     path = filled(tmp_path_factory.mktemp("direct") / "wal", b"o")
     file = opened(path)
     expected, end, number = bytearray(b"o" * start), start, 0
@@ -54,7 +54,7 @@ def test_batches_are_in_the_file_once_synced(
             expected += data
             end += size
             continue
-        if step == "hand over":
+        if step == "background sync":
             offset, blocks = file.staged()
             write_blocks(file.fd, offset, blocks)
             file.staged_written()
@@ -69,7 +69,7 @@ def test_batches_are_in_the_file_once_synced(
     file.close()
 
 
-def test_what_is_not_synced_is_not_in_the_file(tmp_path: Path) -> None:
+def test_unsynced_data_is_not_in_the_file(tmp_path: Path) -> None:
     path = filled(tmp_path / "wal", b"\0")
     file = opened(path)
     file.stage_at(512, b"durable")
@@ -79,7 +79,7 @@ def test_what_is_not_synced_is_not_in_the_file(tmp_path: Path) -> None:
     file.close()
 
 
-def test_a_sync_here_does_not_trust_that_another_process_has_written(tmp_path: Path) -> None:
+def test_an_inline_sync_does_not_rely_on_the_sync_process_having_written(tmp_path: Path) -> None:
     path = filled(tmp_path / "wal", b"\0")
     file = opened(path)
     file.stage_at(0, b"handed over, and not yet written")
@@ -89,7 +89,7 @@ def test_a_sync_here_does_not_trust_that_another_process_has_written(tmp_path: P
     file.close()
 
 
-def test_a_file_system_without_direct_writes_has_the_page_cache(
+def test_a_file_system_without_direct_io_falls_back_to_the_page_cache(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path = filled(tmp_path / "wal", b"\0")

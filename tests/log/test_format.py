@@ -1,4 +1,4 @@
-"""Logs that earlier versions wrote stay readable, with the state they had then."""
+"""Logs written by earlier versions stay readable, and recover the same state."""
 
 import shutil
 from pathlib import Path
@@ -14,7 +14,7 @@ from respkv.log.segment import segment_names
 from tests.log import format_fixture
 
 FIXTURES = Path(__file__).parent / "fixtures"
-# Of the keyspace, as its own dump format 1 hashes it: a new dump format gives another digest.
+# The keyspace digest under dump format 1. A new dump format changes the digest.
 DIGEST = "ab48568d3b915248595385a222d5eeb213db242080eaaffb4c36db32765b61ff"
 
 
@@ -70,13 +70,13 @@ def test_the_fixture_holds_every_type_of_record(directory: str) -> None:
     assert ": 0 records" in text  # the seal
 
 
-def test_a_directory_of_a_newer_format_is_refused_by_that_name(directory: str) -> None:
-    """Durability rule 10: a version that does not know a format leaves it alone."""
+def test_a_directory_of_a_newer_format_is_refused_as_unknown(directory: str) -> None:
+    """Durability rule 10: a version never modifies a format that it does not know."""
     identity = Path(directory) / "identity"
-    said = b"respkv log format 2"
-    identity.write_bytes(b"%b %08x\n" % (said, crc32(said)))
+    line = b"respkv log format 2"
+    identity.write_bytes(b"%b %08x\n" % (line, crc32(line)))
     with pytest.raises(UnknownFormat, match="newer"):
         format_fixture.read(RealFileSystem(), directory)
-    identity.write_bytes(said)
+    identity.write_bytes(line)
     with pytest.raises(LogDamaged, match="identity"):
         format_fixture.read(RealFileSystem(), directory)

@@ -1,4 +1,4 @@
-"""Entries that have left memory are read back from the segments, as the log last wrote them."""
+"""Entries evicted from the log cache are read back from the segments, in their latest version."""
 
 import random
 
@@ -23,7 +23,7 @@ def read_all(wal: Wal, partition: int, first: int, last: int) -> list[Entry]:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_what_is_read_is_the_log_after_conflicts_snapshots_and_restarts(seed: int) -> None:
+def test_read_entries_match_the_log_after_conflicts_snapshots_and_restarts(seed: int) -> None:
     rng = random.Random(seed)
     disk = FaultyDisk(SeededChance(seed))
     wal = Wal.open(disk, "data", SEGMENT_BYTES)

@@ -1,4 +1,4 @@
-"""What entries hold is applied as a whole and alike everywhere, or refused."""
+"""Log replay applies an entry completely and deterministically, or refuses it."""
 
 import pytest
 from hypothesis import given, settings
@@ -10,7 +10,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.apply.replay import apply_entry
 from respkv.wire.run import encode_command
 
-# Bytes that look like the protocol are what a faster reader could fall for.
+# Arguments that look like RESP framing could mislead an optimised parser.
 TRICKY = st.lists(
     st.sampled_from([b"\r\n", b"*1", b"$4", b"$0", b"PING", b"\r", b"\n", b"", b"x" * 1500]),
     max_size=6,
@@ -20,9 +20,7 @@ ARGV = st.lists(st.one_of(TRICKY, st.binary(max_size=30)), min_size=1, max_size=
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(ARGV, min_size=1, max_size=4), st.data())
-def test_a_payload_without_its_end_is_refused(
-    commands: list[list[bytes]], data: st.DataObject
-) -> None:
+def test_a_truncated_payload_is_refused(commands: list[list[bytes]], data: st.DataObject) -> None:
     payload = b"".join(map(encode_command, commands))
     last = len(encode_command(commands[-1]))
     missing = data.draw(st.integers(1, last - 1))
@@ -36,8 +34,8 @@ def test_a_command_no_version_logs_stops_the_replica() -> None:
             apply_entry(Keyspace(1), Entry(1, 1, 1, payload))
 
 
-def test_an_error_of_one_command_leaves_the_others() -> None:
-    """A logged command that fails, fails alike on every replica."""
+def test_an_error_in_one_command_does_not_affect_the_others() -> None:
+    """A logged command that fails does so identically on every replica."""
     keyspace = Keyspace(2)
     commands = [
         [b"SET", b"a", b"text"],

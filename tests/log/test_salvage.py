@@ -1,4 +1,4 @@
-"""`respkv wal` on a damaged log: it shows what a repair would drop before it drops anything."""
+"""`respkv wal` on a damaged log: salvage lists what it would drop before it drops anything."""
 
 from pathlib import Path
 
@@ -33,7 +33,7 @@ def last_index(directory: str) -> int:
         wal.close()
 
 
-def test_salvage_lists_the_loss_and_makes_it_only_when_told(
+def test_salvage_lists_the_loss_and_repairs_only_with_accept_loss(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     directory = str(tmp_path)
@@ -45,9 +45,9 @@ def test_salvage_lists_the_loss_and_makes_it_only_when_told(
     with pytest.raises(LogDamaged, match=r"wal-0000000000000001 is damaged at byte \d+"):
         last_index(directory)
     assert run(["salvage", directory]) == 1
-    said = capsys.readouterr().out
-    assert "value 3" in said
-    assert "Nothing was changed" in said
+    output = capsys.readouterr().out
+    assert "value 3" in output
+    assert "Nothing was changed" in output
     assert segment.read_bytes() == data
     assert run(["salvage", directory, "--accept-loss"]) == 0
     assert last_index(directory) == 1
@@ -61,11 +61,11 @@ def test_dump_prints_every_record_of_a_log_damaged_or_not(
     write_log(str(tmp_path))
     segment = tmp_path / "wal-0000000000000001"
     assert run(["dump", str(segment)]) == 0
-    whole = capsys.readouterr().out
-    assert "entry 1.3" in whole
+    intact = capsys.readouterr().out
+    assert "entry 1.3" in intact
     segment.write_bytes(bytes(64) + segment.read_bytes()[64:3000])  # no header, no end
     assert run(["dump", str(tmp_path)]) == 0
-    assert capsys.readouterr().out.splitlines()[1:] == whole.splitlines()[1:]
+    assert capsys.readouterr().out.splitlines()[1:] == intact.splitlines()[1:]
 
 
 def test_a_repair_is_refused_while_a_server_uses_the_directory(

@@ -1,4 +1,4 @@
-"""A script that entries of released versions hold is named while it runs, and can be dropped alone."""
+"""Scripts in logs of released versions: a running script is marked, and salvage can drop it."""
 
 from pathlib import Path
 
@@ -26,7 +26,7 @@ from respkv.wire.run import encode_command
 DIRECTORY = "data"
 SEGMENT_BYTES = 4096
 INCREMENT = b"return redis.call('INCR', KEYS[1])"
-TELL = b"redis.call('PUBLISH', 'running', ARGV[1])"
+PUBLISH = b"redis.call('PUBLISH', 'running', ARGV[1])"
 
 
 def entry(index: int, *commands: list[bytes]) -> Entry:
@@ -34,14 +34,14 @@ def entry(index: int, *commands: list[bytes]) -> Entry:
 
 
 def write_log(fs: FileSystem, directory: str) -> None:
-    """Three entries; the second holds the same script three times, and ended a process in its 2nd."""
+    """Write a log whose second entry runs a script three times and crashed in the second run."""
     script = [b"EVAL", INCREMENT, b"1", b"count"]
     wal = Wal.open(fs, directory, SEGMENT_BYTES)
     for index, commands in enumerate([[[b"SET", b"a", b"1"]], [script] * 3, [script]], 1):
         wal.add_entries(0, [entry(index, *commands)])
         wal.write()
         wal.sync()
-    # A value that looks like the second entry's record must not be taken for it.
+    # A value that looks like the second entry's record must not be mistaken for it.
     wal.add_entries(0, [entry(4, [b"SET", b"copy", bytes(99) + encode_command(script) * 3])])
     wal.write()
     wal.seal()
@@ -50,7 +50,7 @@ def write_log(fs: FileSystem, directory: str) -> None:
 
 
 def count_of(fs: FileSystem, directory: str) -> bytes:
-    """Return how often the script ran, once all else has been found as it was."""
+    """Replay the log, check the other commands' effects, and return how often the script ran."""
     keyspace = Keyspace()
     entries = recover(fs, directory).partitions[0].entries
     assert [each.index for each in entries] == [1, 2, 3, 4]
@@ -66,37 +66,38 @@ def test_the_mark_names_the_command_that_runs_and_none_afterwards() -> None:
     disk = FaultyDisk(SeededChance(1))
     mark = ScriptMark(disk, DIRECTORY, IN_SERVER)
     keyspace = Keyspace()
-    told: list[tuple[int, int, int]] = []
+    marked: list[tuple[int, int, int]] = []
 
     def publish(_: bytes, message: bytes, __: bool) -> None:
         found = read_mark(disk, DIRECTORY, IN_SERVER)
         assert found is not None
-        assert found.text == TELL
+        assert found.text == PUBLISH
         assert (found.partition, found.term) == (7, 1)
-        told.append((found.index, found.number, int(message)))
+        marked.append((found.index, found.number, int(message)))
 
     def script(number: int) -> list[bytes]:
-        return [b"eval", TELL, b"0", b"%d" % number]
+        return [b"eval", PUBLISH, b"0", b"%d" % number]
 
     keyspace.publish = publish
-    watched = [b"RESPKV.WATCHED", b"0", b"key", b"99"]  # it has changed: nothing of this runs
+    # The key has changed, so the transaction aborts
+    watched = [b"RESPKV.WATCHED", b"0", b"key", b"99"]
     commands = [
         *([b"SET", b"a", b"1"], script(1), script(2)),
         *([b"MULTI"], watched, script(5), [b"EXEC"]),
         *([b"MULTI"], script(8), [b"SET", b"a", b"2"], script(10), [b"EXEC"]),
-        *([b"RESPKV.EVAL", b"0", TELL, b"0", b"12"], [b"EVAL", b"return", b"-1"], script(14)),
+        *([b"RESPKV.EVAL", b"0", PUBLISH, b"0", b"12"], [b"EVAL", b"return", b"-1"], script(14)),
     ]
     marks = ScriptMarks(7, mark)
     for index in (1, 2, 2):
         apply_entry(keyspace, entry(index, *commands), marks)
         assert read_mark(disk, DIRECTORY, IN_SERVER) is None
     numbers = [1, 2, 8, 10, 12, 14]
-    assert told == [(index, number, number) for index in (1, 2, 2) for number in numbers]
+    assert marked == [(index, number, number) for index in (1, 2, 2) for number in numbers]
     mark.remove()
     assert disk.names(DIRECTORY) == []
 
 
-def test_a_full_disk_keeps_no_script_from_running() -> None:
+def test_a_full_disk_does_not_prevent_scripts_from_running() -> None:
     disk = FaultyDisk(SeededChance(1), capacity=100)
     keyspace = Keyspace()
     marks = ScriptMarks(0, ScriptMark(disk, DIRECTORY, IN_SERVER))
@@ -105,20 +106,20 @@ def test_a_full_disk_keeps_no_script_from_running() -> None:
     assert disk.names(DIRECTORY) == []
 
 
-def test_salvage_shows_the_script_and_drops_it_alone_when_told(
+def test_salvage_shows_the_script_and_drops_only_it_with_accept_loss(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     fs, directory = RealFileSystem(), str(tmp_path)
     write_log(fs, directory)
     before = (tmp_path / "wal-0000000000000001").read_bytes()
     assert run(["salvage", directory]) == 1
-    said = capsys.readouterr().out
-    assert "partition 0 entry 1.2, command 2 of 3" in said
-    assert INCREMENT.decode() in said
-    assert "keys: 'count'" in said
-    assert "lost" in said
-    assert "Nothing was changed" in said
-    assert "cluster" not in said
+    output = capsys.readouterr().out
+    assert "partition 0 entry 1.2, command 2 of 3" in output
+    assert INCREMENT.decode() in output
+    assert "keys: 'count'" in output
+    assert "lost" in output
+    assert "Nothing was changed" in output
+    assert "cluster" not in output
     assert (tmp_path / "wal-0000000000000001").read_bytes() == before
     assert count_of(fs, directory) == b"4"
     assert run(["salvage", directory, "--accept-loss"]) == 0
@@ -129,7 +130,7 @@ def test_salvage_shows_the_script_and_drops_it_alone_when_told(
     assert count_of(fs, directory) == b"3"
 
 
-def test_a_member_may_drop_a_script_and_is_told_to_do_so_everywhere(
+def test_salvage_on_a_cluster_member_advises_repeating_it_on_every_replica(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     fs, directory = RealFileSystem(), str(tmp_path)
@@ -145,12 +146,12 @@ def test_a_member_may_drop_a_script_and_is_told_to_do_so_everywhere(
 def test_a_crash_at_every_disk_operation_leaves_the_old_log_or_the_new_one(
     power_loss: bool,
 ) -> None:
-    whole = FaultyDisk(SeededChance(1))
-    write_log(whole, DIRECTORY)
+    intact = FaultyDisk(SeededChance(1))
+    write_log(intact, DIRECTORY)
     outcomes = set()
     for seed in range(5):
         for operation in range(100):
-            disk = whole.after_kill().durable_image()
+            disk = intact.after_kill().durable_image()
             ScriptMark(disk, DIRECTORY, IN_SERVER).begin(0, 1, 2, 1, INCREMENT)
             disk.chance = SeededChance(seed)
             loss = find_script(disk, DIRECTORY, recover(disk, DIRECTORY).partitions)
@@ -163,7 +164,7 @@ def test_a_crash_at_every_disk_operation_leaves_the_old_log_or_the_new_one(
                 count = count_of(left, DIRECTORY)
                 outcomes.add(count)
                 again = find_script(left, DIRECTORY, recover(left, DIRECTORY).partitions)
-                assert again is None or count == b"4"  # it never takes another one
+                assert again is None or count == b"4"  # salvage never drops a second script
                 Wal.open(left, DIRECTORY, SEGMENT_BYTES).close()
                 assert count_of(left, DIRECTORY) == count
             else:

@@ -1,4 +1,4 @@
-"""Recovery of the log: what was acknowledged is there after any crash, or the loss is named."""
+"""WAL recovery: acknowledged writes survive any crash, or the loss is reported."""
 
 import contextlib
 import errno
@@ -28,8 +28,8 @@ def entry(index: int, term: int = 1) -> Entry:
     return Entry(term, index, 1000 + index, b"payload %d " % index * 20)
 
 
-def test_a_batch_torn_between_unsynced_ones_is_cut_not_called_damage() -> None:
-    """Under everysec several batches are unsynced; a hole among them was never promised."""
+def test_a_torn_batch_among_unsynced_ones_is_discarded_and_not_reported_as_damage() -> None:
+    """With everysec several batches are unsynced, so a gap among them breaks no guarantee."""
     disk = FaultyDisk(SeededChance(3))
     wal = open_wal(disk)
     wal.add_entries(0, [entry(1)])
@@ -45,8 +45,8 @@ def test_a_batch_torn_between_unsynced_ones_is_cut_not_called_damage() -> None:
         assert recovered.entries[0].index == 1
 
 
-def test_what_was_cut_never_comes_back() -> None:
-    """A later batch of the same use of the segment could otherwise fit behind a new one."""
+def test_discarded_batches_never_reappear() -> None:
+    """Otherwise a later batch with the same salt could appear valid after a new batch."""
     for seed in range(300):
         disk = FaultyDisk(SeededChance(seed))
         wal = open_wal(disk)
@@ -55,18 +55,18 @@ def test_what_was_cut_never_comes_back() -> None:
             wal.write()
         disk = disk.after_power_loss()
         wal = open_wal(disk)
-        kept = wal.recovered[0].last_index if 0 in wal.recovered else 0
-        # As long as the one that was cut, so that the one behind that lies in the right place.
-        wal.add_entries(0, [Entry(2, kept + 1, 1, b"replace %d " % (kept + 1) * 20)])
+        last_index = wal.recovered[0].last_index if 0 in wal.recovered else 0
+        # Same length as the discarded batch, so that the next stale batch is aligned.
+        wal.add_entries(0, [Entry(2, last_index + 1, 1, b"replace %d " % (last_index + 1) * 20)])
         wal.write()
         wal.sync()
         recovered = open_wal(disk.after_power_loss()).recovered[0]
-        assert recovered.last_index == kept + 1
+        assert recovered.last_index == last_index + 1
         assert recovered.entries[-1].term == 2
 
 
-def test_what_recovery_found_in_the_page_cache_only_is_made_durable() -> None:
-    """Durability rule 1: a replica that has shown an entry must not lose it afterwards."""
+def test_recovery_syncs_data_that_was_only_in_the_page_cache() -> None:
+    """Durability rule 1: a replica that has exposed an entry must not lose it afterwards."""
     for seed in range(20):
         disk = FaultyDisk(SeededChance(seed))
         wal = open_wal(disk)
@@ -113,7 +113,7 @@ def test_entries_with_a_gap_are_refused_before_they_are_written() -> None:
 
 
 def test_closed_segments_give_the_entries_that_were_not_replaced() -> None:
-    """What a snapshot is built from, while later segments are being written."""
+    """Snapshots are built from closed segments while later segments are being written."""
     disk = FaultyDisk(SeededChance(1))
     wal = open_wal(disk)
     for term, first in ((1, 1), (2, 21), (3, 16)):
@@ -132,8 +132,8 @@ def test_closed_segments_give_the_entries_that_were_not_replaced() -> None:
         list(read_entries(disk, DIRECTORY, names[:1] + names[2:], 0, 0, 10))
 
 
-def test_a_partition_that_came_back_is_read_from_closed_segments_behind_its_new_snapshot() -> None:
-    """A replica without amnesia is dropped and added anew, maybe behind an older snapshot."""
+def test_a_readded_partition_is_read_from_closed_segments_after_its_new_snapshot() -> None:
+    """A replica is dropped and added again, possibly from an older snapshot."""
     disk = FaultyDisk(SeededChance(1))
     wal = open_wal(disk)
     wal.add_snapshot(1, 89, 1)
@@ -151,7 +151,7 @@ def test_a_partition_that_came_back_is_read_from_closed_segments_behind_its_new_
     assert found == [entry(index, 2) for index in range(71, 75)]
 
 
-def test_a_restarted_node_knows_what_its_segments_are_needed_for() -> None:
+def test_a_restarted_node_knows_which_partitions_pin_its_segments() -> None:
     """Durability rule 7: copying forward counts after a restart as it does before."""
     disk = FaultyDisk(SeededChance(1))
     wal = open_wal(disk)
@@ -175,7 +175,7 @@ def test_a_restarted_node_knows_what_its_segments_are_needed_for() -> None:
     assert open_wal(disk.after_kill()).recovered[1].entries == [entry(1), entry(2)]
 
 
-def test_closed_segments_hold_their_whole_size_and_use_what_was_written() -> None:
+def test_closed_segments_report_allocated_and_used_bytes() -> None:
     disk = FaultyDisk(SeededChance(1))
     wal = open_wal(disk)
     for index in (1, 2, 3):
@@ -188,8 +188,8 @@ def test_closed_segments_hold_their_whole_size_and_use_what_was_written() -> Non
     assert open_wal(disk.after_kill()).bytes_used() == used
 
 
-def test_a_write_that_found_the_disk_full_can_be_tried_again_with_room() -> None:
-    """Durability rule 9: nothing was written, so nothing is lost but time."""
+def test_a_write_to_a_full_disk_can_be_retried_once_there_is_space() -> None:
+    """Durability rule 9: the failed write wrote nothing, so no data is lost."""
     disk = FaultyDisk(SeededChance(1), capacity=SEGMENT_BYTES + 200)
     wal = open_wal(disk)
     index = 0
@@ -232,7 +232,7 @@ def test_a_failed_sync_is_never_retried() -> None:
         wal.write()
 
 
-def test_a_full_disk_refuses_before_a_segment_is_missing_and_resumes_with_room() -> None:
+def test_a_full_disk_is_reported_before_segments_run_out_and_clears_with_space() -> None:
     disk = FaultyDisk(SeededChance(1), capacity=SEGMENT_BYTES + 100)
     wal = open_wal(disk)
     fill_spares(wal)
@@ -245,7 +245,7 @@ def test_a_full_disk_refuses_before_a_segment_is_missing_and_resumes_with_room()
     assert not wal.full
 
 
-def test_a_batch_that_finds_no_room_waits_and_is_written_once_there_is_some() -> None:
+def test_a_batch_stays_pending_on_a_full_disk_and_is_written_later() -> None:
     disk = FaultyDisk(SeededChance(1), capacity=SEGMENT_BYTES + 100)
     wal = open_wal(disk)
     index = 0
@@ -264,8 +264,8 @@ def test_a_batch_that_finds_no_room_waits_and_is_written_once_there_is_some() ->
     assert recovered == [entry(number) for number in range(1, index + 1)]
 
 
-def test_a_batch_that_meets_a_broken_promise_of_room_is_written_later() -> None:
-    """Some file systems write elsewhere what is written over zeros."""
+def test_a_batch_that_gets_enospc_in_preallocated_space_is_written_later() -> None:
+    """Copy-on-write file systems can return ENOSPC when preallocated blocks are overwritten."""
     disk = FaultyDisk(SeededChance(1))
     wal = open_wal(disk)
     fill_spares(wal)
@@ -275,7 +275,7 @@ def test_a_batch_that_meets_a_broken_promise_of_room_is_written_later() -> None:
     with pytest.raises(NoRoom):
         wal.write()
     assert wal.full
-    assert wal.bytes_at_hand() < spares  # a spare has made room
+    assert wal.bytes_at_hand() < spares  # a spare was deleted to free space
     wal.add_entries(0, [entry(2)])
     assert wal.write() == wal.next_lsn - 1
     wal.sync()

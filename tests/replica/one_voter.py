@@ -1,4 +1,4 @@
-"""A replica that is its group's only voter, on a faulty disk, its turns and clock moved by hand."""
+"""A single replica on a faulty disk, with its turns and its clock driven by the test."""
 
 from typing import Any
 
@@ -17,8 +17,8 @@ from respkv.wire.run import encode_command
 SEGMENT_BYTES = 4096
 
 
-class HandClient(Client):
-    """Keeps what it is sent; `closed` once an outcome is unknown."""
+class RecordingClient(Client):
+    """A client that records its replies; `closed` is set when an outcome is unknown."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -26,22 +26,22 @@ class HandClient(Client):
         self.waits: list[Wait] = []
 
     def park(self, wait: Wait) -> None:
-        """Keep it, to be ended by hand."""
+        """Record the blocked call, so that the test can end it."""
         self.waits.append(wait)
 
     def send_replies(self) -> None:
-        """They stay in `replies`."""
+        """Leave the replies in `replies`."""
 
     def close_unknown(self) -> None:
-        """Note it."""
+        """Record that the connection was closed."""
         self.closed = True
 
 
 class OneVoter:
-    """Implements all that `respkv.replica.runtime` asks for."""
+    """A replica together with a fake of every interface in `respkv.replica.runtime`."""
 
     def __init__(self, disk: FaultyDisk, follower: int = 0) -> None:
-        """`follower` grants its vote, if there is one, and then says nothing."""
+        """`follower`, if given, is a second voter that grants its vote and then stays silent."""
         self.chance = SeededChance(1)
         self.audience = self
         self.now = 1_700_000_000_000
@@ -63,54 +63,54 @@ class OneVoter:
             self.turns()
 
     def now_ms(self) -> int:
-        """Moves with the ticks."""
+        """Return the wall clock, which advances with `tick`."""
         return self.now
 
     def monotonic_ms(self) -> int:
-        """Moves with the ticks."""
+        """Return the monotonic clock, which advances with `tick`."""
         return self.now
 
     def send(self, message: Any) -> None:
-        """There is nobody who answers."""
+        """Drop the message."""
 
     def request_end_of_turn(self) -> None:
-        """See `turns`."""
+        """Request a turn, which `turns` runs."""
         self._turn_requested = True
 
     def start_sync(self, lsn: int) -> None:
-        """The disk is fast."""
+        """Sync inline."""
         self.wal.sync_file.datasync()
         self.log_writer.synced(lsn)
 
     def is_time_up(self, began_ms: int) -> bool:
-        """Scripts may go on."""
+        """Never interrupt a script."""
         return False
 
     def run_steps(self, steps: Steps[None]) -> None:
-        """All at once."""
+        """Run all steps without yielding."""
         finish(steps)
 
     def replies_ready(self, client: Client) -> None:
-        """Clients keep their replies."""
+        """Do nothing: the clients record their replies."""
 
     def publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
-        """Nobody subscribes."""
+        """Do nothing: there are no subscribers."""
 
     def leader_changed(self, leader_id: int, term: int) -> None:
-        """Nobody needs to know."""
+        """Ignore the change of leader."""
 
     def redirection(self, client: Client, leader_id: int, argv: list[bytes]) -> bytes:
-        """It leads, or nobody does."""
+        """Return a fixed error instead of a redirect."""
         return b"LOADING"
 
     def turns(self) -> None:
-        """End turns until none is asked for."""
+        """End turns until no further turn is requested."""
         while self._turn_requested:
             self._turn_requested = False
             self.log_writer.end_turn()
 
     def tick(self) -> None:
-        """One heartbeat interval, as a node takes it."""
+        """Advance one heartbeat interval, as a node does."""
         self.now += 100
         if self.log_writer.idle:
             self.wal.seal()
@@ -120,7 +120,7 @@ class OneVoter:
         self.turns()
 
     def submit(self, client: Client, *argv: bytes) -> None:
-        """Submit one command, which is logged; the turn goes on."""
+        """Submit one logged command without ending the turn."""
         command = resolve(list(argv))
         self.replica.submit_write(client, command, [list(argv)], encode_command(list(argv)))
 

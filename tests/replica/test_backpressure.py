@@ -1,4 +1,4 @@
-"""What waits to be replicated is bounded: beyond that writes wait."""
+"""Backpressure: the bytes pending replication are bounded, and further writes wait."""
 
 from mmap import mmap
 from typing import cast
@@ -17,7 +17,7 @@ from respkv.replica.admission import (
 from respkv.replica.apply.transaction import Transaction
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.wire.run import encode_command
-from tests.replica.one_voter import HandClient, OneVoter
+from tests.replica.one_voter import OneVoter, RecordingClient
 
 MIB = 1 << 20
 
@@ -27,9 +27,9 @@ def node() -> OneVoter:
     return OneVoter(FaultyDisk(SeededChance(1)))
 
 
-def test_writes_beyond_the_limit_wait_until_there_is_room(node: OneVoter) -> None:
-    """Also what comes behind them, and commands larger than the limit."""
-    client, other, huge = HandClient(), HandClient(), HandClient()
+def test_writes_beyond_the_limit_wait_for_capacity(node: OneVoter) -> None:
+    """Commands queued after a waiting write also wait, as do commands larger than the limit."""
+    client, other, huge = RecordingClient(), RecordingClient(), RecordingClient()
     count = PENDING_BYTES_MAX // MIB + 5
     for number in range(count):
         node.submit(client, b"SET", b"%d" % number, bytes(MIB))
@@ -47,8 +47,8 @@ def test_writes_beyond_the_limit_wait_until_there_is_room(node: OneVoter) -> Non
     assert node.replica.pending_bytes == 0
 
 
-def test_a_transaction_waits_for_room_as_well(node: OneVoter) -> None:
-    client, other = HandClient(), HandClient()
+def test_a_transaction_also_waits_for_capacity(node: OneVoter) -> None:
+    client, other = RecordingClient(), RecordingClient()
     node.submit(client, b"SET", b"k", bytes(PENDING_BYTES_MAX - MIB))
     transaction = Transaction(other)
     argv = [b"SET", b"k", bytes(MIB)]
@@ -61,9 +61,9 @@ def test_a_transaction_waits_for_room_as_well(node: OneVoter) -> None:
     assert other.replies == [b"*1\r\n+OK\r\n"]
 
 
-def test_who_waits_for_room_is_redirected_once_another_node_leads() -> None:
+def test_a_write_under_backpressure_is_redirected_after_a_leader_change() -> None:
     node = OneVoter(FaultyDisk(SeededChance(1)), follower=2)
-    client, other = HandClient(), HandClient()
+    client, other = RecordingClient(), RecordingClient()
     node.submit(client, b"SET", b"k", bytes(PENDING_BYTES_MAX - MIB))
     node.submit(other, b"SET", b"k", bytes(MIB))
     node.turns()
@@ -73,12 +73,12 @@ def test_who_waits_for_room_is_redirected_once_another_node_leads() -> None:
     assert other.replies == [b"-LOADING\r\n"]
 
 
-def test_what_has_followers_refuses_it_for_good_and_not_what_is_read_together_with_it() -> None:
+def test_a_leader_with_followers_refuses_only_the_oversized_write_of_a_pipeline() -> None:
     node = OneVoter(FaultyDisk(SeededChance(1)), follower=2)
     assert node.replica.leads
     huge = [b"SET", b"huge", bytes(PENDING_BYTES_MAX)]
     small = [b"SET", b"small", b"1"]
-    client = HandClient()
+    client = RecordingClient()
     raw = encode_command(huge) + encode_command(small)
     node.replica.submit_write(client, resolve(huge), [huge, small], raw)
     node.turns()
@@ -87,10 +87,10 @@ def test_what_has_followers_refuses_it_for_good_and_not_what_is_read_together_wi
 
 
 def test_a_command_that_no_batch_of_the_log_can_hold_is_refused(node: OneVoter) -> None:
-    """A batch counts its bytes in 32 bits."""
-    client = HandClient()
+    """A batch stores its length in 32 bits."""
+    client = RecordingClient()
     command = [b"SET", b"huge", b""]
-    with mmap(-1, BATCH_BYTES_MAX + 1) as untouched:  # no page of it is ever filled
+    with mmap(-1, BATCH_BYTES_MAX + 1) as untouched:  # no page is ever touched
         raw = cast(bytes, memoryview(untouched))
         node.replica.submit_write(client, resolve(command), [command], raw)
         del raw

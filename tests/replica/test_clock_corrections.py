@@ -1,4 +1,4 @@
-"""A standalone server's wall clock is corrected: every command goes on speaking Unix time."""
+"""After a standalone server's wall clock is corrected, all commands still use Unix time."""
 
 from typing import Any
 
@@ -10,7 +10,7 @@ from respkv.commands.arguments import INT64_MAX
 from respkv.commands.generic.expire import pexpiretime
 from respkv.keyspace.keyspace import Keyspace
 from respkv.simulation.faulty_disk import FaultyDisk
-from tests.replica.one_voter import HandClient, OneVoter
+from tests.replica.one_voter import OneVoter, RecordingClient
 
 DAY_MS = 86_400_000
 
@@ -26,7 +26,7 @@ class Server(OneVoter):
         return self.now + self.skew_ms
 
     def call(self, *words: object) -> Any:
-        client, reader = HandClient(), hiredis.Reader()
+        client, reader = RecordingClient(), hiredis.Reader()
         self.write(client, *[each if type(each) is bytes else str(each).encode() for each in words])
         reader.feed(b"".join(client.replies))
         return reader.gets()
@@ -34,7 +34,7 @@ class Server(OneVoter):
 
 @pytest.fixture(params=[30 * DAY_MS, -30 * DAY_MS], ids=["forward", "back"])
 def corrected(request):
-    """Return a server whose clock has just jumped. It has a key and a pending entry from before."""
+    """Return a server whose clock has just jumped, with a key and a pending entry from before."""
     server = Server()
     server.call("SET", "old", "", "PX", 5000)
     server.call("SET", "expired", "", "PX", 50)
@@ -54,7 +54,7 @@ def test_existing_keys_keep_their_remaining_time(corrected):
     assert corrected.call("EXISTS", "old") == 0
 
 
-def test_new_deadlines_mean_what_the_client_said(corrected):
+def test_new_deadlines_use_the_corrected_clock(corrected):
     at_ms = corrected.now_ms() + 900
     payload = corrected.call("DUMP", "old")
     for command in (

@@ -1,4 +1,4 @@
-"""Messages between replicas as bytes: every field comes back, and nothing but messages is read."""
+"""The peer message codec: every field round-trips, and malformed input is refused."""
 
 import pytest
 from hypothesis import given
@@ -53,11 +53,11 @@ def fields(message: PeerMessage) -> list[object]:
 
 
 @given(partitions, messages, st.binary(max_size=9), st.binary(max_size=9))
-def test_every_field_of_every_kind_comes_back(
+def test_every_field_of_every_kind_round_trips(
     partition: int, message: PeerMessage, before: bytes, after: bytes
 ) -> None:
     if isinstance(message, PairMessage):
-        partition = 0  # it speaks of many
+        partition = 0  # a pair message covers many partitions
     encoded = b"".join(encode_message(partition, message))
     data = before + encoded + after
     got_partition, got = decode_message(data, len(before), len(before) + len(encoded))
@@ -66,7 +66,7 @@ def test_every_field_of_every_kind_comes_back(
 
 
 @given(raft_messages | acks | pair_messages, st.data())
-def test_a_message_cut_short_or_with_bytes_behind_it_is_refused(
+def test_a_truncated_message_or_trailing_bytes_are_refused(
     message: PeerMessage, data: st.DataObject
 ) -> None:
     encoded = b"".join(encode_message(1, message))
@@ -78,9 +78,7 @@ def test_a_message_cut_short_or_with_bytes_behind_it_is_refused(
 
 
 @given(st.sampled_from([*KIND_NAMES, *CALL_KINDS, 0, 99, 128, 129]), st.binary(max_size=300))
-def test_random_bytes_are_a_message_or_refused_and_nothing_else_happens(
-    kind: int, noise: bytes
-) -> None:
+def test_random_bytes_round_trip_or_are_refused(kind: int, noise: bytes) -> None:
     data = bytes([kind]) + noise
     try:
         partition, message = decode_message(data, 0, len(data))
@@ -89,7 +87,7 @@ def test_random_bytes_are_a_message_or_refused_and_nothing_else_happens(
     assert b"".join(encode_message(partition, message)) == data
 
 
-def test_what_is_wrong_is_said() -> None:
+def test_decode_errors_name_the_cause() -> None:
     heartbeat = b"".join(encode_message(0, Message(HEARTBEAT, 1, 2, 3)))
     with pytest.raises(PeerCodecError, match="kind 99 is not known"):
         decode_message(b"\x63" + heartbeat[1:], 0, len(heartbeat))

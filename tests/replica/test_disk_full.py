@@ -1,17 +1,17 @@
-"""A full disk costs time, never a write that was acknowledged and never the node."""
+"""A full disk delays writes, but never loses an acknowledged write or crashes the node."""
 
 from respkv.clock import SeededChance
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.log.spares import fill_spares
-from tests.replica.one_voter import SEGMENT_BYTES, HandClient, OneVoter
+from tests.replica.one_voter import SEGMENT_BYTES, OneVoter, RecordingClient
 
 
-def test_a_write_without_room_is_answered_once_there_is_room() -> None:
+def test_a_write_to_a_full_disk_is_answered_once_there_is_space() -> None:
     """Durability rule 9 (log/DESIGN.md), for a command larger than any spare segment."""
     disk = FaultyDisk(SeededChance(1))
     node = OneVoter(disk)
     fill_spares(node.wal)
-    client = HandClient()
+    client = RecordingClient()
     node.write(client, b"SET", b"small", b"1")
     assert client.replies == [b"+OK\r\n"]
     disk.capacity = disk.used
@@ -19,7 +19,7 @@ def test_a_write_without_room_is_answered_once_there_is_room() -> None:
     for _ in range(3):
         node.tick()
     assert client.replies == [b"+OK\r\n"]
-    assert node.wal.full  # the node refuses writes by this
+    assert node.wal.full  # this flag makes the node refuse writes
     disk.capacity *= 10
     node.tick()
     assert client.replies == [b"+OK\r\n", b"+OK\r\n"]
@@ -29,12 +29,12 @@ def test_a_write_without_room_is_answered_once_there_is_room() -> None:
     assert again.replica.keyspace.lookup(b"large") == b"x" * 2 * SEGMENT_BYTES
 
 
-def test_an_idle_log_without_room_for_its_seal_goes_on() -> None:
+def test_an_idle_log_survives_a_full_disk_when_sealing() -> None:
     disk = FaultyDisk(SeededChance(1))
     node = OneVoter(disk)
-    client = HandClient()
+    client = RecordingClient()
     disk.capacity = disk.used
-    while not node.wal.full:  # no spares: every segment must find room of its own
+    while not node.wal.full:  # without spares, every segment needs new disk space
         node.write(client, b"SET", b"key", b"x" * 37)
         node.tick()
     answered = len(client.replies)

@@ -1,4 +1,4 @@
-"""What a follower's clients hear of commands that went through the leader's log."""
+"""Write forwarding: the replies that a follower's clients receive, across leader changes."""
 
 from typing import Any
 
@@ -24,13 +24,13 @@ from respkv.replica.protocol.forward import (
     with_origin,
 )
 from respkv.simulation.faulty_disk import FaultyDisk
-from tests.replica.one_voter import HandClient, OneVoter
+from tests.replica.one_voter import OneVoter, RecordingClient
 
 LEADER = 2
 
 
 class Follower(OneVoter):
-    """A replica that follows; the test is its leader."""
+    """A follower replica; the test acts as its leader."""
 
     def __init__(self) -> None:
         self.sent: list[Any] = []
@@ -41,31 +41,31 @@ class Follower(OneVoter):
         self.elect()
 
     def send(self, message: Any) -> None:
-        """Keep it."""
+        """Record the message."""
         self.sent.append(message)
 
     def elect(self) -> None:
-        """A leader begins the next term."""
+        """Start the next term with the leader's no-op entry."""
         self.term += 1
         self.append((b"", NOOP))
 
     def append(self, *entries: tuple[bytes, int]) -> None:
-        """Send entries that are committed."""
+        """Append and commit these entries."""
         index, term = self.last
-        made = [
+        new_entries = [
             Entry(self.term, index + number, self.now, payload, kind)
             for number, (payload, kind) in enumerate(entries, 1)
         ]
-        self.last = (index + len(made), self.term)
-        self.step(APPEND, index=index, log_term=term, commit=self.last[0], entries=made)
+        self.last = (index + len(new_entries), self.term)
+        self.step(APPEND, index=index, log_term=term, commit=self.last[0], entries=new_entries)
 
     def step(self, kind: int, **fields: Any) -> None:
-        """Send one message."""
+        """Deliver one message from the leader."""
         self.replica.step(Message(kind, LEADER, 1, self.term, **fields))
         self.turns()
 
     def install(self, index: int) -> None:
-        """Send a snapshot without keys that ends in this term."""
+        """Install an empty snapshot that ends in the current term."""
         self.last = (index, self.term)
         self.append()
         assert self.replica.raft.install_snapshot(index, self.term, self.now)
@@ -74,7 +74,7 @@ class Follower(OneVoter):
         self.turns()
 
     def lead(self) -> None:
-        """The replica wins the next term."""
+        """Make the replica the leader of the next term."""
         self.replica.raft.campaign()
         self.log_writer.touch(self.replica)
         self.turns()
@@ -82,34 +82,34 @@ class Follower(OneVoter):
         self.step(VOTE_REPLY)
 
     def forwarded(self) -> list[tuple[bytes, int]]:
-        """Take what was forwarded, as the leader's log has it."""
+        """Pop the forwarded batches, encoded as they would be in the leader's log."""
         batches = [each for each in self.sent if type(each) is Forward]
         self.sent = [each for each in self.sent if type(each) is not Forward]
         return [
             (with_origin(1, each.start, each.number, each.payload), FORWARDED) for each in batches
         ]
 
-    def read(self, client: HandClient, *argv: bytes) -> None:
+    def read(self, client: RecordingClient, *argv: bytes) -> None:
         """Submit a read and end the turn."""
         self.replica.begin_input()
         self.replica.submit_read(client, resolve(list(argv)), [list(argv)])
         self.turns()
 
     def confirm_reads(self) -> None:
-        """Answer the last question how far the copy must be."""
+        """Answer the follower's last ReadIndex request."""
         asked = [each for each in self.sent if type(each) is Message and each.kind == READ]
         self.step(COMMITTED, index=self.last[0], context=asked[-1].context)
 
 
 def test_a_read_does_not_overtake_an_earlier_one_when_the_leader_changes() -> None:
     node = Follower()
-    client = HandClient()
+    client = RecordingClient()
     node.write(client, b"SET", b"key", b"value")
-    node.forwarded()  # on its way, and lost
+    node.forwarded()  # lost in flight
     node.read(client, b"GET", b"key")
     node.confirm_reads()
     node.read(client, b"EXISTS", b"key")
-    assert client.replies == []  # they come after the write
+    assert client.replies == []  # the reads wait for the write
     node.elect()
     while batches := node.forwarded():
         node.append(*batches)
@@ -118,25 +118,25 @@ def test_a_read_does_not_overtake_an_earlier_one_when_the_leader_changes() -> No
 
 def test_a_batch_is_applied_once_although_the_refusal_of_the_one_before_is_lost() -> None:
     node = Follower()
-    refused, taken = HandClient(), HandClient()
+    refused, accepted = RecordingClient(), RecordingClient()
     node.write(refused, b"APPEND", b"key", b"refused")
-    node.write(taken, b"APPEND", b"key", b"taken")
+    node.write(accepted, b"APPEND", b"key", b"taken")
     _, second = node.forwarded()
     node.append(second)
     assert refused.replies[0].startswith(b"-TRYAGAIN the leader refused this")
-    assert taken.replies == [b":5\r\n"]
+    assert accepted.replies == [b":5\r\n"]
     node.elect()
     assert node.forwarded() == []
 
 
-def test_who_sent_what_ends_every_process_is_told_so_and_others_go_on() -> None:
+def test_the_sender_of_a_poison_entry_gets_an_error_and_others_succeed() -> None:
     node = Follower()
-    fatal, other = HandClient(), HandClient()
-    node.write(fatal, b"SET", b"key", b"fatal")
+    poisoned, other = RecordingClient(), RecordingClient()
+    node.write(poisoned, b"SET", b"key", b"fatal")
     node.write(other, b"GETSET", b"key", b"other")
     first, second = node.forwarded()
     node.append(first, second, (b"%d" % (node.last[0] + 1), VOID))
-    assert fatal.replies[0].startswith(b"-ERR this has ended the process of every node")
+    assert poisoned.replies[0].startswith(b"-ERR this has ended the process of every node")
     assert other.replies == [b"$-1\r\n"]
     node.elect()
     assert node.forwarded() == []
@@ -144,15 +144,17 @@ def test_who_sent_what_ends_every_process_is_told_so_and_others_go_on() -> None:
 
 def test_a_leader_with_a_backlog_applies_its_lost_write_once_and_before_later_ones() -> None:
     node = Follower()
-    client = HandClient()
+    client = RecordingClient()
     replica, raft = node.replica, node.replica.raft
     node.lead()
-    kept = node.last = (raft.last_index, node.term)
+    retained = node.last = (raft.last_index, node.term)
     node.write(client, b"APPEND", b"key", b"first")
     node.term += 1
-    instead = Entry(node.term, kept[0] + 1, node.now, b"", NOOP)
+    instead = Entry(node.term, retained[0] + 1, node.now, b"", NOOP)
     replica._awaits_record = True  # so that it is still behind when it leads again
-    node.step(APPEND, index=kept[0], log_term=kept[1], commit=kept[0], entries=[instead])
+    node.step(
+        APPEND, index=retained[0], log_term=retained[1], commit=retained[0], entries=[instead]
+    )
     node.lead()
     replica.snapshot_recorded()
     node.turns()
@@ -162,9 +164,9 @@ def test_a_leader_with_a_backlog_applies_its_lost_write_once_and_before_later_on
     assert client.replies == [b":5\r\n", b":11\r\n"]
 
 
-def test_what_a_leader_has_lost_is_handed_on_after_a_snapshot_of_a_later_term() -> None:
+def test_a_deposed_leader_forwards_its_lost_write_after_a_snapshot_of_a_later_term() -> None:
     node = Follower()
-    client = HandClient()
+    client = RecordingClient()
     node.lead()
     node.write(client, b"APPEND", b"key", b"once")
     node.term += 1
@@ -179,23 +181,23 @@ def numbers(batches: list[tuple[bytes, int]]) -> list[int]:
 
 def test_batches_count_from_one_after_a_snapshot_of_a_later_term() -> None:
     node = Follower()
-    node.write(HandClient(), b"SET", b"key", b"old")
+    node.write(RecordingClient(), b"SET", b"key", b"old")
     node.append(*node.forwarded())
     node.term += 1
     node.install(20)
-    node.write(HandClient(), b"SET", b"key", b"new")
-    assert numbers(node.forwarded()) == [1]  # the leader would take no other
+    node.write(RecordingClient(), b"SET", b"key", b"new")
+    assert numbers(node.forwarded()) == [1]  # the leader would accept no other number
 
 
-def test_the_leader_does_not_wait_for_batches_that_were_given_up_for_a_snapshot() -> None:
+def test_the_leader_does_not_wait_for_batches_abandoned_for_a_snapshot() -> None:
     node = Follower()
-    lost, client = HandClient(), HandClient()
+    lost, client = RecordingClient(), RecordingClient()
     for _ in range(UNANSWERED_MAX):
         node.write(lost, b"APPEND", b"key", b"lost")
     node.install(20)
     assert lost.closed
     node.write(client, b"APPEND", b"key", b"new")
-    node.forwarded()  # out of turn
+    node.forwarded()  # out of sequence, so the leader drops it
     for _ in range(RESENT_AFTER_TICKS):
         node.tick()
     batches = node.forwarded()
@@ -204,9 +206,9 @@ def test_the_leader_does_not_wait_for_batches_that_were_given_up_for_a_snapshot(
     assert client.replies == [b":3\r\n"]
 
 
-def test_a_wait_whose_time_is_up_while_the_leader_changes_ends() -> None:
+def test_a_blocked_call_times_out_during_a_leader_change() -> None:
     node = Follower()
-    client = HandClient()
+    client = RecordingClient()
     node.write(client, b"BLPOP", b"key", b"1")
     node.append(*node.forwarded())
     client.waits[0].end(b"TIMEOUT")
@@ -218,23 +220,23 @@ def test_a_wait_whose_time_is_up_while_the_leader_changes_ends() -> None:
     assert client.replies == [b"*-1\r\n"]
 
 
-def test_a_quiet_leader_writes_again_when_its_successor_never_takes_over() -> None:
+def test_a_quiescent_leader_resumes_writes_after_a_failed_transfer() -> None:
     node = Follower()
-    client = HandClient()
+    client = RecordingClient()
     raft = node.replica.raft
     node.lead()
-    raft.paired = True  # as on a node: at rest no message comes for this replica
+    raft.paired = True  # as on a node: a quiescent replica receives no messages
     node.step(APPEND_REPLY, index=raft.last_index)
 
-    def rest() -> None:
+    def stay_quiescent() -> None:
         for _ in range(2 * ELECTION_TIMEOUT_TICKS):
             raft.follower_lives(LEADER, node.term)
             node.tick()
 
-    rest()
+    stay_quiescent()
     node.step(TRANSFER_REQUEST)
     assert raft.is_handing_over
     node.write(client, b"SET", b"key", b"value")
-    rest()
+    stay_quiescent()
     node.step(APPEND_REPLY, index=raft.last_index)
     assert client.replies == [b"+OK\r\n"]

@@ -1,15 +1,15 @@
-"""How long a follower that takes commands holds them while there is no leader."""
+"""How long a forwarding follower holds commands while there is no leader."""
 
 from respkv.clock import SeededChance
 from respkv.consensus.messages import APPEND, HEARTBEAT, Message
 from respkv.entry import NOOP, Entry
 from respkv.simulation.faulty_disk import FaultyDisk
-from tests.replica.one_voter import HandClient, OneVoter
+from tests.replica.one_voter import OneVoter, RecordingClient
 
 LEADER = 2
 
 
-def test_clients_wait_for_the_next_leader_from_when_the_last_one_was_lost() -> None:
+def test_the_hold_time_starts_when_the_leader_is_lost() -> None:
     node = OneVoter(FaultyDisk(SeededChance(1)), follower=LEADER)
     replica = node.replica
     replica.forward_as(1)
@@ -19,7 +19,7 @@ def test_clients_wait_for_the_next_leader_from_when_the_last_one_was_lost() -> N
     for _ in range(2 * replica.hold_ms // 100):
         node.tick()
         replica.step(Message(HEARTBEAT, LEADER, 1, term, commit=1))
-    client = HandClient()
+    client = RecordingClient()
     node.write(client, b"SET", b"key", b"value")
     while replica.raft.leader_id:
         node.tick()

@@ -1,4 +1,4 @@
-"""Commands whose user loses a right while they are on their way."""
+"""Permissions are rechecked for commands whose user changes while they are in flight."""
 
 import subprocess
 import sys
@@ -13,7 +13,7 @@ from respkv.replica.principal import Author
 from respkv.scripts.shebang import sha_of
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.wire.run import encode_command
-from tests.replica.one_voter import HandClient, OneVoter
+from tests.replica.one_voter import OneVoter, RecordingClient
 from tests.replica.test_forwarding import Follower
 
 OK = b"+OK\r\n"
@@ -22,31 +22,33 @@ SETS = b"return redis.call('SET', ARGV[1], 1)"
 
 
 def change(version: int, item: bytes, action: bytes = b"PUT") -> list[bytes]:
-    """Return a change of the users as the log has it."""
+    """Return an ACL change in its logged form."""
     return [b"RESPKV.USERS", b"%d" % version, action, item]
 
 
-def client_of(name: bytes) -> HandClient:
-    """Return a client whose commands the first version of the users has allowed."""
-    client = HandClient()
+def client_of(name: bytes) -> RecordingClient:
+    """Return a client whose commands were authorized against ACL version 1."""
+    client = RecordingClient()
     client.author = Author(name, 1)
     return client
 
 
 class Leader(OneVoter):
-    """A sole voter on which bob may do everything at first."""
+    """A sole voter on which bob initially has all permissions."""
 
-    def __init__(self, runs_first: bool) -> None:
+    def __init__(self, is_speculative: bool) -> None:
         super().__init__(FaultyDisk(SeededChance(1)))
         self.change(1, b"bob on ~* &* +@all")
         self.turns()
-        if runs_first:
-            self.submit(HandClient(), b"EVAL", b"return 1", b"0")
+        if is_speculative:
+            self.submit(RecordingClient(), b"EVAL", b"return 1", b"0")
 
-    def change(self, *what) -> None:
-        """Submit a change of the users."""
-        argv = change(*what)
-        self.replica.submit_write(HandClient(), resolve_logged(argv), [argv], encode_command(argv))
+    def change(self, *fields) -> None:
+        """Submit an ACL change."""
+        argv = change(*fields)
+        self.replica.submit_write(
+            RecordingClient(), resolve_logged(argv), [argv], encode_command(argv)
+        )
 
     def keys_among(self, names: bytes) -> bytes:
         """End the turn and return which of these keys exist, also after a restart."""
@@ -65,12 +67,14 @@ def node(request) -> Leader:
 
 
 @pytest.mark.parametrize("name", [b"bob", b"default"])
-def test_each_command_goes_by_the_users_at_its_place(node: Leader, name: bytes) -> None:
-    client, of_the_node = client_of(name), HandClient()
+def test_each_command_is_checked_against_the_acl_at_its_log_position(
+    node: Leader, name: bytes
+) -> None:
+    client, internal = client_of(name), RecordingClient()
     node.submit(client, b"SET", b"before", b"1")
     node.change(2, name + b" on ~own +@all")
     node.submit(client, b"SET", b"after", b"1")
-    node.submit(of_the_node, b"SET", b"other", b"1")
+    node.submit(internal, b"SET", b"other", b"1")
     node.submit(client, b"SET", b"own", b"1")
     node.replica.submit_read(client, resolve([b"GET", b"other"]), [[b"GET", b"other"]])
     assert node.keys_among(b"before after other own") == b"before other own"
@@ -109,15 +113,17 @@ def test_a_transaction_runs_what_is_still_allowed(node: Leader, first: list[byte
         (b"~* +set +evalsha|" + sha_of(SETS), b"key own"),
     ],
 )
-def test_a_script_needs_the_right_to_itself_and_to_its_calls(rules: bytes, written: bytes) -> None:
-    node, bob = Leader(runs_first=False), client_of(b"bob")
+def test_a_script_needs_permission_for_itself_and_for_its_calls(
+    rules: bytes, written: bytes
+) -> None:
+    node, bob = Leader(is_speculative=False), client_of(b"bob")
     node.change(2, b"bob on " + rules)
     node.submit(bob, b"EVAL", SETS, b"0", b"key")
     node.submit(bob, b"EVAL", SETS, b"0", b"own")
     assert node.keys_among(b"key own") == written
 
 
-def test_a_follower_that_has_missed_a_change_neither_writes_nor_reads_against_it() -> None:
+def test_a_follower_that_missed_an_acl_change_cannot_bypass_it() -> None:
     node, writer, reader = Follower(), client_of(b"default"), client_of(b"default")
     node.write(writer, b"SET", b"key", b"1")
     node.read(reader, b"GET", b"key")
@@ -127,8 +133,8 @@ def test_a_follower_that_has_missed_a_change_neither_writes_nor_reads_against_it
     assert not node.replica.keyspace.contains(b"key")
 
 
-def test_the_process_that_builds_snapshots_knows_all_commands_that_rules_may_name() -> None:
-    """A user with a rule that it does not know may do nothing there, and its writes would be lost."""
+def test_the_snapshot_process_knows_every_command_that_acl_rules_may_name() -> None:
+    """A user with an unknown rule would have no permissions there, and lose its writes."""
     names = "import {}; from respkv.acl.selector import all_names; print(sorted(all_names()))"
     child, server = (
         subprocess.check_output([sys.executable, "-c", names.format(f"respkv.node.{module}")])

@@ -1,4 +1,4 @@
-"""Chance follows from the log, so that a replay picks as the leader picked."""
+"""The rng is seeded from the log, so that a replay makes the same choices as the leader."""
 
 from respkv.clock import SeededChance
 from respkv.commands.generic import scan  # noqa: F401  (importing it declares RANDOMKEY)
@@ -6,11 +6,11 @@ from respkv.commands.table import resolve
 from respkv.replica.apply.transaction import Transaction
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.wire.run import encode_command
-from tests.replica.one_voter import HandClient, OneVoter
+from tests.replica.one_voter import OneVoter, RecordingClient
 
 
-def exec_(node: OneVoter, client: HandClient, *commands: bytes) -> None:
-    """MULTI, the commands, EXEC; the turn goes on."""
+def exec_(node: OneVoter, client: RecordingClient, *commands: bytes) -> None:
+    """Submit a transaction of these commands without ending the turn."""
     transaction = Transaction(client)
     argvs = [text.split() for text in commands]
     for argv in argvs:
@@ -20,16 +20,16 @@ def exec_(node: OneVoter, client: HandClient, *commands: bytes) -> None:
     node.replica.submit_transaction(client, transaction, raws, [b"EXEC"])
 
 
-def test_reads_that_ride_an_entry_leave_its_chance_alone() -> None:
+def test_reads_attached_to_an_entry_do_not_advance_its_rng() -> None:
     """RANDOMKEY removes the expired keys that it meets, so its picks are part of the state."""
     disk = FaultyDisk(SeededChance(1))
     node = OneVoter(disk)
-    client = HandClient()
+    client = RecordingClient()
     for number in range(40):
         node.write(client, b"SET", b"%d" % number, b"x", b"PX", b"1" if number < 36 else b"9999")
     node.now += 50
     exec_(node, client, b"SET a 1", b"RANDOMKEY")
-    exec_(node, client, b"GET a", b"GET b")  # behind the client's own write: in its entry, unlogged
+    exec_(node, client, b"GET a", b"GET b")  # runs unlogged in the entry of the client's write
     exec_(node, client, b"SET a 2", b"RANDOMKEY")
     node.turns()
     digest = node.replica.keyspace.digest()

@@ -1,4 +1,4 @@
-"""Batches with scripts run before they are logged: nobody sees what they did until it is committed."""
+"""Speculative execution: scripts run before they are logged, but stay invisible until committed."""
 
 from collections.abc import Callable
 from typing import Any
@@ -19,8 +19,8 @@ from respkv.replica.principal import NODE
 from respkv.replica.protocol.forward import BEGUN, ENDED, Forward, ForwardAnswer
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.steps import Steps
-from tests.replica.one_voter import SEGMENT_BYTES, HandClient, OneVoter
-from tests.replica.test_turns import Noting
+from tests.replica.one_voter import SEGMENT_BYTES, OneVoter, RecordingClient
+from tests.replica.test_turns import RecordingVoter
 
 SET = b"return redis.call('SET', KEYS[1], 'new')"
 
@@ -30,8 +30,8 @@ def test_a_batch_cut_within_its_turn_is_not_seen_before_its_sync(
 ) -> None:
     for module in (writes, execution):
         monkeypatch.setattr(module, "ENTRY_BYTES_MAX", 200)
-    node = Noting(FaultyDisk(SeededChance(1)))
-    writer, reader = HandClient(), HandClient()
+    node = RecordingVoter(FaultyDisk(SeededChance(1)))
+    writer, reader = RecordingClient(), RecordingClient()
     node.write(writer, b"SET", b"key", b"old")
     node.syncs = []
     node.submit(writer, b"SET", b"other", b"1")
@@ -46,11 +46,11 @@ def test_a_batch_cut_within_its_turn_is_not_seen_before_its_sync(
     assert reader.replies == [b"$3\r\nnew\r\n"]
 
 
-def test_a_transaction_that_only_reads_takes_no_place_in_the_entry() -> None:
-    """A call that waits behind it has the name that replicas give it."""
+def test_a_read_only_transaction_takes_no_position_in_the_entry() -> None:
+    """A blocked call after the transaction must get the same id on every replica."""
     disk = FaultyDisk(SeededChance(1))
     node = OneVoter(disk)
-    reader, waiting = HandClient(), HandClient()
+    reader, waiting = RecordingClient(), RecordingClient()
     node.submit(reader, b"EVAL", SET, b"1", b"key")
     transaction = Transaction()
     for argv in ([b"GET", b"key"], [b"TTL", b"key"]):
@@ -65,8 +65,8 @@ def test_a_transaction_that_only_reads_takes_no_place_in_the_entry() -> None:
     assert follower.digest() == node.replica.keyspace.digest()
 
 
-class Slow(OneVoter):
-    """A script stands still at each look; `between` is called before it goes on."""
+class PausingVoter(OneVoter):
+    """Pauses a script at every time check, and calls `between` before resuming it."""
 
     between: Callable[[], None] = staticmethod(lambda: None)
 
@@ -79,15 +79,15 @@ class Slow(OneVoter):
 
 
 @pytest.mark.parametrize(
-    "stands", [b"for _ = 1, 20000 do end", b"redis.call('SORT', KEYS[1], 'LIMIT', 0, 1)"]
+    "slow_part", [b"for _ = 1, 20000 do end", b"redis.call('SORT', KEYS[1], 'LIMIT', 0, 1)"]
 )
-def test_only_the_script_that_stands_still_is_ended(stands: bytes) -> None:
-    """Another one of its batch goes on, and what has not written writes nothing afterwards."""
-    node = Slow(FaultyDisk(SeededChance(1)))
-    client = HandClient()
+def test_only_the_paused_script_is_killed(slow_part: bytes) -> None:
+    """Another script of the batch continues, and the killed script writes nothing afterwards."""
+    node = PausingVoter(FaultyDisk(SeededChance(1)))
+    client = RecordingClient()
     node.write(client, b"RPUSH", b"list", *[b"%d" % number for number in range(60_000)])
     client.replies.clear()
-    ended = stands + b" redis.call('SET', KEYS[2], 'never')"
+    ended = slow_part + b" redis.call('SET', KEYS[2], 'never')"
     node.submit(client, b"EVAL", ended, b"2", b"list", b"key")
 
     def end_once() -> None:
@@ -104,10 +104,10 @@ def test_only_the_script_that_stands_still_is_ended(stands: bytes) -> None:
     assert others == [b"$-1\r\n", b":1\r\n"]
 
 
-def test_who_is_told_that_a_script_takes_long_is_answered_in_order() -> None:
-    node = Slow(FaultyDisk(SeededChance(1)))
+def test_busy_errors_keep_the_reply_order() -> None:
+    node = PausingVoter(FaultyDisk(SeededChance(1)))
     node.replica.busy_after_ms = 50
-    writer, other = HandClient(), HandClient()
+    writer, other = RecordingClient(), RecordingClient()
 
     def wait_once() -> None:
         node.between = lambda: None
@@ -122,28 +122,30 @@ def test_who_is_told_that_a_script_takes_long_is_answered_in_order() -> None:
     assert (first[:6], second, third[:6]) == (b"-BUSY ", b"$4\r\necho\r\n", b"-BUSY ")
 
 
-class Telling(OneVoter):
-    """Keeps what the leader tells of a follower's batches."""
+class StatusRecorder(OneVoter):
+    """Records the statuses that the leader sends for a follower's forwarded batches."""
 
     def __init__(self, disk: FaultyDisk, follower: int) -> None:
-        self.told: list[int] = []
+        self.statuses: list[int] = []
         super().__init__(disk, follower)
 
     def send(self, message: Any) -> None:
         if isinstance(message, ForwardAnswer):
-            self.told.append(message.said)
+            self.statuses.append(message.said)
 
 
-def test_a_follower_hears_of_its_scripts_run_only_when_it_begins() -> None:
-    """If the leader is lost before that, the next one runs them."""
-    node = Telling(FaultyDisk(SeededChance(1)), follower=2)
+def test_a_follower_is_notified_only_when_its_scripts_begin() -> None:
+    """If the leader fails before the scripts begin, the next leader runs them."""
+    node = StatusRecorder(FaultyDisk(SeededChance(1)), follower=2)
     node.replica.forward_as(1)
     term, last = node.replica.raft.term, node.replica.raft.last_index
     script = [b"EVAL", SET, b"1", b"key"]
-    items = encode_items([(HandClient(), resolve(script).handler, [script], 0, COMPOSED, NODE)])
+    items = encode_items(
+        [(RecordingClient(), resolve(script).handler, [script], 0, COMPOSED, NODE)]
+    )
     node.replica.take_forward(Forward(2, 1, term, 1, 1, True, items))
     node.turns()
-    assert node.told == []  # an entry before it is not committed
+    assert node.statuses == []  # an earlier entry is not committed yet
     node.replica.step(Message(APPEND_REPLY, 2, 1, term, index=last))
     node.turns()
-    assert node.told == [BEGUN, ENDED]
+    assert node.statuses == [BEGUN, ENDED]

@@ -1,15 +1,15 @@
-"""What INFO counts goes on when a leader's snapshot takes the place of a replica's state."""
+"""INFO counters survive the installation of a leader's snapshot."""
 
 from respkv.clock import SeededChance
 from respkv.keyspace.keyspace import Keyspace
 from respkv.simulation.faulty_disk import FaultyDisk
-from tests.replica.one_voter import HandClient, OneVoter
+from tests.replica.one_voter import OneVoter, RecordingClient
 
 
-def test_counts_go_on_behind_an_installed_snapshot() -> None:
+def test_counters_survive_an_installed_snapshot() -> None:
     node = OneVoter(FaultyDisk(SeededChance(1)))
     replica = node.replica
-    client = HandClient()
+    client = RecordingClient()
     node.write(client, b"SET", b"gone", b"1", b"PX", b"1")
     node.write(client, b"SET", b"key", b"1")
     replica.keyspace.lookup(b"key")

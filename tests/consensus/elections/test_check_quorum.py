@@ -1,4 +1,4 @@
-"""A leader that hears no majority stops leading; one that is heard is not deposed."""
+"""CheckQuorum: a leader without a quorum steps down, and a live leader is not deposed."""
 
 import pytest
 
@@ -10,7 +10,7 @@ from tests.consensus.group import Group
 
 
 def test_a_leader_without_a_majority_steps_down_within_two_timeouts() -> None:
-    """Thesis 6.2: an election timeout without a successful round of heartbeats ends it."""
+    """Thesis 6.2: the leader steps down after an election timeout without a heartbeat quorum."""
     group = Group(3)
     group.elect(1)
     group.cut(1)
@@ -21,7 +21,7 @@ def test_a_leader_without_a_majority_steps_down_within_two_timeouts() -> None:
     assert error.value.leader_id == 0
 
 
-def test_a_leader_that_a_majority_answers_goes_on() -> None:
+def test_a_leader_with_a_quorum_stays_leader() -> None:
     """Thesis 6.2: one follower of two is enough, whatever the other does."""
     group = Group(3)
     group.elect(1)
@@ -31,7 +31,7 @@ def test_a_leader_that_a_majority_answers_goes_on() -> None:
 
 
 def test_heartbeats_alone_keep_a_leader_whose_followers_disks_hang() -> None:
-    """Thesis 6.2: being heard counts; a follower answers heartbeats before any sync."""
+    """Thesis 6.2: any reply counts, and a follower answers heartbeats before it syncs."""
     group = Group(3)
     group.elect(1)
     group.propose(1)
@@ -44,7 +44,7 @@ def test_heartbeats_alone_keep_a_leader_whose_followers_disks_hang() -> None:
 
 
 def test_two_of_five_are_no_majority() -> None:
-    """Thesis 6.2: the leader and one follower go on hearing each other, in vain."""
+    """Thesis 6.2: the leader and one follower still reach each other, but are no quorum."""
     group = Group(5)
     group.elect(1)
     group.cut(3, 4, 5)
@@ -52,11 +52,11 @@ def test_two_of_five_are_no_majority() -> None:
     assert group[1].role == FOLLOWER
 
 
-def test_a_vote_request_does_not_move_who_hears_a_leader() -> None:
+def test_a_follower_with_a_live_leader_ignores_vote_requests() -> None:
     """Thesis 4.2.3: the term is not updated and no vote is granted."""
     group = Group(3)
     group.elect(1)
-    group[3].campaign()  # as if it had lost its patience without a pre-vote
+    group[3].campaign()  # as if its election timer had fired, without a pre-vote
     group.sync(3)
     group.deliver(VOTE)
     group.sync()
@@ -64,8 +64,8 @@ def test_a_vote_request_does_not_move_who_hears_a_leader() -> None:
     assert (group[2].term, group[2].vote) == (1, 1)
 
 
-def test_a_vote_request_is_heard_once_the_leader_was_silent_for_a_timeout() -> None:
-    """Thesis 4.2.3: the shortest election timeout is what a request waits for."""
+def test_a_vote_is_granted_once_the_leader_was_silent_for_a_timeout() -> None:
+    """Thesis 4.2.3: vote requests are ignored only for the minimum election timeout."""
     group = Group(3)
     group.elect(1)
     group.cut(1)

@@ -1,4 +1,4 @@
-"""Who may lead: one vote a term, on disk before it counts, for a log as good as one's own."""
+"""Elections: one vote per term, durable before it counts, and only for an up-to-date log."""
 
 import pytest
 
@@ -16,7 +16,7 @@ def test_a_majority_of_votes_makes_a_leader(size: int) -> None:
     assert all(group[member].leader_id == 1 for member in group.members)
 
 
-def test_fewer_votes_than_a_majority_make_none() -> None:
+def test_a_minority_of_votes_elects_no_leader() -> None:
     """Paper 5.2: two of five are not enough."""
     group = Group(5)
     group.cut(3, 4, 5)
@@ -38,11 +38,11 @@ def test_a_member_votes_once_a_term() -> None:
     assert answers == {1: False, 2: True}
 
 
-def test_a_vote_asked_for_again_is_given_again() -> None:
-    """Paper 5.1: a lost reply makes the candidate ask again; the same answer does no harm."""
+def test_a_repeated_vote_request_is_granted_again() -> None:
+    """Paper 5.1: a candidate retries after a lost reply, and granting again is harmless."""
     group = Group(3)
     group.campaign(1)
-    group.deliver(VOTE, recipient=2, keep=True)
+    group.deliver(VOTE, recipient=2, duplicate=True)
     group.sync(2)
     assert [reply.reject for reply in group.drop(VOTE_REPLY, sender=2)] == [False]
     group.deliver(VOTE, recipient=2)
@@ -62,7 +62,7 @@ def test_a_vote_is_on_disk_before_it_is_sent() -> None:
 
 
 def test_a_candidates_own_vote_is_on_disk_before_it_asks() -> None:
-    """Paper figure 2: else it could forget it, and vote for another in the same term."""
+    """Paper figure 2: otherwise a crash would let the candidate vote twice in one term."""
     group = Group(3)
     group[1].campaign()
     assert group.drop(VOTE) == []
@@ -90,7 +90,7 @@ def test_a_restarted_member_does_not_vote_again() -> None:
         ([1, 1], [1, 1], True),
         ([1, 1, 1], [1, 1], True),
         ([1, 1], [1, 1, 1], False),  # same last term: the longer log is more up to date
-        ([1, 2], [1, 1, 1], True),  # the later last term is, however short the log
+        ([1, 2], [1, 1, 1], True),  # a later last term wins, however short the log
         ([1, 1, 1], [1, 2], False),
     ],
 )
@@ -117,7 +117,7 @@ def test_a_split_vote_is_resolved_in_a_later_term() -> None:
     assert leader.term == 2
 
 
-def test_a_leader_that_hears_of_a_newer_term_steps_down() -> None:
+def test_a_leader_that_sees_a_newer_term_steps_down() -> None:
     """Paper 5.1: a server that discovers its term is out of date reverts to follower."""
     group = Group(3)
     group.elect(1)
@@ -146,7 +146,7 @@ def test_votes_of_an_older_term_do_not_count() -> None:
 
 
 def test_a_candidate_follows_the_leader_of_its_term() -> None:
-    """Paper 5.2: an append of a leader with at least its own term returns it to follower."""
+    """Paper 5.2: an append with at least the candidate's term makes it a follower."""
     group = Group(3)
     group.campaign(2)
     group.drop(VOTE)
@@ -159,8 +159,8 @@ def test_a_candidate_follows_the_leader_of_its_term() -> None:
     assert (group[2].role, group[2].leader_id) == (FOLLOWER, 1)
 
 
-def test_who_is_forced_to_stand_again_and_again_stands_once() -> None:
-    """CLUSTER FAILOVER FORCE in a loop: a new term each time would leave it without a vote."""
+def test_repeated_forced_elections_start_only_one_campaign() -> None:
+    """CLUSTER FAILOVER FORCE in a loop must not start a new term each time, or no vote counts."""
     group = Group(3)
     group.cut(1)
     group.wait_for_timeouts(2, 3)

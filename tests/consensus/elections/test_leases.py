@@ -1,4 +1,4 @@
-"""Leases: while one counts on a quorum, nobody else is elected (thesis 6.4.1)."""
+"""Leader leases: no other leader is elected while a lease is valid (thesis 6.4.1)."""
 
 import pytest
 
@@ -19,7 +19,7 @@ BEGAN_MS = 5000
 
 
 def leased() -> Group:
-    """Member 1 leads and has a lease."""
+    """Return a group in which member 1 leads and holds a lease."""
     group = Group(3)
     group.elect(1)
     group[1].offers_lease = True
@@ -29,7 +29,7 @@ def leased() -> Group:
     return group
 
 
-def test_it_counts_from_when_the_round_began() -> None:
+def test_a_lease_starts_when_its_heartbeat_round_began() -> None:
     group = Group(3)
     group.elect(1)
     group[1].offers_lease = True
@@ -41,7 +41,7 @@ def test_it_counts_from_when_the_round_began() -> None:
     assert group[1].read_rounds.lease_from_ms == BEGAN_MS + 50
 
 
-def test_who_has_acknowledged_votes_for_nobody_for_an_election_timeout() -> None:
+def test_a_follower_that_acknowledged_grants_no_vote_for_an_election_timeout() -> None:
     group = leased()
     group.cut(1)
     for _ in range(ELECTION_TIMEOUT_TICKS - 1):
@@ -57,8 +57,8 @@ def test_who_has_acknowledged_votes_for_nobody_for_an_election_timeout() -> None
     assert group[2].role == LEADER
 
 
-def test_nor_does_it_after_a_restart() -> None:
-    """It has forgotten whom it has heard, and still it is counted on."""
+def test_a_restarted_follower_grants_no_vote_during_a_lease() -> None:
+    """The voter has forgotten its acknowledgement, but the lease still relies on it."""
     group = leased()
     group.cut(1)
     group.restart(3)
@@ -74,8 +74,8 @@ def test_nor_does_it_after_a_restart() -> None:
     assert group[2].role == LEADER
 
 
-def test_nor_does_it_vote_for_itself_after_a_restart() -> None:
-    """The other follower has not heard the leader for long, and would elect it."""
+def test_a_restarted_follower_does_not_campaign_during_a_lease() -> None:
+    """The other follower has timed out, and would elect the restarted voter."""
     group = leased()
     group.cut(1)
     group.wait_for_timeouts(2)
@@ -89,8 +89,8 @@ def test_nor_does_it_vote_for_itself_after_a_restart() -> None:
     assert group[3].role == LEADER
 
 
-def test_nor_when_it_learns_of_a_later_term() -> None:
-    """A late refusal tells of a term that nobody leads; its candidate asks again."""
+def test_a_follower_that_learns_a_later_term_grants_no_vote_during_a_lease() -> None:
+    """A late rejection carries a term without a leader, whose candidate then campaigns again."""
     group = leased()
     group.wait_for_timeouts(2)
     group[2].campaign()
@@ -107,7 +107,7 @@ def test_nor_when_it_learns_of_a_later_term() -> None:
 
 
 @pytest.mark.parametrize("arrives", [True, False])
-def test_a_transfer_gives_it_up_for_the_rest_of_the_term(arrives: bool) -> None:
+def test_a_transfer_revokes_the_lease_for_the_rest_of_the_term(arrives: bool) -> None:
     """TIMEOUT_NOW may arrive at any time."""
     group = leased()
     group[1].transfer(2)
@@ -121,12 +121,12 @@ def test_a_transfer_gives_it_up_for_the_rest_of_the_term(arrives: bool) -> None:
     group[1].read_index(BEGAN_MS + 100)
     group.settle()
     assert group[1].role == LEADER
-    assert group.members[1].reads[-1][0] == 2  # the round is good for its reads
+    assert group.members[1].reads[-1][0] == 2  # the round still confirms its own reads
     assert group[1].read_rounds.lease_from_ms == 0
 
 
-def test_a_forced_election_asks_a_leader_that_lives() -> None:
-    """CLUSTER FAILOVER FORCE: its own vote is counted on as well."""
+def test_a_forced_election_requests_a_transfer_from_a_live_leader() -> None:
+    """CLUSTER FAILOVER FORCE: the lease also relies on the candidate not voting for itself."""
     group = leased()
     group[2].force_election()
     group.collect()
@@ -135,8 +135,8 @@ def test_a_forced_election_asks_a_leader_that_lives() -> None:
     assert group[2].role == LEADER  # by transfer
 
 
-def test_nobody_counts_who_has_no_entry_of_the_term_on_disk() -> None:
-    """After a restart it would not know that it ever heard of the term."""
+def test_a_lease_ignores_followers_without_a_durable_entry_of_the_term() -> None:
+    """After a restart, such a follower would not know that it had seen the term."""
     group = Group(3)
     group.campaign(1)
     group.deliver()
@@ -155,8 +155,8 @@ def test_nobody_counts_who_has_no_entry_of_the_term_on_disk() -> None:
     assert group[1].read_rounds.lease_from_ms == 0
 
 
-def test_the_question_of_a_follower_renews_none() -> None:
-    """It has promised nothing with it."""
+def test_a_followers_read_index_request_does_not_renew_the_lease() -> None:
+    """A follower's ReadIndex request carries no promise not to vote."""
     group = leased()
     group[1].read_index(BEGAN_MS + 100)
     group.drop(HEARTBEAT)

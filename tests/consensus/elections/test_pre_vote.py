@@ -1,4 +1,4 @@
-"""Who cannot win finds out without disturbing anybody."""
+"""Pre-vote: a member that cannot win finds out without disrupting the group."""
 
 from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
 from respkv.consensus.messages import PRE_VOTE, PRE_VOTE_REPLY, VOTE
@@ -14,7 +14,7 @@ def time_out(group: Group, node_id: int) -> None:
     assert group[node_id].role == PRE_CANDIDATE
 
 
-def test_a_member_asks_before_it_enters_a_term() -> None:
+def test_a_member_runs_a_pre_vote_before_it_enters_a_term() -> None:
     """Thesis 9.6: a candidate first learns that a majority would vote for it."""
     group = Group(3)
     time_out(group, 1)
@@ -26,8 +26,8 @@ def test_a_member_asks_before_it_enters_a_term() -> None:
     assert group.leaders() == [1]
 
 
-def test_a_pre_vote_changes_nothing_at_who_is_asked() -> None:
-    """Thesis 9.6: it is no vote: the term stays, and others may be told the same."""
+def test_a_pre_vote_does_not_change_the_voters_state() -> None:
+    """Thesis 9.6: a pre-vote changes no term, and may be granted to several candidates."""
     group = Group(3)
     time_out(group, 1)
     time_out(group, 2)
@@ -38,8 +38,8 @@ def test_a_pre_vote_changes_nothing_at_who_is_asked() -> None:
     assert group.members[3].unsynced == []
 
 
-def test_a_member_cut_off_for_long_does_not_depose_the_leader_it_comes_back_to() -> None:
-    """Thesis 9.6: its term has not grown meanwhile, so nobody has to follow it into a new one."""
+def test_a_member_that_rejoins_after_a_partition_does_not_depose_the_leader() -> None:
+    """Thesis 9.6: the member's term has not grown, so it forces no other member into a new one."""
     group = Group(3)
     group.elect(1)
     group.cut(3)
@@ -55,8 +55,8 @@ def test_a_member_cut_off_for_long_does_not_depose_the_leader_it_comes_back_to()
     assert (group[3].role, group[3].leader_id) == (FOLLOWER, 1)
 
 
-def test_nobody_pre_votes_while_it_hears_a_leader() -> None:
-    """Thesis 4.2.3 and 9.6: a member that heard the leader lately refuses."""
+def test_no_pre_vote_is_granted_while_the_leader_is_live() -> None:
+    """Thesis 4.2.3 and 9.6: a member with recent leader contact rejects the pre-vote."""
     group = Group(3)
     group.elect(1)
     time_out(group, 3)
@@ -64,8 +64,8 @@ def test_nobody_pre_votes_while_it_hears_a_leader() -> None:
     assert [reply.reject for reply in group.drop(PRE_VOTE_REPLY)] == [True, True]
 
 
-def test_a_pre_vote_is_given_again_once_the_leader_was_not_heard_for_a_timeout() -> None:
-    """Thesis 9.6: silence for an election timeout frees who is asked."""
+def test_a_pre_vote_is_granted_once_the_leader_was_silent_for_a_timeout() -> None:
+    """Thesis 9.6: after an election timeout without leader contact, pre-votes are granted."""
     group = Group(3)
     group.elect(1)
     group.cut(1)
@@ -76,7 +76,7 @@ def test_a_pre_vote_is_given_again_once_the_leader_was_not_heard_for_a_timeout()
 
 
 def test_an_older_log_gets_no_pre_vote() -> None:
-    """Thesis 9.6 and paper 5.4.1: who could not get the vote does not get the pre-vote."""
+    """Thesis 9.6 and paper 5.4.1: a pre-vote applies the same log check as a vote."""
     group = Group(3, {2: [1], 3: [1]}, term=1)
     time_out(group, 1)
     group.deliver(PRE_VOTE)
@@ -85,7 +85,7 @@ def test_an_older_log_gets_no_pre_vote() -> None:
 
 
 def test_late_pre_votes_do_not_count_for_a_later_term() -> None:
-    """Paper 5.1: an answer speaks of the term it was asked for."""
+    """Paper 5.1: a reply counts only for the term of its request."""
     group = Group(3)
     time_out(group, 1)
     group.deliver(PRE_VOTE)
@@ -98,8 +98,8 @@ def test_late_pre_votes_do_not_count_for_a_later_term() -> None:
     assert (group[1].role, group[1].term) == (PRE_CANDIDATE, 1)
 
 
-def test_who_has_the_entries_a_candidate_lacks_stands_at_once() -> None:
-    """A candidate that cannot win costs no further waiting for a turn or a timeout."""
+def test_a_voter_with_a_longer_log_than_the_candidate_campaigns_at_once() -> None:
+    """A candidate that cannot win does not delay the election by another timeout."""
     group = Group(3)
     group.elect(1)
     group.cut(3)

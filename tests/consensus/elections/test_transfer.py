@@ -1,4 +1,4 @@
-"""A leader hands over to a follower that has the whole log, without waiting for a timeout."""
+"""Leadership transfer to an up-to-date follower, without waiting for an election timeout."""
 
 import pytest
 
@@ -9,8 +9,8 @@ from respkv.errors import InvariantViolation
 from tests.consensus.group import Group
 
 
-def test_leadership_moves_at_once_though_everybody_hears_the_leader() -> None:
-    """Thesis 3.10: the vote that the leader has asked for is not held back (4.2.3)."""
+def test_leadership_moves_at_once_although_the_leader_is_live() -> None:
+    """Thesis 3.10: a vote request for a transfer overrides leader stickiness (4.2.3)."""
     group = Group(3)
     group.elect(1)
     group.propose(1)
@@ -38,8 +38,8 @@ def test_the_target_gets_the_whole_log_first() -> None:
     assert group[3].log.last_index >= 4
 
 
-def test_a_target_that_cannot_be_reached_is_given_up() -> None:
-    """Thesis 3.10: after an election timeout the leader goes on as if nothing had been asked."""
+def test_a_transfer_to_an_unreachable_target_is_aborted() -> None:
+    """Thesis 3.10: after an election timeout the leader aborts the transfer and resumes."""
     group = Group(3)
     group.elect(1)
     group.settle()
@@ -52,8 +52,8 @@ def test_a_target_that_cannot_be_reached_is_given_up() -> None:
     assert group.leaders() == [1]
 
 
-def test_a_follower_may_ask_for_it() -> None:
-    """CLUSTER FAILOVER is sent to the node that shall lead."""
+def test_a_follower_may_request_a_transfer() -> None:
+    """CLUSTER FAILOVER is sent to the node that should become leader."""
     group = Group(3)
     group.elect(1)
     group.settle()
@@ -62,8 +62,8 @@ def test_a_follower_may_ask_for_it() -> None:
     assert group.leaders() == [2]
 
 
-def test_an_old_order_to_campaign_is_ignored() -> None:
-    """A message of an earlier term deposes nobody."""
+def test_a_stale_timeout_now_is_ignored() -> None:
+    """A TIMEOUT_NOW from an earlier term deposes no leader."""
     group = Group(3)
     group.elect(1)
     group.settle()
@@ -72,7 +72,7 @@ def test_an_old_order_to_campaign_is_ignored() -> None:
     late = group.drop(TIMEOUT_NOW)
     assert [message.recipient for message in late] == [3]
     group.cut(1)
-    for node_id in (2, 3, 2, 3):  # the first has not forgotten the leader when it is asked
+    for node_id in (2, 3, 2, 3):  # the first pre-vote fails: the voter has not timed out yet
         group.wait_for_timeouts(node_id)
         group.settle()
     group.heal()
@@ -94,7 +94,7 @@ def test_a_voter_follows_the_winner_when_the_target_that_it_voted_for_loses() ->
     assert group[3].leader_id == 4
 
 
-def test_a_follower_that_hears_two_leaders_of_one_term_stops() -> None:
+def test_a_follower_that_sees_two_leaders_in_one_term_stops() -> None:
     group = Group(5)
     group.elect(1)
     with pytest.raises(InvariantViolation, match="nodes 1 and 4 both lead"):

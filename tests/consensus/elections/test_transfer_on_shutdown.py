@@ -1,4 +1,4 @@
-"""A leader that hands over appends nothing more, and a voter may decline."""
+"""Leadership transfer at shutdown: the leader stops appending, and the target may decline."""
 
 import pytest
 
@@ -16,22 +16,22 @@ def group_of_three() -> Group:
     return group
 
 
-def test_a_follower_that_is_told_early_waits_for_the_rest_of_the_log() -> None:
-    """With a log that is too short it would be elected by nobody, and nobody would lead for long."""
+def test_a_target_that_gets_timeout_now_early_waits_for_the_rest_of_the_log() -> None:
+    """With a short log the target would lose, and the group would be leaderless for a while."""
     group = group_of_three()
     group.propose(1)
     group[1].transfer(3)
     group.collect()
     appends = group.drop(APPEND)
     group.settle()
-    assert (group.leaders(), group[3].term) == ([1], 1)  # the order has overtaken the last entry
+    assert (group.leaders(), group[3].term) == ([1], 1)  # TIMEOUT_NOW overtook the last entry
     group.post(appends)
     group.settle()
     assert (group.leaders(), group[3].elections_started) == ([3], 1)
 
 
-def test_one_sync_of_the_follower_is_for_the_last_entries_and_its_vote() -> None:
-    """The leader does not wait for its acknowledgement: each wait is a part of the pause."""
+def test_one_sync_of_the_target_covers_the_last_entries_and_its_vote() -> None:
+    """The leader does not wait for an acknowledgement first, which would lengthen the pause."""
     group = group_of_three()
     group.propose(1)
     group[1].transfer(3)
@@ -41,8 +41,8 @@ def test_one_sync_of_the_follower_is_for_the_last_entries_and_its_vote() -> None
     ]
 
 
-def test_an_order_that_the_leader_has_given_up_is_out_of_date() -> None:
-    """It has appended since: nobody who has more than the order speaks of need stand."""
+def test_the_timeout_now_of_an_aborted_transfer_is_ignored() -> None:
+    """The leader has appended since, so the target's log is longer than TIMEOUT_NOW states."""
     group = group_of_three()
     group[1].transfer(3)
     group.collect()
@@ -55,8 +55,8 @@ def test_an_order_that_the_leader_has_given_up_is_out_of_date() -> None:
     assert (group.leaders(), group[3].term) == ([1], 1)
 
 
-def test_who_votes_as_the_leader_has_asked_knows_who_leads_next() -> None:
-    """Clients are sent there before the first message of the new leader."""
+def test_a_voter_in_a_transfer_knows_the_next_leader() -> None:
+    """Clients can then be redirected before the new leader's first message arrives."""
     group = group_of_three()
     group[1].transfer(3)
     while group[1].role == LEADER:
@@ -65,8 +65,8 @@ def test_who_votes_as_the_leader_has_asked_knows_who_leads_next() -> None:
     assert (group[1].leader_id, group[3].role) == (3, CANDIDATE)
 
 
-def test_a_new_leader_tells_at_once_what_became_of_the_last_entries() -> None:
-    """Clients wait for them at the leader before, and the next heartbeat is a tick away."""
+def test_a_new_leader_sends_its_commit_index_at_once() -> None:
+    """Clients of the old leader wait for those entries, and the next heartbeat is a tick away."""
     group = group_of_three()
     group.propose(1)
     group[1].transfer(3)
@@ -75,7 +75,7 @@ def test_a_new_leader_tells_at_once_what_became_of_the_last_entries() -> None:
     assert [member.commit_index for member in (group[1], group[2])] == [group[3].last_index] * 2
 
 
-def test_nothing_is_appended_while_a_follower_takes_over() -> None:
+def test_nothing_is_appended_during_a_transfer() -> None:
     """Thesis 3.10: the voters would find the follower's log too short."""
     group = group_of_three()
     group[1].transfer(3)
@@ -84,10 +84,10 @@ def test_nothing_is_appended_while_a_follower_takes_over() -> None:
     with pytest.raises(NotReady):
         group[1].propose(0, b"")
     group.settle_with_ticks(1, ELECTION_TIMEOUT_TICKS)
-    group.propose(1)  # the order was lost: it goes on
+    group.propose(1)  # TIMEOUT_NOW was lost, so the leader resumes
 
 
-def test_a_voter_that_stops_declines_and_the_leader_goes_on() -> None:
+def test_a_stopping_voter_declines_and_the_leader_resumes() -> None:
     group = group_of_three()
     group[3].may_lead = False
     group[1].transfer(3)
