@@ -1,10 +1,10 @@
-"""What a node knows of the users, and when it asks."""
+"""A node's local copy of the users, and which commands need the current ACL."""
 
 from pathlib import Path
 
 import pytest
 
-import respkv.node.commands  # noqa: F401  (importing it declares them)
+import respkv.node.commands  # noqa: F401 - importing it declares the commands
 from respkv.acl.without_quorum import asks_for_users
 from respkv.commands.table import resolve
 from respkv.log.filesystem import RealFileSystem
@@ -22,19 +22,19 @@ from respkv.node.acl.files import NAME, UsersFile
         ("ACL WHOAMI", True),
     ],
 )
-def test_who_logs_in_as_another_user_waits_for_all_changes(call: str, asks: bool) -> None:
+def test_login_as_another_user_needs_the_current_acl(call: str, asks: bool) -> None:
     argv = call.encode().split()
     assert asks_for_users(resolve(argv), argv) == asks
 
 
-def test_a_broken_file_lets_nobody_be_default(tmp_path: Path) -> None:
+def test_corrupt_users_file_disables_the_default_user(tmp_path: Path) -> None:
     file = UsersFile(RealFileSystem(), str(tmp_path))
     assert file.read() == {}
     users = {b"bob": b"on nopass", b"default": b"on ~* +@all"}
     file.write(users)
     assert file.read() == users
     path = tmp_path / NAME
-    whole = path.read_bytes()
-    for broken in (whole[:-1], b"\0" * len(whole), b"x\n" + whole):
+    intact = path.read_bytes()
+    for broken in (intact[:-1], b"\0" * len(intact), b"x\n" + intact):
         path.write_bytes(broken)
         assert file.read()[b"default"] == b"off"

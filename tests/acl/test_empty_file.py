@@ -1,4 +1,4 @@
-"""An aclfile that a failed deployment left empty does not open a server."""
+"""An aclfile left empty by a failed deployment does not disable authentication."""
 
 from pathlib import Path
 
@@ -12,7 +12,7 @@ CLOSED = {b"default": b"off -@all", b"admin": b"on nopass ~* &* +@all"}
 
 
 def start(file: Path, text: str, stored: dict[bytes, bytes], **options: str) -> bool:
-    """Return whether a node with these stored users and this aclfile asks for a password."""
+    """Return whether a node with these stored users and this aclfile requires a password."""
     file.write_text(text)
     users = Host(World(1), 1, {"aclfile": str(file), **options}).node.users
     users.begin_with(stored)
@@ -20,19 +20,19 @@ def start(file: Path, text: str, stored: dict[bytes, bytes], **options: str) -> 
 
 
 @pytest.mark.parametrize("text", ["", "\n# generated\n"])
-def test_a_start_is_refused_if_it_would_remove_the_password(tmp_path: Path, text: str) -> None:
+def test_startup_is_refused_if_it_would_remove_the_password(tmp_path: Path, text: str) -> None:
     with pytest.raises(ConfigError, match="declares no users"):
         start(tmp_path / "acl", text, CLOSED)
 
 
-def test_the_line_that_the_error_names_opens_the_server(
+def test_line_suggested_by_the_error_disables_authentication(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     assert not start(tmp_path / "acl", "user default on nopass ~* &* +@all", CLOSED)
     assert "no longer needs a password" in caplog.text
 
 
-def test_behind_requirepass_it_is_loaded_with_a_warning(
+def test_empty_file_with_requirepass_is_loaded_with_a_warning(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     assert start(tmp_path / "acl", "", CLOSED, requirepass="secret")

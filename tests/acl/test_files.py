@@ -1,4 +1,4 @@
-"""Users in an aclfile and in `user` lines: ACL LOAD, ACL SAVE, and what a start does with them."""
+"""Users in an aclfile and in `user` directives: ACL LOAD, ACL SAVE and startup."""
 
 from contextlib import closing
 from pathlib import Path
@@ -42,7 +42,7 @@ def test_files_are_loaded_and_saved_as_by_redis(tmp_path: Path) -> None:
     file.touch()
     options = ("--aclfile", str(file))
 
-    def seen(server: ServerProcess | Reference) -> list[Any]:
+    def transcript(server: ServerProcess | Reference) -> list[Any]:
         found = []
         with Talk(server) as talk:
             for text in FILES:
@@ -58,11 +58,11 @@ def test_files_are_loaded_and_saved_as_by_redis(tmp_path: Path) -> None:
         ServerProcess(tmp_path / "data", *options) as ours,
         closing(Reference(tmp_path, *options, port=listening_port())) as reference,
     ):
-        assert seen(ours) == seen(reference)
+        assert transcript(ours) == transcript(reference)
 
 
 @pytest.mark.parametrize("save", ["ACL SAVE", "CONFIG REWRITE"])
-def test_a_start_obeys_an_edited_file_and_no_other(tmp_path: Path, save: str) -> None:
+def test_startup_loads_the_file_only_if_it_was_edited(tmp_path: Path, save: str) -> None:
     first = f"{CLOSED}user bob on >sesame (~a +get)\n"
     file = tmp_path / "users.conf"
     file.write_text(first)
@@ -92,19 +92,19 @@ def test_a_start_obeys_an_edited_file_and_no_other(tmp_path: Path, save: str) ->
     "line",
     ["user a sesame", "user a <sesame", "user a (>sesame", "user a\ton\t>sesame", "user a #sesame"],
 )
-def test_a_wrong_line_is_named_without_its_password(
+def test_invalid_line_is_reported_without_its_password(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], line: str
 ) -> None:
     file = tmp_path / "users.acl"
     file.write_text(f"\n{line}\n")
     assert run_server(["--aclfile", str(file), "--dir", str(tmp_path), "--port", "0"]) == 2
-    said = capsys.readouterr().err
-    assert f"{file}:2: " in said
-    assert "sesame" not in said
+    stderr = capsys.readouterr().err
+    assert f"{file}:2: " in stderr
+    assert "sesame" not in stderr
 
 
 @pytest.mark.parametrize("kind", [Trio, OneServer])
-def test_the_file_of_one_node_holds_for_all(tmp_path: Path, kind: type[Trio]) -> None:
+def test_file_of_one_node_applies_to_all_nodes(tmp_path: Path, kind: type[Trio]) -> None:
     nodes = kind(tmp_path, "--cluster-hold-ms", "300")
     files = [tmp_path / f"{number}.acl" for number in range(3)]
     for node, file in zip(nodes.nodes, files, strict=True):
@@ -123,9 +123,9 @@ def test_the_file_of_one_node_holds_for_all(tmp_path: Path, kind: type[Trio]) ->
         files[0].write_text(CLOSED)
         first.start()
         assert first.ask(b"PUBLISH a b").startswith(b"-NOAUTH")  # no leader
-        info = as_admin(first, "INFO replication")  # Datadog's check fails without the second
+        info = as_admin(first, "INFO replication")  # Datadog's check needs master_link_down_since
         assert (b"master_link_status:down" in info) == (b"master_link_down_since" in info)
-        second.start()  # with a file that is out of date, but as it was
+        second.start()  # its file is stale but unchanged, so it is not loaded
         assert as_admin(first, "ACL USERS") == [b"admin", b"default"]
         assert as_admin(second, "ACL USERS") == [b"admin", b"default"]
         assert second.ask(b"PING").startswith(b"-NOAUTH")

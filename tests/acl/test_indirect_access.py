@@ -1,4 +1,4 @@
-"""A user with all commands gets at the keys of others by none of them."""
+"""A user with all commands cannot reach forbidden keys indirectly through any of them."""
 
 import socket
 import urllib.error
@@ -57,13 +57,15 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]
         "EVAL \"return redis.call('SORT', 'list', 'ALPHA', 'GET', '*')\" 0",
     ],
 )
-def test_it_is_refused_alone_and_in_a_transaction(guarded: ServerProcess, line: str) -> None:
+def test_indirect_access_is_refused_alone_and_in_a_transaction(
+    guarded: ServerProcess, line: str
+) -> None:
     with Talk(guarded, "bob pw") as bob:
         for replies in (bob.all(line), bob.all("MULTI", line, "EXEC")):
             assert any(word in str(replies) for word in ("NOPERM", "ACL perm", "can't access"))
 
 
-def test_no_client_calls_what_only_the_log_holds(guarded: ServerProcess) -> None:
+def test_clients_cannot_call_log_only_commands(guarded: ServerProcess) -> None:
     internal = {
         name.decode(): abs(command.arity)
         for name, command in TABLE.items()
@@ -79,7 +81,7 @@ def test_no_client_calls_what_only_the_log_holds(guarded: ServerProcess) -> None
 
 
 @pytest.mark.parametrize("login", ["AUTH bob pw", "HELLO 2 AUTH bob pw"])
-def test_what_follows_a_login_in_a_transaction_is_that_users(
+def test_commands_after_a_login_in_a_transaction_run_as_the_new_user(
     guarded: ServerProcess, login: str
 ) -> None:
     with Talk(guarded) as talk:
@@ -87,7 +89,9 @@ def test_what_follows_a_login_in_a_transaction_is_that_users(
         assert [str(reply)[:6] for reply in replies[-2:]] == ["NOPERM"] * 2
 
 
-def test_observers_see_no_values_of_others(guarded: ServerProcess) -> None:
+def test_monitor_slowlog_and_notifications_hide_values_of_forbidden_keys(
+    guarded: ServerProcess,
+) -> None:
     with (
         Talk(guarded) as admin,
         Talk(guarded, "bob pw") as monitor,
@@ -119,7 +123,7 @@ def test_the_arguments_of_a_running_function_are_not_shown(guarded: ServerProces
         assert "hidden" not in str(shown)
 
 
-def test_the_tools_work_for_a_user_who_may_change_a_cluster(guarded: ServerProcess) -> None:
+def test_tools_work_for_a_user_with_admin_permissions(guarded: ServerProcess) -> None:
     assert probe("ping", ["--port", str(guarded.port), "--user", "bob", "--password", "pw"]) == 0
     with Talk(guarded, "bob pw") as bob:
         assert "not part of a cluster" in bob("RESPKV.MEMBERS")
@@ -129,7 +133,7 @@ def test_the_tools_work_for_a_user_who_may_change_a_cluster(guarded: ServerProce
         assert carol("RESPKV.MEMBERS").startswith("NOPERM")
 
 
-def test_http_loses_its_way_in_when_default_does(tmp_path: Path) -> None:
+def test_http_loses_access_when_the_default_user_does(tmp_path: Path) -> None:
     port = listening_port()
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
@@ -157,7 +161,7 @@ def test_http_loses_its_way_in_when_default_does(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("change", ["CONFIG SET requirepass sesame", "ACL SETUSER default >sesame"])
 @pytest.mark.parametrize("naming", [b"CLIENT SETNAME", b"HELLO 2 SETNAME"])
-def test_so_does_a_connection_of_http_that_has_not_said_its_name_yet(
+def test_http_connection_that_has_not_set_its_name_yet_also_loses_access(
     tmp_path: Path, change: str, naming: bytes
 ) -> None:
     with (

@@ -1,4 +1,4 @@
-"""Generated users are refused in the words of redis-server 7.0.15, and ACL LOG holds the same."""
+"""Denials and ACL LOG entries of generated users match those of redis-server 7.0.15."""
 
 import random
 from contextlib import closing
@@ -22,7 +22,7 @@ CALLS = (
 )
 
 
-def seen(server: ServerProcess | Reference, rules: str) -> list[Any]:
+def transcript(server: ServerProcess | Reference, rules: str) -> list[Any]:
     with Talk(server) as admin:
         admin.all(
             "ACL DELUSER t", f"ACL SETUSER t {rules}", "ACL SETUSER t on >pw", "ACL LOG RESET"
@@ -33,13 +33,13 @@ def seen(server: ServerProcess | Reference, rules: str) -> list[Any]:
 
 
 @pytest.mark.reference
-def test_refusals_and_their_log_are_alike(tmp_path: Path) -> None:
-    chance = random.Random(1)
+def test_denials_and_acl_log_match_redis(tmp_path: Path) -> None:
+    rng = random.Random(1)
     with (
         ServerProcess(tmp_path / "data", "--appendfsync", "no") as ours,
         closing(Reference(tmp_path, port=listening_port())) as reference,
     ):
         for _ in range(40):
-            first = chance.choice(["+@all", "+@read +@transaction +eval", ""])
-            rules = " ".join([first, *[rule(chance) for _ in range(3)]])
-            assert seen(ours, rules) == seen(reference, rules), rules
+            first = rng.choice(["+@all", "+@read +@transaction +eval", ""])
+            rules = " ".join([first, *[rule(rng) for _ in range(3)]])
+            assert transcript(ours, rules) == transcript(reference, rules), rules

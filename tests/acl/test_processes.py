@@ -1,4 +1,4 @@
-"""Users on real processes: after restarts, while the data is loaded, and on a node that joins."""
+"""ACL users on real processes: after restarts, during loading, and on a joining node."""
 
 import json
 import socket
@@ -27,11 +27,11 @@ pytestmark = pytest.mark.system
 
 
 def as_bob(port: int) -> redis.Redis:
-    tries = Retry(NoBackoff(), 0)
-    return redis.Redis(port=port, username="bob", password="pw", socket_timeout=30, retry=tries)
+    retry = Retry(NoBackoff(), 0)
+    return redis.Redis(port=port, username="bob", password="pw", socket_timeout=30, retry=retry)
 
 
-def test_users_outlive_a_restart_and_a_snapshot(tmp_path: Path) -> None:
+def test_users_survive_a_restart_and_a_snapshot(tmp_path: Path) -> None:
     with ServerProcess(tmp_path) as server, redis.Redis(port=server.port) as client:
         client.acl_setuser(
             "bob", enabled=True, passwords=["+pw"], keys=["a*"], categories=["+@all"]
@@ -50,7 +50,7 @@ def test_users_outlive_a_restart_and_a_snapshot(tmp_path: Path) -> None:
             as_bob(server.port).get("b")
 
 
-def test_a_server_goes_by_the_last_users_while_it_loads(tmp_path: Path) -> None:
+def test_server_enforces_the_last_known_users_while_loading(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
         server.ask(b"ACL SETUSER admin on >pw ~* &* +@all")
         server.ask(b"SAVE", 30)
@@ -59,11 +59,11 @@ def test_a_server_goes_by_the_last_users_while_it_loads(tmp_path: Path) -> None:
         server.kill()
         server.launch()
         with connect(server) as connection:
-            ends = time.monotonic() + 30
+            deadline = time.monotonic() + 30
             loading = b"LOADING Redis is loading the dataset in memory"
             seen = 0
             reply = loading
-            while reply == loading and time.monotonic() < ends:
+            while reply == loading and time.monotonic() < deadline:
                 connection.sendall(
                     b"RESET\r\nCONFIG GET port\r\nAUTH admin pw\r\nACL SETUSER x on\r\n"
                 )
@@ -76,7 +76,7 @@ def test_a_server_goes_by_the_last_users_while_it_loads(tmp_path: Path) -> None:
             assert reply == b"OK"
 
 
-def test_a_full_disk_does_not_keep_old_rights(tmp_path: Path) -> None:
+def test_permissions_change_even_if_the_users_file_cannot_be_written(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server, redis.Redis(port=server.port) as client:
         client.execute_command("ACL", "SETUSER", "bob", "on", ">pw", "~*", "+@all")
         bob = as_bob(server.port)
@@ -87,7 +87,7 @@ def test_a_full_disk_does_not_keep_old_rights(tmp_path: Path) -> None:
             bob.get("a")
 
 
-def test_rights_change_during_a_handshake(tmp_path: Path) -> None:
+def test_permissions_change_during_a_tls_handshake(tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     context = ssl.create_default_context(cafile=authority.cert)
     with TlsServer(tmp_path / "data", authority=authority, own=authority.issue("server")) as server:
@@ -98,19 +98,20 @@ def test_rights_change_during_a_handshake(tmp_path: Path) -> None:
 
         expected = count(next_id() + 1)
         with socket.create_connection(("127.0.0.1", server.tls_port), 30) as plain:
-            wait_until(lambda: next_id() > next(expected))  # it has got the number between
+            # The new connection has used up a client ID
+            wait_until(lambda: next_id() > next(expected))
             assert server.ask(b"ACL SETUSER default -get") == b"+OK\r\n"
             with context.wrap_socket(plain, server_hostname="localhost") as connection:
                 connection.sendall(b"GET a\r\n")
                 assert connection.recv(100).startswith(b"-NOPERM ")
 
 
-def test_nobody_is_a_user_without_a_name(tmp_path: Path) -> None:
+def test_empty_user_name_is_refused(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
         assert server.ask(b'ACL SETUSER "" on nopass +eval') == b"-ERR a user needs a name\r\n"
 
 
-def test_a_new_node_without_a_copy_goes_by_the_users_of_its_cluster(tmp_path: Path) -> None:
+def test_new_node_without_a_replica_enforces_the_acl_of_its_cluster(tmp_path: Path) -> None:
     small = ("--cluster-partitions", "1", "--cluster-replication-factor", "1")
     with Trio(tmp_path, *small, count=1) as trio, Talk(trio.nodes[0]) as admin:
         assert admin.until_run("ACL SETUSER bob on >pw ~* &* +@all") == b"OK"
@@ -119,11 +120,11 @@ def test_a_new_node_without_a_copy_goes_by_the_users_of_its_cluster(tmp_path: Pa
         trio.nodes.append(new)
         new.launch()
         wait_for_log(new, "respkv cluster add")
-        with Talk(new) as stranger:
+        with Talk(new) as unauthenticated:
             assert admin.until_run(f"CLUSTER MEET 127.0.0.1 {new.port}") == b"OK"
 
             def is_closed() -> bool:
-                reply = stranger("FLUSHALL")
+                reply = unauthenticated("FLUSHALL")
                 assert reply != b"OK"
                 return bool(reply == "closed")
 
@@ -132,7 +133,8 @@ def test_a_new_node_without_a_copy_goes_by_the_users_of_its_cluster(tmp_path: Pa
             assert bob("PING").startswith("NOAUTH")
             assert bob("AUTH bob pw") == b"OK"
             assert bob.until_run("PUBLISH a b") == 0
-            # The ring may give it the copy, and a DELUSER that a handover interrupts counts 0 next.
+            # The replica may move to the new node. A DELUSER that is interrupted by the leadership
+            # transfer returns 0 when retried.
             wait_until(lambda: not json.loads(admin("RESPKV.MEMBERS"))["moving"])
             assert admin.until_run("ACL DELUSER bob") == 1
             wait_until(lambda: bob("PING") == "closed")

@@ -1,4 +1,4 @@
-"""Users made of generated rules may do what redis-server 7.0.15 lets them do."""
+"""Users with generated rules have the same permissions as on redis-server 7.0.15."""
 
 import random
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 import hiredis
 import pytest
 
-import respkv.node.commands  # noqa: F401  (importing it declares them)
+import respkv.node.commands  # noqa: F401 - importing it declares the commands
 from respkv.acl.denial import CHANNEL, COMMAND, KEY
 from respkv.acl.selector import BadRule, all_names, categories
 from respkv.acl.user import Unmatched, User, joined_selectors, user_of
@@ -15,7 +15,7 @@ from tests.commands.reference import RawConnection, Reference, split
 
 pytestmark = pytest.mark.system
 
-OURS_ALONE = {b"CLIENT|NO-TOUCH", b"CLIENT|SETINFO"}
+RESPKV_ONLY = {b"CLIENT|NO-TOUCH", b"CLIENT|SETINFO"}
 PATTERNS = ["a*", "b", "*", "x?", "[ab]c", "key:*", ""]
 ODD = [
     "+select|0",
@@ -41,17 +41,17 @@ migrate h 1 ac 0 1; migrate h 1 "" 0 1 keys a1 b; zunionstore b 2 a1 ac; lmove a
 georadius a1 1 1 1 m store b; lmpop 2 a1 b left; fcall f 1 b; xgroup create b g 0; sintercard 1 a1
 acl whoami; acl setuser x; client kill 1; flushall; keys *; memory usage a1; watch a1 b
 """
-TEXTS = {
+DENIAL_MESSAGES = {
     COMMAND: b"This user has no permissions to run the '%b' command",
     KEY: b"This user has no permissions to access the '%b' key",
     CHANNEL: b"This user has no permissions to access the '%b' channel",
 }
 
 
-def rule(chance: random.Random) -> str:
-    command = chance.choice(sorted(all_names() - OURS_ALONE)).lower().decode()
-    category = chance.choice([*categories(), b"all"]).decode()
-    pattern = chance.choice(PATTERNS)
+def rule(rng: random.Random) -> str:
+    command = rng.choice(sorted(all_names() - RESPKV_ONLY)).lower().decode()
+    category = rng.choice([*categories(), b"all"]).decode()
+    pattern = rng.choice(PATTERNS)
     simple = [
         *(f"+{command}", f"-{command}", f"+@{category}", f"-@{category}"),
         *(f"~{pattern}", f"%R~{pattern}", f"%W~{pattern}", f"%RW~{pattern}", f"&{pattern}"),
@@ -68,12 +68,12 @@ def rule(chance: random.Random) -> str:
         "resetchannels",
     ]
     words += ["clearselectors", "allkeys", "allchannels", "allcommands", "nocommands"]
-    selector = "(" + " ".join(chance.choices(simple, k=chance.randint(1, 3))) + ")"
-    return chance.choice([*simple, *simple, chance.choice(words), selector, chance.choice(ODD)])
+    selector = "(" + " ".join(rng.choices(simple, k=rng.randint(1, 3))) + ")"
+    return rng.choice([*simple, *simple, rng.choice(words), selector, rng.choice(ODD)])
 
 
 def ours(user: User, rules: list[bytes]) -> bytes:
-    """Apply the rules, and return what ACL SETUSER answers."""
+    """Apply the rules and return the reply of ACL SETUSER."""
     try:
         for each in joined_selectors(rules):
             user.apply(each)
@@ -84,20 +84,20 @@ def ours(user: User, rules: list[bytes]) -> bytes:
     return b"+OK\r\n"
 
 
-def may(user: User, argv: list[bytes]) -> bytes:
-    """Return what ACL DRYRUN answers."""
+def dry_run(user: User, argv: list[bytes]) -> bytes:
+    """Return the reply of ACL DRYRUN."""
     refusal = user.refusal(resolve(argv), argv)
-    return b"OK" if refusal is None else TEXTS[refusal.kind] % refusal.thing
+    return b"OK" if refusal is None else DENIAL_MESSAGES[refusal.kind] % refusal.thing
 
 
 @pytest.mark.reference
-def test_generated_users_may_do_the_same(tmp_path: Path) -> None:
+def test_generated_users_have_the_same_permissions_as_in_redis(tmp_path: Path) -> None:
     reference = Reference(tmp_path)
     redis = RawConnection(tmp_path / "redis.sock")
     calls = [split(call) for line in CALLS.strip().splitlines() for call in line.split(";")]
-    chance = random.Random(1)
+    rng = random.Random(1)
     for _ in range(150):
-        rules = [rule(chance).encode() for _ in range(chance.randint(1, 6))]
+        rules = [rule(rng).encode() for _ in range(rng.randint(1, 6))]
         redis.call([b"ACL", b"DELUSER", b"t"])
         user = User()
         answer = redis.call([b"ACL", b"SETUSER", b"t", *rules])
@@ -111,19 +111,19 @@ def test_generated_users_may_do_the_same(tmp_path: Path) -> None:
             reader = hiredis.Reader()
             reader.feed(reply)
             expected = reader.gets()
-            assert may(user, call) == may(again, call) == expected, (rules, call)
+            assert dry_run(user, call) == dry_run(again, call) == expected, (rules, call)
     redis.close()
     reference.close()
 
 
 @pytest.mark.parametrize("rule", [b"+select|0 +@all", b"(~a) +get)", b"(+select|0) ~b)"])
-def test_no_rule_becomes_another_one_in_the_text(rule: bytes) -> None:
+def test_rule_that_would_serialize_as_another_rule_is_refused(rule: bytes) -> None:
     with pytest.raises(BadRule):
         User().apply(rule)
 
 
 @pytest.mark.parametrize("rules", [b"on nopass ~* +@all +of-a-later-release", b"on nopass (+get"])
-def test_a_user_with_unknown_rules_may_do_nothing(rules: bytes) -> None:
+def test_user_with_unknown_rules_has_no_permissions(rules: bytes) -> None:
     user = user_of(rules)
     assert not user.accepts(b"")
-    assert may(user, [b"GET", b"a"]) != b"OK"
+    assert dry_run(user, [b"GET", b"a"]) != b"OK"

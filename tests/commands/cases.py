@@ -6,11 +6,11 @@ from pathlib import Path
 from tests.commands.comparison import COMPARED
 
 SESSION_MODULES = ("test_sessions_against_reference", "test_pubsub")
-NOT_SEARCHED = "test_recorded_replies"  # it uses this module
+NOT_SEARCHED = "test_recorded_replies"  # imports this module
 
 
 def command_cases() -> list[tuple[str, str]]:
-    """Return name and lines of every case of `replies_test`, in a fixed order."""
+    """Return the name and lines of every `replies_test` case, in a fixed order."""
     folder = Path(__file__).parent
     for path in folder.rglob("test_*.py"):
         if path.stem != NOT_SEARCHED:
@@ -19,6 +19,6 @@ def command_cases() -> list[tuple[str, str]]:
 
 
 def session_scripts() -> list[tuple[str, str]]:
-    """Return name and lines of every script for several connections."""
+    """Return the name and lines of every multi-connection script."""
     modules = [import_module(f"tests.commands.{name}") for name in SESSION_MODULES]
     return [script for module in modules for script in module.SCRIPTS.items()]

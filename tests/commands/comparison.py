@@ -1,7 +1,8 @@
-"""Commands run on a real redis-server and on ours, and their replies compared.
+"""Differential testing: runs commands on redis-server and on respkv, and compares the replies.
 
-A case is a few lines of commands in shell quoting. Replies are compared byte for byte; of commands
-whose order Redis does not promise, sorted. Documentation is compared by structure, not by wording.
+A case is a few lines of commands in shell quoting. Replies are compared byte for byte, after
+sorting where Redis does not specify the order. Documentation is compared by structure, not by
+wording.
 """
 
 import os
@@ -23,8 +24,8 @@ shared: Final = settings(
     suppress_health_check=[HealthCheck.function_scoped_fixture],
 )
 
-# How the reply's elements belong together where their order is nobody's promise: the number of
-# neighbours that make one element, in RESP2 and in RESP3 (whose maps come as pairs already).
+# Commands whose reply order is unspecified, with the number of adjacent items that form one element
+# in RESP2 and in RESP3 (whose maps are already parsed into pairs).
 UNORDERED: Final = {
     b"HGETALL": (2, 1),
     b"HKEYS": (1, 1),
@@ -44,13 +45,14 @@ UNORDERED: Final = {
 SCANS: Final = frozenset((b"HSCAN", b"SCAN", b"SSCAN", b"ZSCAN"))  # [cursor, elements]
 MODES: Final = ("handlers 2", "handlers 3", "server 2", "server 3", "transaction 2")
 
-COMPARED: Final[list[dict[str, str]]] = []  # the cases of each `replies_test` that is imported
+COMPARED: Final[list[dict[str, str]]] = []  # the cases of every imported `replies_test`
 
-Parsed = bytes | list["Parsed"] | tuple[bytes, list["Parsed"]]  # of a set, map or push: its kind
+# A set, map or push is a tuple of its type byte and its items
+Parsed = bytes | list["Parsed"] | tuple[bytes, list["Parsed"]]
 
 
 def replies_test(cases: dict[str, str]) -> Callable[..., None]:
-    """Return the test that each case gets the replies of Redis, in every mode."""
+    """Return a test that compares each case's replies with those of Redis, in every mode."""
     COMPARED.append(cases)
 
     @pytest.mark.parametrize("mode", MODES)
@@ -62,7 +64,7 @@ def replies_test(cases: dict[str, str]) -> Callable[..., None]:
 
 
 def sequences_test(sequences: st.SearchStrategy[list[Argv]]) -> Callable[..., None]:
-    """Return the test that sequences which hypothesis makes up get the replies of Redis."""
+    """Return a test that compares the replies to Hypothesis sequences with those of Redis."""
 
     @pytest.mark.parametrize("through", ["handlers", "server"])
     @shared
@@ -78,7 +80,7 @@ def sequences_test(sequences: st.SearchStrategy[list[Argv]]) -> Callable[..., No
 
 
 def run(lines: str, mode: str, reference: Reference, handlers: Ours, served: Served) -> None:
-    """Run the lines on both sides in one of `MODES` and show every reply that differs."""
+    """Run the lines on both servers in one of `MODES`, and fail with every reply that differs."""
     way, _, resp = mode.partition(" ")
     sequence = [split(line) for line in lines.strip().splitlines()]
     if way == "transaction":
@@ -88,7 +90,7 @@ def run(lines: str, mode: str, reference: Reference, handlers: Ours, served: Ser
 
 
 def check(sequence: list[Argv], resp: int, reference: Reference, ours: Ours | Served) -> None:
-    """Run the commands one by one on both sides and show every reply that differs."""
+    """Run the commands one by one on both servers, and fail with every reply that differs."""
     different = []
     for argv in sequence:
         expected, reply = reference.call(argv, resp), ours.call(argv, resp)
@@ -104,7 +106,7 @@ def _run_in_transaction(sequence: list[Argv], reference: Reference, served: Serv
     for server in (reference, served):
         server.call([b"MULTI"])
         for argv in sequence:
-            server.call(argv)  # what is refused here breaks the transaction on both sides
+            server.call(argv)  # a command refused here aborts the transaction on both servers
         replies.append(server.call([b"EXEC"]))
     expected, reply = (parse(without_prose(reply)) for reply in replies)
     if isinstance(expected, list) and isinstance(reply, list):
@@ -116,14 +118,14 @@ def _run_in_transaction(sequence: list[Argv], reference: Reference, served: Serv
 
 
 def comparable(argv: Argv, reply: bytes, resp: int) -> Parsed:
-    """Return the reply in a form that is equal for equal meaning."""
-    if argv[:2] == [b"FUNCTION", b"RESTORE"]:  # of several that exist, Redis names any
+    """Normalize a reply, so that equivalent replies compare equal."""
+    if argv[:2] == [b"FUNCTION", b"RESTORE"]:  # Redis names any one of several duplicates
         reply = re.sub(rb"^(-ERR (?:Library|Function)) \w+ already", rb"\1 already", reply)
     return sort_elements(argv, parse(without_prose(reply)), resp)
 
 
 def sort_elements(argv: Argv, reply: Parsed, resp: int) -> Parsed:
-    """Sort what is unordered in the reply to `argv`; the cursor of a finished scan stays."""
+    """Sort the unordered elements of the reply to `argv`; a scan's cursor stays in front."""
     name = argv[0].upper()
     if name not in UNORDERED:
         return reply
@@ -145,14 +147,14 @@ def _sorted_list(items: list[Parsed], width: int) -> list[Parsed]:
 
 
 def parse(reply: bytes) -> Parsed:
-    """Return a reply's nested form; a map's entries are lists of two."""
+    """Parse a reply into nested lists; each map entry becomes a two-element list."""
     parsed, end = _parse(reply, 0)
     assert end == len(reply), f"{reply!r} is more than one reply"
     return parsed
 
 
 def _parse(data: bytes, at: int) -> tuple[Parsed, int]:
-    """Return the reply that begins there, and where the next one does."""
+    """Return the reply at offset `at`, and the offset of the next reply."""
     end = data.index(b"\r\n", at)
     kind, line = data[at : at + 1], data[at:end]
     at = end + 2
@@ -172,12 +174,12 @@ def _parse(data: bytes, at: int) -> tuple[Parsed, int]:
 
 
 def call(name: str, *arguments: st.SearchStrategy[bytes]) -> st.SearchStrategy[Argv]:
-    """Return calls of a command, for sequences that hypothesis makes up."""
+    """Return a Hypothesis strategy for calls of a command."""
     return st.tuples(st.just(name.encode()), *arguments).map(list)
 
 
 def call_with(
     name: str, *arguments: st.SearchStrategy[bytes], rest: st.SearchStrategy[list[bytes]]
 ) -> st.SearchStrategy[Argv]:
-    """Return calls of a command that ends with a list of arguments."""
+    """Return a strategy for calls of a command that ends with a variable list of arguments."""
     return st.tuples(call(name, *arguments), rest).map(lambda parts: parts[0] + parts[1])

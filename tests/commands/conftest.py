@@ -25,14 +25,14 @@ def respkv_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Served]:
 
 @pytest.fixture
 def reference(server: Reference) -> Reference:
-    """The server, emptied."""
+    """The session's redis-server, with all databases flushed."""
     server.clear()
     return server
 
 
 @pytest.fixture
 def served(respkv_server: Served) -> Served:
-    """Our server, emptied."""
+    """The session's respkv server, with all databases flushed."""
     respkv_server.clear()
     return respkv_server
 
@@ -45,6 +45,6 @@ def handlers() -> Ours:
 
 @pytest.fixture(params=["handlers", "server"])
 def ours(request: pytest.FixtureRequest) -> Ours | Served:
-    """What is compared: the handlers in this process, and a whole server."""
+    """The implementation under test: first the in-process handlers, then a server process."""
     name = "handlers" if request.param == "handlers" else "served"
     return request.getfixturevalue(name)  # type: ignore[no-any-return]

@@ -1,6 +1,6 @@
-"""Calls of every command of the data, made up from its declared syntax: mostly right ones.
+"""Generates mostly valid calls of every data command from its declared syntax.
 
-The same chance makes up the same calls.
+The same rng state generates the same calls.
 """
 
 from functools import cache
@@ -13,8 +13,8 @@ from respkv.commands.introspection.syntax import Argument, parse_syntax
 from respkv.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, Command
 from tests.commands.reference import Argv, split
 
-# What differs by design or by time, and has tests of its own.
-LEFT_OUT: Final = frozenset(
+# Commands whose replies differ from Redis by design or depend on time; they have their own tests.
+EXCLUDED: Final = frozenset(
     """SPOP SRANDMEMBER HRANDFIELD ZRANDMEMBER RANDOMKEY DUMP RESTORE RESTORE-ASKING MIGRATE WAIT
     TTL PTTL TIME INFO LASTSAVE SAVE BGSAVE SHUTDOWN DEBUG COMMAND MEMORY|USAGE MEMORY|STATS
     MEMORY|DOCTOR MEMORY|MALLOC-STATS MEMORY|PURGE OBJECT|FREQ OBJECT|IDLETIME OBJECT|REFCOUNT
@@ -23,7 +23,7 @@ LEFT_OUT: Final = frozenset(
 )
 
 
-# The keys that calls are about, by the group of their command, and what they hold at first.
+# The keys that calls use, by command group, and the commands that set their initial values.
 KEYS: Final = {
     "string": "s n f gone-never", "bitmap": "bits s n", "hyperloglog": "hll s", "list": "l",
     "hash": "h", "set": "m ints", "sorted-set": "z lex", "geo": "geo z", "stream": "x",
@@ -53,16 +53,16 @@ JUNK: Final = "LIMIT COUNT GET NX XX WITHSCORES x 0 -1 a STORE 92233720368547758
 
 
 class Words:
-    """Usual arguments, and now and then a rare one."""
+    """A pool of common arguments, and of rare ones that are picked one time in ten."""
 
     def __init__(self, usual: str, rare: str = "") -> None:
         self._usual = usual.encode().split()
         self._rare = rare.encode().split()
 
-    def pick(self, chance: Chance) -> bytes:
-        """Return one."""
-        words = self._rare if self._rare and chance.below(10) == 0 else self._usual
-        return words[chance.below(len(words))]
+    def pick(self, rng: Chance) -> bytes:
+        """Return a random argument."""
+        words = self._rare if self._rare and rng.below(10) == 0 else self._usual
+        return words[rng.below(len(words))]
 
 
 INTEGERS: Final = Words("0 1 2 3 -1 -2 5 100", "9223372036854775807 -9223372036854775808 1.5 x")
@@ -123,7 +123,7 @@ def _commands() -> list[Command]:
         for command in unique
         if not command.flags & (CONNECTION | INTERNAL | SCRIPT)
         and command.group in KEYS
-        and command.name.decode() not in LEFT_OUT
+        and command.name.decode() not in EXCLUDED
         and not command.name.endswith(b"HELP")
     ]
 
@@ -138,10 +138,10 @@ def _keys_of(group: str) -> Words:
 
 
 class Calls:
-    """Makes them; `tag` is in front of every key, which keeps them in one slot."""
+    """Generates calls. Every key is prefixed with `tag`, which keeps all keys in one slot."""
 
-    def __init__(self, chance: Chance, tag: bytes = b"") -> None:
-        self._chance = chance
+    def __init__(self, rng: Chance, tag: bytes = b"") -> None:
+        self._rng = rng
         self._tag = tag
         self._keys = Words("x")
         self._is_lex = False
@@ -153,24 +153,24 @@ class Calls:
         ]
 
     def of(self, command: Command) -> Argv:
-        """Return a call of a command."""
+        """Return a random call of `command`."""
         self._keys = _keys_of(command.group)
         self._is_lex = b"LEX" in command.name
         argv = command.name.split(b"|")
         for argument in _parsed(text_of(command).syntax):
             argv += self._argument(argument)
-        return self._spoilt(argv) if self._chance.below(10) == 0 else argv
+        return self._mutated(argv) if self._rng.below(10) == 0 else argv
 
     def of_any(self) -> Argv:
-        """Return a call of some command."""
-        return self.of(COMMANDS[self._chance.below(len(COMMANDS))])
+        """Return a random call of a random command."""
+        return self.of(COMMANDS[self._rng.below(len(COMMANDS))])
 
     def _argument(self, argument: Argument) -> Argv:
-        chance = self._chance
-        if "optional" in argument.flags and chance.below(2):
+        rng = self._rng
+        if "optional" in argument.flags and rng.below(2):
             return []
         words = self._once(argument)
-        while "multiple" in argument.flags and chance.below(2):
+        while "multiple" in argument.flags and rng.below(2):
             words += self._once(argument)
         return words
 
@@ -180,20 +180,20 @@ class Calls:
             return words
         if argument.type == "oneof":
             parts = argument.arguments
-            return words + self._argument(parts[self._chance.below(len(parts))])
+            return words + self._argument(parts[self._rng.below(len(parts))])
         if argument.type == "block":
             return words + [word for part in argument.arguments for word in self._argument(part)]
         if argument.type == "key":
-            return [*words, self._tag + self._keys.pick(self._chance)]
+            return [*words, self._tag + self._keys.pick(self._rng)]
         name = argument.name.lower()
         pool = BY_NAME.get(f"lex-{name}" if self._is_lex else name) or BY_NAME.get(name)
-        return [*words, (pool or BY_TYPE.get(argument.type, WORDS)).pick(self._chance)]
+        return [*words, (pool or BY_TYPE.get(argument.type, WORDS)).pick(self._rng)]
 
-    def _spoilt(self, argv: Argv) -> Argv:
-        """Return the call with a word taken out, put in, or replaced."""
-        chance = self._chance
-        at = 1 + chance.below(max(1, len(argv) - 1))
-        word = JUNK[chance.below(len(JUNK))].encode()
-        put_in, left_out = ((word,), 0), ((), 1)
-        words, taken = (put_in, left_out, ((word,), 1))[chance.below(3)]
-        return [*argv[:at], *words, *argv[at + taken :]]
+    def _mutated(self, argv: Argv) -> Argv:
+        """Return the call with one argument removed, inserted or replaced."""
+        rng = self._rng
+        at = 1 + rng.below(max(1, len(argv) - 1))
+        word = JUNK[rng.below(len(JUNK))].encode()
+        inserted, removed = ((word,), 0), ((), 1)
+        words, skipped = (inserted, removed, ((word,), 1))[rng.below(3)]
+        return [*argv[:at], *words, *argv[at + skipped :]]

@@ -51,16 +51,16 @@ class Case:
 
     @property
     def key(self) -> str:
-        """Its name in the recording, which changes with its lines."""
+        """The case's name in the recording, which changes when its lines change."""
         return f"{self.name}, RESP{self.resp}, {_digest(self.lines)[:6]}"
 
     def play(self, server: Server | Ours) -> list[str]:
-        """Return the replies as they are recorded."""
+        """Run the case and return its replies in recorded form."""
         texts = map(repr, self.player(self.lines, self.resp, server))
         return [text if len(text) <= REPLY_CHARACTERS_MAX else _digest(text) for text in texts]
 
     def differences(self, server: Server | Ours) -> list[tuple[str, str, str]]:
-        """Return line, recorded reply and reply wherever the server differs from the recording."""
+        """Return (line, recorded reply, actual reply) for each reply that differs."""
         assert self.key in recording(), f"this case is new or has changed: run `{WRITE}`"
         lines = [line.strip() for line in self.lines.strip().splitlines()]
         rows = zip(lines, recording()[self.key], self.play(server), strict=True)
@@ -78,7 +78,7 @@ def recording() -> dict[str, list[str]]:
 
 
 def main() -> None:
-    """Record all cases anew."""
+    """Record all cases again."""
     parser = argparse.ArgumentParser(prog="python -m tests.commands.recorded")
     parser.add_argument("--write", action="store_true", required=True)
     parser.parse_args()

@@ -1,4 +1,4 @@
-"""A real redis-server to compare with, and both of ours: a real server, and the bare handlers."""
+"""Targets of the differential tests: redis-server, a respkv server, and in-process handlers."""
 
 import contextlib
 import select
@@ -27,7 +27,7 @@ Argv = list[bytes]
 
 
 class RawConnection:
-    """One connection that shows the bytes of each reply; empty when the server has closed it."""
+    """A connection that returns each reply as raw bytes; empty once the server has closed it."""
 
     def __init__(self, path: Path) -> None:
         self._socket = socket.socket(socket.AF_UNIX)
@@ -41,16 +41,16 @@ class RawConnection:
         return self.reply()
 
     def call_all(self, argvs: list[Argv]) -> list[bytes]:
-        """Return the replies to commands that are sent at once."""
+        """Send the commands as one pipeline and return their replies."""
         self.send_bytes(b"".join(map(encode_command, argvs)))
         return [self.reply() for _ in argvs]
 
     def send(self, argv: Argv) -> None:
-        """Send a command; its reply is read later, or never comes."""
+        """Send a command without reading its reply."""
         self.send_bytes(encode_command(argv))
 
     def send_bytes(self, data: bytes) -> None:
-        """Send bytes as they are."""
+        """Send raw bytes."""
         with contextlib.suppress(BrokenPipeError):
             self._socket.sendall(data)
 
@@ -70,7 +70,7 @@ class RawConnection:
         return line
 
     def has_reply(self) -> bool:
-        """Return whether a reply has come; asked after all earlier ones were read."""
+        """Return whether a reply has arrived; call this only after reading all earlier replies."""
         return bool(select.select([self._socket], [], [], 0)[0])
 
     def close(self) -> None:
@@ -80,14 +80,14 @@ class RawConnection:
 
 
 class Server:
-    """A server process at a Unix socket, with a connection per protocol version."""
+    """A server process on a Unix socket, with one connection per protocol version."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self._connections = {2: self.connect(), 3: self.connect(resp=3)}
 
     def connect(self, resp: int = 2) -> RawConnection:
-        """Return a connection of its own; the caller closes it."""
+        """Return a new connection, which the caller must close."""
         connection = RawConnection(self._path)
         if resp == 3:
             connection.call([b"HELLO", b"3"])
@@ -98,17 +98,17 @@ class Server:
         return self._connections[resp].call(argv)
 
     def call_all(self, argvs: list[Argv]) -> list[bytes]:
-        """Return the replies to commands that are sent at once."""
+        """Send the commands as one pipeline and return their replies."""
         return self._connections[2].call_all(argvs)
 
     def clear(self) -> None:
-        """Empty all databases and select the first."""
+        """Flush all databases and select database 0."""
         for connection in self._connections.values():
             connection.call([b"FLUSHALL"])
             connection.call([b"SELECT", b"0"])
 
     def close(self) -> None:
-        """End the process."""
+        """Close the connections; subclasses also stop the process."""
         for connection in self._connections.values():
             connection.close()
 
@@ -134,11 +134,11 @@ class Reference(Server):
         super().__init__(path)
 
     def kill(self) -> None:
-        """End the process without a word."""
+        """Kill the process with SIGKILL."""
         self._process.kill()
 
     def close(self) -> None:
-        """End the process."""
+        """Stop the process."""
         super().close()
         self._process.terminate()
         self._process.wait()
@@ -156,7 +156,7 @@ class ClusterReference(Reference):
 
 
 class Served(Server):
-    """A `respkv server` process: the whole way from the socket through the log and back."""
+    """A `respkv server` process, which covers the full path from the socket through the log."""
 
     def __init__(
         self, directory: Path, *options: str, program: tuple[str, ...] = ("respkv", "server")
@@ -169,13 +169,13 @@ class Served(Server):
         super().__init__(path)
 
     def close(self) -> None:
-        """End the process."""
+        """Stop the process."""
         super().close()
         self._process.__exit__()
 
 
-class Written:
-    """What a script changes, as its follower gets it: the commands, each in its database."""
+class EffectRecorder:
+    """Records a script's writes as the commands that a follower would apply."""
 
     refuses_growth = False
 
@@ -185,19 +185,19 @@ class Written:
         self._db = db
 
     def add(self, db: int, argv: Argv) -> None:
-        """Write down a command, behind a SELECT where the database is another one."""
+        """Record a command, preceded by a SELECT if the database has changed."""
         if db != self._db:
             self.commands.append([b"SELECT", b"%d" % db])
-            self._keyspace.position += 1  # which it has on the follower
+            self._keyspace.position += 1  # the SELECT occupies a position on the follower too
             self._db = db
         self.commands.append(argv)
 
 
 class Ours:
-    """A keyspace, and its commands called as a replica does: writes while applying an entry.
+    """A keyspace whose handlers are called as a replica calls them: writes while applying an entry.
 
-    A second keyspace replays the log of the first, as a follower does whose options are others: no
-    state follows from them. If it `proves` nothing, calls are many times as fast.
+    A second keyspace replays the log like a follower with different options, which must not affect
+    replicated state. With `proves=False` these checks are skipped, and calls are many times faster.
     """
 
     semantics = SEMANTICS
@@ -212,7 +212,7 @@ class Ours:
         self._now_ms = 0
 
     def call(self, argv: Argv, resp: int = 2) -> bytes:
-        """Return the bytes of the reply, and prove that an error reply changed nothing."""
+        """Return the encoded reply, and check that a failed command changed nothing."""
         keyspace = self.keyspace
         try:
             if argv[0].upper() == b"SELECT":
@@ -225,13 +225,13 @@ class Ours:
         if command.flags & RUNS_FIRST:
             return encode(self._run_script(command, argv), resp)
         keyspace.applying = bool(command.flags & WRITE)
-        keyspace.may_park = False  # there is no client who would wait
+        keyspace.may_park = False  # there is no client to block
         before = keyspace.digest() if self._proves and keyspace.size() < 100 else b""
         expired = keyspace.expired
         try:
             reply = command.handler(keyspace, argv)
         except CommandError as error:
-            if before and keyspace.expired == expired:  # who looks for an expired key removes it
+            if before and keyspace.expired == expired:  # looking up an expired key removes it
                 assert keyspace.digest() == before, f"{argv} failed and changed the keyspace"
             reply = error
         assert keyspace.db_index == self._db, f"{argv} left another database selected"
@@ -240,20 +240,20 @@ class Ours:
             self._replicate(argv)
         return encode(reply, resp)
 
-    def call_for(self, argv: Argv, looks: int) -> bytes:
-        """Return what `call` does; a script is told to end when it has looked at the time so often."""
-        left = iter(range(looks))
+    def call_for(self, argv: Argv, time_checks: int) -> bytes:
+        """Like `call`, but kill a script after it has checked the time `time_checks` times."""
+        left = iter(range(time_checks))
         return self.call_while(argv, lambda: next(left, None) is None)
 
     def call_while(self, argv: Argv, is_time_up: Callable[[], bool]) -> bytes:
-        """Return what `call` does; a script asks whether its time is up, and has to end then."""
+        """Like `call`, but kill a script as soon as `is_time_up` returns true."""
         run = Run(lambda: self.call(argv), is_time_up)
         while not run.go_on():
             run.must_end = True
         return run.result
 
     def check_replicas(self) -> None:
-        """Prove that leader, follower, and who starts from a snapshot of it hold the same."""
+        """Check that the leader, the follower and a snapshot of the follower have equal digests."""
         digest = self.keyspace.digest()
         self._follower.begin_entry(1, self._index, self.keyspace.now_ms)
         assert self._follower.digest() == digest
@@ -261,10 +261,10 @@ class Ours:
         assert self._follower.digest() == digest
 
     def _run_script(self, command: Command, argv: Argv) -> Reply:
-        """Run a script as a leader does: once, and what it changes goes to the follower."""
+        """Run a script as a leader does: once, replicating its effects to the follower."""
         keyspace = self.keyspace
         keyspace.applying = keyspace.may_park = False
-        effects = Written(keyspace, self._db)
+        effects = EffectRecorder(keyspace, self._db)
         try:
             if command.flags & READONLY:
                 with contextlib.suppress(TakesLong):
@@ -289,11 +289,11 @@ class Ours:
         self.follow(Entry(1, self._index, now_ms, payload, semantics=self.keyspace.semantics))
 
     def follow(self, entry: Entry) -> None:
-        """Take an entry, as a follower does."""
+        """Apply an entry on the follower."""
         apply_entry(self._follower, entry)
 
     def turn_to(self, now_ms: int) -> None:
-        """Give the entries from now on this time."""
+        """Fix the log time of all later entries."""
         self._now_ms = now_ms
 
     def _begin(self) -> None:
@@ -312,7 +312,7 @@ def _with_other_options(keyspace: Keyspace) -> Keyspace:
 
 
 def split(line: str) -> Argv:
-    r"""Return the arguments of a line in shell quoting; \xNN means a byte."""
+    r"""Split a line in shell quoting into arguments; \xNN is a byte."""
     return [
         part.encode("latin-1").decode("unicode_escape").encode("latin-1")
         for part in shlex.split(line.replace("\\x", "\\\\x"))

@@ -1,4 +1,4 @@
-r"""Scripts of what several connections send in turn, and what differs between two servers.
+r"""Runs multi-connection scripts on two servers and compares the replies.
 
 A line is "a: GET k" (one command), "a> PING\r\n" (raw bytes, one reply expected),
 "a>> ..." (raw bytes, no reply awaited) or "a<" (one more reply). Connections a, b and c are opened
@@ -13,23 +13,23 @@ from tests.commands.reference import RawConnection, Server, split
 
 _LINE = re.compile(r"\s*([abc])(:|>>|>|<)\s?(.*)")
 
-# What each server says of itself, not of the commands: numbers of connections, addresses, times.
-_OWN = [
+# Server-specific details that are masked: client IDs, addresses, times and buffer sizes.
+_SERVER_SPECIFIC = [
     (re.compile(rb"(\$2\r\nid\r\n):\d+"), rb"\1:ID"),
     (re.compile(rb"\bid=\d+ addr=\S+ laddr=\S+ fd=-?\d+"), rb"id addr laddr fd"),
     (re.compile(rb"\bage=\d+ idle=\d+"), rb"age idle"),
     (re.compile(rb"\b(qbuf|qbuf-free|argv-mem|multi-mem|rbs|rbp|tot-mem)=\d+"), rb"\1"),
-    (re.compile(rb" lib-name=\S* lib-ver=\S*"), b""),  # Redis 7.2's, sent by today's clients
+    (re.compile(rb" lib-name=\S* lib-ver=\S*"), b""),  # Redis 7.2 fields, set by current clients
     (re.compile(rb"^([$=])\d+\r\n(txt:)?id addr"), rb"\1SIZE\r\n\2id addr"),
 ]
 
 
-def shown(reply: bytes) -> bytes:
-    """Return a reply without what may differ."""
+def masked(reply: bytes) -> bytes:
+    """Return the reply with prose and server-specific details masked."""
     reply = without_prose(reply)
-    for pattern, replacement in _OWN:
+    for pattern, replacement in _SERVER_SPECIFIC:
         reply = pattern.sub(replacement, reply)
-    if b"SIZE\r\n" in reply[:8]:  # of clients, in no order that is promised
+    if b"SIZE\r\n" in reply[:8]:  # a client list, whose order is unspecified
         size, _, clients = reply.partition(b"\r\n")
         reply = size + b"\n".join(sorted(clients.removeprefix(b"txt:").split(b"\n")))
     return reply
@@ -44,7 +44,7 @@ class Session:
         self._connections: dict[str, RawConnection] = {}
 
     def play(self, line: str) -> bytes:
-        """Run one line and return the reply it waits for."""
+        """Run one line and return its reply, or empty bytes if the line awaits none."""
         matched = _LINE.fullmatch(line)
         assert matched is not None, line
         name, how, text = matched.groups()
@@ -68,11 +68,11 @@ class Session:
 
 
 def replies(script: str, resp: int, *servers: Server) -> Iterator[tuple[str, list[bytes]]]:
-    """Play a script on servers side by side; yield each line with what they reply."""
+    """Run a script on the servers in lockstep; yield each line with their replies."""
     sessions = [Session(server, resp) for server in servers]
     try:
         for line in script.strip().splitlines():
-            yield line.strip(), [shown(session.play(line)) for session in sessions]
+            yield line.strip(), [masked(session.play(line)) for session in sessions]
     finally:
         for session in sessions:
             session.close()
@@ -81,6 +81,6 @@ def replies(script: str, resp: int, *servers: Server) -> Iterator[tuple[str, lis
 def differences(
     script: str, resp: int, reference: Server, ours: Server
 ) -> list[tuple[str, bytes, bytes]]:
-    """Play a script on both servers; return each line whose replies differ, with both."""
+    """Run a script on both servers; return each line whose replies differ, with both replies."""
     played = replies(script, resp, reference, ours)
     return [(line, theirs, reply) for line, (theirs, reply) in played if theirs != reply]

@@ -1,4 +1,4 @@
-"""With one database (a cluster) the words are those of redis-server in cluster mode."""
+"""With a single database, errors match those of redis-server in cluster mode."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from respkv.commands.table import resolve
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 
-# What redis-server 7.0.15 --cluster-enabled yes replied, all slots assigned to it, k set.
+# Replies of redis-server 7.0.15 with --cluster-enabled yes, all slots assigned, and k set.
 REFUSED = {
     "MOVE k 1": b"ERR MOVE is not allowed in cluster mode",
     "MOVE none abc": b"ERR MOVE is not allowed in cluster mode",

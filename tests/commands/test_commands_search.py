@@ -1,7 +1,7 @@
-"""A short search for calls that fail inside or take too much; by hand it may go on for hours."""
+"""A short run of the command fuzzer; `python -m tests.fuzz.commands_search` can run for hours."""
 
 from tests.fuzz.commands_search import SEARCH
 
 
-def test_no_call_fails_inside_or_takes_too_much() -> None:
+def test_no_call_raises_an_internal_error_or_exceeds_its_resource_limits() -> None:
     assert SEARCH.search(first=1, calls=6_000) is None

@@ -1,7 +1,7 @@
-"""Calls of every command of the data, right ones and wrong ones.
+"""Valid and invalid generated calls of every data command.
 
-Replies are those of redis-server, an error leaves the digest as it was (`Ours.call` compares), and in
-the end three replicas and redis-server hold the same.
+Replies match redis-server's, an error leaves the digest unchanged (`Ours.call` checks this), and in
+the end three replicas and redis-server hold the same data.
 """
 
 from typing import Final
@@ -19,11 +19,12 @@ from tests.commands.generated_calls import COMMANDS, Calls
 from tests.commands.reference import Argv, Ours, Reference
 from tests.harness.long_threshold import made_long
 
-SOON: Final = frozenset(b"1 2 3 5 100 17 GT LT".split())  # no deadlines to compare by
+# These give deadlines that depend on timing
+SOON: Final = frozenset(b"1 2 3 5 100 17 GT LT".split())
 
 
-def _is_promised(argv: Argv) -> bool:
-    """Return whether Redis promises one outcome: none depends on time, or on how it hashes."""
+def _is_deterministic(argv: Argv) -> bool:
+    """Return whether the outcome in Redis depends on neither time nor hash order."""
     name, words = argv[0], {word.upper() for word in argv}
     if name.endswith((b"EXPIRE", b"SETEX")) or {b"EX", b"PX", b"BLOCK", b"IDLE"} & words:
         return not SOON & words
@@ -32,13 +33,13 @@ def _is_promised(argv: Argv) -> bool:
     return name not in (b"SCAN", b"SSCAN") and (name != b"XADD" or b"*" not in words)
 
 
-def _is_odd(argv: Argv) -> bool:
-    """Return whether it asks for an encoding: these have a test of their own, test_encodings.py."""
+def _asks_for_encoding(argv: Argv) -> bool:
+    """Return whether the call asks for an encoding, which test_encodings.py covers."""
     return b"ENCODING" in argv
 
 
-def replied(server: Reference, argv: Argv, resp: int, command: Command | None) -> bytes:
-    """Return what Redis says; a call that would wait is made in a transaction."""
+def redis_reply(server: Reference, argv: Argv, resp: int, command: Command | None) -> bytes:
+    """Return the reply of Redis; a blocking command runs in a transaction, so it cannot block."""
     if command is None or not command.flags & BLOCKING:
         return server.call(argv, resp)
     server.call([b"MULTI"], resp)
@@ -51,20 +52,26 @@ def replied(server: Reference, argv: Argv, resp: int, command: Command | None) -
 @settings(parent=shared, max_examples=max(10, EXAMPLES // 4))
 @given(st.integers(0, 1 << 62), st.sampled_from([2, 3]))
 def test_calls_of_a_command(reference: Reference, command: Command, seed: int, resp: int) -> None:
-    made = Calls(SeededChance(seed))
-    calls = [made.of(command) for _ in range(12)]
+    generator = Calls(SeededChance(seed))
+    calls = [generator.of(command) for _ in range(12)]
     with made_long(seed % 2 == 1):
-        check(reference, made.setup(), [argv for argv in calls if _is_promised(argv)], resp)
+        check(
+            reference, generator.setup(), [argv for argv in calls if _is_deterministic(argv)], resp
+        )
 
 
 @shared
 @given(st.integers(0, 1 << 62), st.sampled_from([2, 3]), st.booleans())
-def test_calls_of_any_command(reference: Reference, seed: int, resp: int, in_steps: bool) -> None:
-    made = Calls(SeededChance(seed))
-    calls = [made.of_any() for _ in range(40)]
-    promised = [argv for argv in calls if _is_promised(argv) and not _is_odd(argv)]
-    with made_long(in_steps):
-        check(reference, made.setup(), promised, resp)
+def test_calls_of_any_command(
+    reference: Reference, seed: int, resp: int, incrementally: bool
+) -> None:
+    generator = Calls(SeededChance(seed))
+    calls = [generator.of_any() for _ in range(40)]
+    deterministic = [
+        argv for argv in calls if _is_deterministic(argv) and not _asks_for_encoding(argv)
+    ]
+    with made_long(incrementally):
+        check(reference, generator.setup(), deterministic, resp)
 
 
 def check(reference: Reference, setup: list[Argv], calls: list[Argv], resp: int) -> None:
@@ -75,15 +82,15 @@ def check(reference: Reference, setup: list[Argv], calls: list[Argv], resp: int)
         assert ours.call(argv) == reference.call(argv)
     for argv in calls:
         command = TABLE.get(argv[0])
-        expected, reply = replied(reference, argv, resp, command), ours.call(argv, resp)
+        expected, reply = redis_reply(reference, argv, resp, command), ours.call(argv, resp)
         assert comparable(argv, reply, resp) == comparable(argv, expected, resp), argv
-    reference.call([b"SCAN", b"0", b"COUNT", b"1000"])  # removes what has expired
+    reference.call([b"SCAN", b"0", b"COUNT", b"1000"])  # removes expired keys
     assert redis_digest(ours) == reference.call([b"DEBUG", b"DIGEST"])
     ours.check_replicas()
 
 
 def redis_digest(ours: Ours) -> bytes:
-    """Return the reply to DEBUG DIGEST of a server that holds the same."""
+    """Return the DEBUG DIGEST reply of a server with the same data as `ours`."""
 
     def keys_of(db: int) -> list[tuple[bytes, Value, bool]]:
         database = ours.keyspace.databases[db]

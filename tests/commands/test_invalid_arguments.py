@@ -1,4 +1,4 @@
-"""Any words after any command: a reply or an error, and an error leaves the keyspace as it was."""
+"""Arbitrary arguments give a reply or an error, and an error leaves the keyspace unchanged."""
 
 import re
 
@@ -23,7 +23,7 @@ FILLING = [
     b"PFADD hll a b",
 ]
 KEYS = [b"string", b"list", b"hash", b"set", b"zset", b"geo", b"stream", b"hll", b"none"]
-# No large offsets in strings: they are allowed, and take half a gigabyte.
+# No large string offsets: they are valid, and allocate half a gigabyte.
 NUMBERS = [b"-1", b"0", b"1", b"2", b"3", b"7.5", b"(1", b"-", b"+", b"inf", b"nan", b"1-1", b"$"]
 NUMBERS += [b"9223372036854775807", b"-9223372036854775808", b"9223372036854775808", b"u8", b"#1"]
 WORDS = [b"", b"a", b"f", b"group", b"me", b"*", b"\xff\0"]
@@ -37,7 +37,7 @@ def declared() -> list[Command]:
 
 
 def calls_of(command: Command) -> st.SearchStrategy[Argv]:
-    """Return calls with keys, numbers, and the words that the command's syntax has."""
+    """Return a strategy for calls built from keys, numbers and the command's own tokens."""
     syntax = [word.encode() for word in re.findall(r"[A-Z]{2,}", text_of(command).syntax)]
     words = st.one_of(*[st.sampled_from(pool) for pool in (KEYS, NUMBERS, WORDS, syntax) if pool])
     return st.lists(words, max_size=8).map(lambda rest: [*command.name.split(b"|"), *rest])

@@ -1,7 +1,7 @@
-"""Pub/sub between connections: every reply and message is redis-server's, in its order.
+"""Pub/sub: every reply and message matches redis-server's, in the same order.
 
-How a script is written: `sessions.py`. Where Redis walks a hash table its order is nobody's
-promise: the scripts unsubscribe from one thing at a time, or by name.
+`sessions.py` describes the script format. The order is unspecified where Redis iterates over a hash
+table, so the scripts unsubscribe from one channel at a time, or by name.
 """
 
 import pytest
@@ -9,7 +9,7 @@ import pytest
 from tests.commands.reference import Reference, Served
 from tests.commands.sessions import differences
 
-# (P|S)UNSUBSCRIBE of everything comes in Redis' own order, so there is one of a kind at its end.
+# (P|S)UNSUBSCRIBE without arguments replies in hash order, so scripts leave it one subscription.
 SCRIPTS = {
     "a message": """
         a: SUBSCRIBE news
@@ -373,7 +373,7 @@ NAMES = (
 
 @pytest.mark.parametrize("resp", [2, 3])
 @pytest.mark.parametrize("name", SCRIPTS)
-def test_subscribers_hear_what_redis_sends(
+def test_subscribers_receive_the_messages_of_redis(
     name: str, resp: int, reference: Reference, served: Served
 ) -> None:
     assert differences(SCRIPTS[name], resp, reference, served) == []

@@ -1,6 +1,6 @@
-"""Random command sequences: same replies and same final state as redis-server.
+"""Random command sequences give the same replies and final state as on redis-server.
 
-More of them, and new ones:
+To run more and new examples:
 `RESPKV_EXAMPLES=5000 pytest --hypothesis-profile search tests/commands/test_random_commands.py`
 """
 
@@ -25,7 +25,7 @@ numbers = st.one_of(
     integers, st.sampled_from([b"1.5", b"-0.1", b"3.0e3", b"x", b"", b"007", b"1e40"])
 )
 values = st.one_of(numbers, st.binary(max_size=12))
-# Points in time well before or after now, so that it does not matter when each side looks.
+# Timestamps far in the past or future, so that the time at which each server runs is irrelevant.
 times = st.sampled_from(
     [b"9999999999999", b"9999999999", b"1", b"0", b"-5", b"99999999999999", b"x"]
 )
@@ -41,7 +41,7 @@ options = st.lists(
 
 
 def with_options(name: str, *arguments: st.SearchStrategy[bytes]) -> st.SearchStrategy[Argv]:
-    """Return calls of a command with options, right and wrong ones."""
+    """Return a strategy for calls of a command with valid and invalid options."""
     return st.tuples(call(name, *arguments), options).map(lambda parts: parts[0] + parts[1])
 
 
@@ -155,7 +155,7 @@ def test_float_sums_are_those_of_a_long_double(
     [
         (b"1e", b"9", 5_000),
         (b"0x1p", b"9", 5_000),
-        (b"1e", b"9", 6),  # computed, this power would take megabytes
+        (b"1e", b"9", 6),  # computing this power would take megabytes
         (b"0x1p", b"9", 8),
         (b"0.", b"0", 5_000),
     ],

@@ -1,4 +1,4 @@
-"""Commands reply as redis-server did when it was recorded, and the recording is still true."""
+"""respkv's replies match the recording, and the recording still matches redis-server."""
 
 from operator import attrgetter
 
@@ -19,7 +19,7 @@ def test_commands_reply_as_recorded(case: Case, handlers: Ours) -> None:
 
 
 @pytest.mark.parametrize("case", SESSIONS, ids=KEY)
-def test_sessions_see_what_was_recorded(case: Case, served: Served) -> None:
+def test_sessions_reply_as_recorded(case: Case, served: Served) -> None:
     assert case.differences(served) == []
 
 

@@ -1,6 +1,6 @@
-"""Transactions, the handshake, CLIENT and the wire itself: every reply is redis-server's.
+"""Transactions, the handshake, CLIENT and the wire protocol, compared with redis-server.
 
-How a script is written: `sessions.py`.
+`sessions.py` describes the script format.
 """
 
 import pytest
@@ -808,7 +808,7 @@ SCRIPTS = {
 
 @pytest.mark.parametrize("resp", [2, 3])
 @pytest.mark.parametrize("name", SCRIPTS)
-def test_sessions_see_what_redis_shows(
+def test_session_replies_match_redis(
     name: str, resp: int, reference: Reference, served: Served
 ) -> None:
     assert differences(SCRIPTS[name], resp, reference, served) == []

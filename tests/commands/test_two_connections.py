@@ -1,6 +1,6 @@
-"""Two connections take turns at random, with transactions and WATCH: redis-server's replies.
+"""Random interleavings of two connections with MULTI and WATCH, compared with redis-server.
 
-More of it: `RESPKV_EXAMPLES=5000 pytest tests/commands/test_two_connections.py`.
+To run more examples: `RESPKV_EXAMPLES=5000 pytest tests/commands/test_two_connections.py`.
 """
 
 import contextlib
@@ -13,9 +13,9 @@ from tests.commands.comparison import EXAMPLES
 from tests.commands.reference import Argv, RawConnection, Reference, Served
 from tests.commands.test_random_commands import commands, keys
 
-# Replies that depend on when they are asked for; PEXPIRETIME tells the same.
+# These replies depend on timing; PEXPIRETIME covers the same state.
 TIMED = (b"TTL", b"PTTL")
-# These count as a change of every watched key here, in Redis only of those that are there.
+# In respkv these commands touch every watched key, in Redis only the existing ones.
 EVERY_KEY = (b"FLUSHDB", b"SWAPDB")
 
 names = st.sampled_from(["a", "b"])
@@ -92,7 +92,7 @@ class TwoConnections(RuleBasedStateMachine):
         self._open.close()
 
 
-def test_two_connections_see_what_redis_shows(reference: Reference, served: Served) -> None:
+def test_replies_on_two_connections_match_redis(reference: Reference, served: Served) -> None:
     run_state_machine_as_test(
         lambda: TwoConnections(reference, served),
         settings=settings(max_examples=EXAMPLES, stateful_step_count=40, deadline=None),

@@ -1,4 +1,4 @@
-"""Lines of a configuration file mean what they mean to redis-server 7.0.15."""
+"""Configuration files are parsed as redis-server 7.0.15 parses them."""
 
 import codecs
 from pathlib import Path
@@ -25,8 +25,8 @@ def refusal(tmp_path: Path, content: bytes) -> str:
 
 
 @pytest.mark.reference
-def test_made_up_lines_mean_what_they_mean_to_redis() -> None:
-    """`python -m tests.fuzz.config_search` looks at more."""
+def test_generated_lines_are_parsed_as_in_redis() -> None:
+    """`python -m tests.fuzz.config_search` tries more lines."""
     assert search(2_000, 7) is None
 
 
@@ -53,7 +53,7 @@ def test_a_password_is_the_bytes_that_redis_reads(
 
 
 @pytest.mark.parametrize(
-    ("line", "said"),
+    ("line", "message"),
     [
         (b"requirepass", "its value is missing"),
         (b"requirepass my secret", "it takes one value"),
@@ -71,17 +71,17 @@ def test_a_password_is_the_bytes_that_redis_reads(
         (b"hz 10\0", "there is a zero byte"),
     ],
 )
-def test_what_redis_refuses_is_refused_by_file_and_line(
-    tmp_path: Path, line: bytes, said: str
+def test_lines_that_redis_refuses_are_refused_with_file_and_line_number(
+    tmp_path: Path, line: bytes, message: str
 ) -> None:
     text = refusal(tmp_path, b"hz 9\n" + line + b"\n")
     assert f"{tmp_path}/respkv.conf line 2: " in text
-    assert said in text
+    assert message in text
     assert "secret" not in text
 
 
 @pytest.mark.parametrize(
-    ("line", "way_out"),
+    ("line", "remedy"),
     [
         (b"aclfile users.acl\nuser alice on", "move this line there"),
         (b"user alice on\nuser alice off", "line 1 already"),
@@ -95,13 +95,13 @@ def test_what_redis_refuses_is_refused_by_file_and_line(
         (b"min-replicas-to-write 2\ncluster-enabled yes", "1 other nodes hold a write"),
     ],
 )
-def test_what_guards_data_and_is_not_here_is_refused_with_the_way_out(
-    tmp_path: Path, line: bytes, way_out: str
+def test_unsupported_or_conflicting_safety_directives_are_refused_with_a_remedy(
+    tmp_path: Path, line: bytes, remedy: str
 ) -> None:
-    assert way_out in refusal(tmp_path, line)
+    assert remedy in refusal(tmp_path, line)
 
 
-def test_what_leaves_such_guards_off_is_taken(tmp_path: Path) -> None:
+def test_disabled_safety_directives_are_accepted(tmp_path: Path) -> None:
     config = read(
         tmp_path,
         b'aclfile ""\nreplicaof no one\ntls-port 0\ntls-cluster no\nmin-replicas-to-write 0\n'
@@ -111,14 +111,14 @@ def test_what_leaves_such_guards_off_is_taken(tmp_path: Path) -> None:
     assert config.take_warnings() == []
 
 
-def test_the_password_of_the_default_user_is_obeyed(tmp_path: Path) -> None:
+def test_password_of_the_default_user_is_enforced(tmp_path: Path) -> None:
     hashed = b"2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881"
     assert read(tmp_path, b"user default on >a ~* &* +@all")["requirepass"] == "a"
     written_by_redis = b'requirepass "x"\nuser default on #' + hashed + b" ~* &* +@all"
     assert read(tmp_path, written_by_redis)["requirepass"] == "x"
 
 
-def test_lines_that_stand_several_times_add_up_or_the_last_wins(tmp_path: Path) -> None:
+def test_repeated_directives_accumulate_or_the_last_wins(tmp_path: Path) -> None:
     config = read(
         tmp_path,
         b"save 7 7\nsave ''\nsave 900 1\nsave 300 10 60 10000\nMaxMemory 1mb\n\tmaxmemory\t2MB \r\n"
@@ -146,7 +146,7 @@ def test_files_are_included_where_redis_finds_them(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("line", "said"),
+    ("line", "message"),
     [
         ("include {}/nowhere.conf", "nowhere.conf: No such file"),
         ("include {}/respkv.conf", "it includes itself"),
@@ -155,11 +155,9 @@ def test_files_are_included_where_redis_finds_them(tmp_path: Path) -> None:
         ("include {}", "Is a directory"),
     ],
 )
-def test_an_included_file_that_cannot_be_read_is_named(
-    tmp_path: Path, line: str, said: str
-) -> None:
+def test_unreadable_included_file_is_reported(tmp_path: Path, line: str, message: str) -> None:
     (tmp_path / "bad.conf").write_text("\nhz x")
-    assert said in refusal(tmp_path, line.format(tmp_path).encode())
+    assert message in refusal(tmp_path, line.format(tmp_path).encode())
 
 
 @pytest.mark.parametrize(
@@ -173,7 +171,7 @@ def test_an_included_file_that_cannot_be_read_is_named(
     ],
     ids=str,
 )
-def test_text_of_any_marked_encoding_is_read(
+def test_any_encoding_with_a_byte_order_mark_is_read(
     tmp_path: Path, mark_and_encoding: tuple[bytes, str]
 ) -> None:
     mark, encoding = mark_and_encoding
@@ -182,7 +180,7 @@ def test_text_of_any_marked_encoding_is_read(
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "message"),
     [
         ("requirepass x\n".encode("utf-16-le"), "line 1: there is a zero byte; save the file as UTF-8"),
         (codecs.BOM_UTF16_LE + b"\x00\xd8", "it begins as utf-16-le text, and is none"),
@@ -190,29 +188,29 @@ def test_text_of_any_marked_encoding_is_read(
     ],
 )  # fmt: skip
 def test_text_whose_encoding_would_hide_lines_is_refused(
-    tmp_path: Path, content: bytes, said: str
+    tmp_path: Path, content: bytes, message: str
 ) -> None:
-    assert said in refusal(tmp_path, content)
+    assert message in refusal(tmp_path, content)
 
 
 @pytest.mark.parametrize(
-    ("argument", "said"),
+    ("argument", "message"),
     [
         ("“x”".encode(), "typographic quotes"),
         ("x\xa0".encode(), "blanks in it that separate nothing"),
         (b"\x93x\x94", "bytes in it that are no UTF-8"),
     ],
 )
-def test_the_log_tells_of_characters_that_may_be_meant_otherwise(
-    tmp_path: Path, argument: bytes, said: str
+def test_suspicious_characters_cause_a_warning(
+    tmp_path: Path, argument: bytes, message: str
 ) -> None:
     config = read(tmp_path, b"requirepass " + argument)
     assert to_bytes(config["requirepass"]) == argument
     (warning,) = config.take_warnings()
-    assert f"line 1: the value of 'requirepass' has {said}" in warning
+    assert f"line 1: the value of 'requirepass' has {message}" in warning
 
 
-def test_a_server_asks_for_the_password_of_its_file(tmp_path: Path) -> None:
+def test_server_requires_the_password_from_its_file(tmp_path: Path) -> None:
     (tmp_path / "secrets").write_bytes(codecs.BOM_UTF8 + b'requirepass "\\xff\\\\ #\'"\r\n')
     file = tmp_path / "respkv.conf"
     file.write_text(f"include {tmp_path}/secrets\n")

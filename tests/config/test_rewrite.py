@@ -1,4 +1,4 @@
-"""What CONFIG REWRITE writes starts again, and means the same."""
+"""A file written by CONFIG REWRITE loads again and gives the same configuration."""
 
 from pathlib import Path
 
@@ -11,17 +11,17 @@ from tests.conftest import ServerProcess
 
 
 def rewrite(file: Path, *changes: tuple[str, str]) -> Config:
-    """Read a file, change options, and rewrite it; return what it means then."""
+    """Read a file, change options, rewrite it, and return the reloaded configuration."""
     config = read_config(str(file), [])
     for name, text in changes:
         config.set(name, text, "here")
     rewrite_config(config, str(file))
-    again = read_config(str(file), [])
-    assert again.matching([b"*"], lambda _: bool) == config.matching([b"*"], lambda _: bool)
-    return again
+    reloaded = read_config(str(file), [])
+    assert reloaded.matching([b"*"], lambda _: bool) == config.matching([b"*"], lambda _: bool)
+    return reloaded
 
 
-def test_comments_and_encodings_stay_and_each_option_stands_once(tmp_path: Path) -> None:
+def test_comments_and_encodings_are_preserved_and_each_option_appears_once(tmp_path: Path) -> None:
     file = tmp_path / "respkv.conf"
     file.write_bytes(
         b"# caf\xe9\r\nsave 900 1\nsave 300 10\nlua-replicate-commands yes\nhz 7\n\n# end\nHZ 8"
@@ -33,7 +33,7 @@ def test_comments_and_encodings_stay_and_each_option_stands_once(tmp_path: Path)
     )
 
 
-def test_what_an_included_file_says_is_overruled(tmp_path: Path) -> None:
+def test_values_from_an_included_file_are_overridden(tmp_path: Path) -> None:
     file, other = tmp_path / "respkv.conf", tmp_path / "other.conf"
     other.write_text("maxmemory 100mb\nsave 900 1\nslave-priority 7\nrequirepass a")
     file.write_text(f"maxmemory 5\nhz 7\ninclude {other}\ntimeout 5\n")
@@ -46,12 +46,12 @@ def test_what_an_included_file_says_is_overruled(tmp_path: Path) -> None:
     assert other.read_text().startswith("maxmemory 100mb")
 
 
-def test_listeners_of_several_lines_add_up_until_an_empty_one(tmp_path: Path) -> None:
+def test_listener_lines_accumulate_until_an_empty_one(tmp_path: Path) -> None:
     file, other = tmp_path / "respkv.conf", tmp_path / "other.conf"
     other.write_text("client-listener 7001 a:1\n")
     file.write_text(f"include {other}\nclient-listener 7002 [::1]:2\n")
-    again = rewrite(file)
-    assert again.text("client-listener") == "7001 a:1 7002 [::1]:2"
+    reloaded = rewrite(file)
+    assert reloaded.text("client-listener") == "7001 a:1 7002 [::1]:2"
     assert rewrite(file, ("client-listener", "")).text("client-listener") == ""
     file.write_text('client-listener 7001 a:1\nclient-listener ""\nclient-listener 7003 c:3\n')
     assert rewrite(file, ("client-listener", "7004 d:4"))["client-listener"].ports == [7003, 7004]
@@ -65,7 +65,7 @@ def test_the_password_of_the_default_user_is_written_as_requirepass(tmp_path: Pa
     assert file.read_text() == "requirepass b\n"
 
 
-def test_the_data_is_found_from_wherever_the_server_starts(
+def test_dir_is_written_as_an_absolute_path(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -74,7 +74,7 @@ def test_the_data_is_found_from_wherever_the_server_starts(
     assert Path("respkv.conf").read_text() == f"dir {tmp_path}/data\n"
 
 
-def test_a_link_to_the_file_stays_one_and_who_may_read_it_does_too(tmp_path: Path) -> None:
+def test_symlink_and_file_mode_are_preserved(tmp_path: Path) -> None:
     file, link = tmp_path / "file", tmp_path / "link"
     file.write_text("hz 7\n")
     file.chmod(0o600)
@@ -92,7 +92,7 @@ def test_a_file_in_utf16_is_written_in_utf8(tmp_path: Path) -> None:
     assert file.read_text(encoding="utf-8") == "# é\nrequirepass é\n"
 
 
-def test_a_client_is_told_why_the_file_cannot_be_rewritten(tmp_path: Path) -> None:
+def test_failed_rewrite_replies_with_the_reason(tmp_path: Path) -> None:
     file = tmp_path / "respkv.conf"
     file.write_text("hz 7\n")
     with (

@@ -1,4 +1,4 @@
-"""Passwords in files of their own protect the server, and nobody is shown them."""
+"""Passwords from secret files protect the server, and are never disclosed."""
 
 from pathlib import Path
 
@@ -21,16 +21,19 @@ def written(folder: Path, data: bytes) -> str:
     "data",
     [b"hidden", b"hidden\n", b"hidden\r\n", b"\xef\xbb\xbfhidden\n", "hidden\n".encode("utf-16")],
 )
-def test_a_file_holds_it_as_people_and_tools_save_it(tmp_path: Path, data: bytes) -> None:
+def test_secret_file_may_have_a_newline_or_byte_order_mark(tmp_path: Path, data: bytes) -> None:
     config = read_config(None, [["requirepass-file", written(tmp_path, data)]])
     assert config["requirepass"] == "hidden"
 
 
 @pytest.mark.parametrize(
-    ("data", "said"), [(b"", "it holds nothing"), (b"\n", "nothing"), (b"a\nb\n", "several lines")]
+    ("data", "message"),
+    [(b"", "it holds nothing"), (b"\n", "nothing"), (b"a\nb\n", "several lines")],
 )
-def test_a_file_without_one_is_refused(tmp_path: Path, data: bytes, said: str) -> None:
-    with pytest.raises(ConfigError, match=said):
+def test_file_without_exactly_one_secret_is_refused(
+    tmp_path: Path, data: bytes, message: str
+) -> None:
+    with pytest.raises(ConfigError, match=message):
         read_config(None, [["cluster-secret-file", written(tmp_path, data)]])
 
 
@@ -42,7 +45,7 @@ def test_a_missing_file_and_a_second_password_are_refused(tmp_path: Path) -> Non
     assert "0pen!" not in str(refused.value)
 
 
-def test_a_credential_of_systemd_is_found_by_its_name(
+def test_systemd_credential_is_found_by_name(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "requirepass").write_text("hidden")
@@ -50,7 +53,7 @@ def test_a_credential_of_systemd_is_found_by_its_name(
     assert read_config(None, [])["requirepass"] == "hidden"
 
 
-def test_the_server_asks_for_it_and_does_not_show_it(tmp_path: Path) -> None:
+def test_server_requires_the_password_and_does_not_show_it(tmp_path: Path) -> None:
     file = tmp_path / "server.conf"
     file.write_text(f"requirepass-file {written(tmp_path, b'hidden')}\n")
     with ServerProcess(tmp_path / "data", program=("respkv", "server", str(file))) as server:

@@ -1,6 +1,6 @@
-"""The configurations that releases of Redis and Valkey bring along start a server here.
+"""respkv starts with the configuration files that Redis and Valkey releases ship.
 
-Only the directives are here that they set, with their values.
+Only the directives that those files set are listed here, with their values.
 """
 
 from pathlib import Path
@@ -169,15 +169,15 @@ SHIPPED = {
 
 
 @pytest.mark.parametrize("version", SHIPPED)
-def test_a_shipped_file_is_taken_with_one_line_for_the_log(tmp_path: Path, version: str) -> None:
+def test_shipped_file_is_accepted_with_one_log_line(tmp_path: Path, version: str) -> None:
     file = tmp_path / "redis.conf"
     file.write_text(SHIPPED[version])
     config = read_config(str(file), [])
     assert config["client-output-buffer-limit"]["pubsub"].hard == 32 << 20
-    (said,) = config.take_warnings()
-    names = said.partition("these options have no meaning here: ")[2].split(", ")
-    assert "appendonly" in names  # it says no
-    assert "hz" not in names  # it says what is so anyway
+    (warning,) = config.take_warnings()
+    names = warning.partition("these options have no meaning here: ")[2].split(", ")
+    assert "appendonly" in names  # the file sets it to no
+    assert "hz" not in names  # the file sets the default value
 
 
 @pytest.mark.parametrize("version", [next(iter(SHIPPED)), list(SHIPPED)[-1]])

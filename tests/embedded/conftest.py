@@ -1,4 +1,4 @@
-"""Programs that these tests start run this tree, and put what is temporary where it can be seen."""
+"""Child programs of these tests run this source tree, with an observable temporary directory."""
 
 import contextlib
 from pathlib import Path
@@ -10,14 +10,14 @@ ROOT = Path(__file__).resolve().parents[2]
 
 @pytest.fixture
 def left_behind(tmp_path, monkeypatch):
-    """Return what tells the directories and processes of all that is started from now on."""
+    """Return a function that lists the directories and processes started since this fixture."""
     temporary = tmp_path / "temporary"
     temporary.mkdir()
     monkeypatch.setenv("TMPDIR", str(temporary))
     monkeypatch.setattr("tempfile.tempdir", str(temporary))
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
 
-    def look():
+    def list_leftovers():
         found = list(temporary.glob("respkv-*"))
         for process in Path("/proc").glob("[0-9]*"):
             with contextlib.suppress(OSError):
@@ -25,4 +25,4 @@ def left_behind(tmp_path, monkeypatch):
                     found.append((process / "cmdline").read_bytes())
         return found
 
-    return look
+    return list_leftovers

@@ -1,4 +1,4 @@
-"""`respkv.Cluster`: each way to break it shows to a client, and `with` undoes it."""
+"""`respkv.Cluster`: every injected fault is visible to a client, and `with` heals it."""
 
 import select
 import socket
@@ -11,7 +11,7 @@ import respkv
 
 pytestmark = pytest.mark.system
 
-HOLD_MS = 30_000  # a busy machine may elect at any time
+HOLD_MS = 30_000  # a busy machine may cause an election at any time
 
 
 @pytest.fixture(scope="module")
@@ -28,7 +28,7 @@ def cluster(shared):
     assert all(node.client().incr("healed") for node in shared.nodes)
 
 
-def test_its_client_goes_on_whichever_node_is_killed(cluster):
+def test_client_keeps_working_whichever_node_is_killed(cluster):
     client = cluster.client()
     client.set("key", "value")
     cluster.kill(1)
@@ -54,19 +54,19 @@ def test_a_paused_leader_is_replaced_and_answers_only_afterwards(cluster):
 
 
 def test_a_node_that_is_cut_off_misses_writes_until_it_is_healed(cluster):
-    lonely = cluster.leader_of("cut")
-    for other in set(cluster.nodes) - {lonely}:
-        cluster.cut(lonely, other)
+    isolated = cluster.leader_of("cut")
+    for other in set(cluster.nodes) - {isolated}:
+        cluster.cut(isolated, other)
     cluster.leader_of("cut").client().set("cut", 1)
-    lonely.client().config_set("cluster-hold-ms", 1)
+    isolated.client().config_set("cluster-hold-ms", 1)
     with pytest.raises(redis.exceptions.MasterDownError):
-        lonely.client().get("cut")
-    lonely.client().config_set("cluster-hold-ms", HOLD_MS)
+        isolated.client().get("cut")
+    isolated.client().config_set("cluster-hold-ms", HOLD_MS)
     cluster.heal()
-    assert lonely.client().get("cut") == b"1"
+    assert isolated.client().get("cut") == b"1"
 
 
-def test_a_write_over_slow_links_takes_the_way_there_and_back(cluster):
+def test_write_over_slow_links_takes_a_round_trip(cluster):
     for node in cluster.nodes:
         cluster.slow(node, None, 60)
     began = time.monotonic()
@@ -74,7 +74,7 @@ def test_a_write_over_slow_links_takes_the_way_there_and_back(cluster):
     assert time.monotonic() - began > 0.11
 
 
-def test_a_moved_clock_is_that_of_one_node_and_outlives_a_kill(cluster):
+def test_clock_offset_affects_one_node_and_survives_a_kill(cluster):
     def hours_ahead():
         return [round((node.client().time()[0] - time.time()) / 3600) for node in cluster.nodes]
 
@@ -87,7 +87,7 @@ def test_a_moved_clock_is_that_of_one_node_and_outlives_a_kill(cluster):
     assert hours_ahead() == [0, 0, 0]
 
 
-def test_a_full_disk_moves_the_leader_and_three_refuse_writes(cluster):
+def test_full_disk_moves_the_leader_and_three_full_disks_refuse_writes(cluster):
     full = cluster.leader_of("key")
     cluster.fill_disk(full)
     assert cluster.leader_of("key") is not full
@@ -97,7 +97,7 @@ def test_a_full_disk_moves_the_leader_and_three_refuse_writes(cluster):
         cluster.leader_of("key").client().set("key", "value")
 
 
-def test_wrong_nodes_are_refused(cluster):
+def test_invalid_nodes_are_refused(cluster):
     with pytest.raises(ValueError, match="from 1 to 3"):
         cluster.kill(0)
     with pytest.raises(ValueError, match="two nodes"):
@@ -107,14 +107,14 @@ def test_wrong_nodes_are_refused(cluster):
 
 
 def test_a_directory_keeps_data_and_ports_through_all_kinds_of_restarts(tmp_path):
-    def runs():
+    def run_ids():
         return {node.client().info()["run_id"] for node in cluster.nodes}
 
     with respkv.Cluster(dir=tmp_path, cluster_partitions=2, requirepass="secret") as cluster:
         cluster.client().set("key", "value")
-        url, before = cluster.url, runs()
+        url, before = cluster.url, run_ids()
         cluster.restart_all()
-        assert not before & runs()
+        assert not before & run_ids()
         assert cluster.log(100).count("everything is synced") == 3
     with pytest.raises(respkv.Error, match="holds a cluster with nodes=3"):
         respkv.Cluster(5, dir=tmp_path).start()

@@ -1,4 +1,4 @@
-"""The plugin, in test runs of their own."""
+"""The pytest plugin, tested in separate pytest runs."""
 
 import signal
 import subprocess
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.system
 
 @pytest.fixture
 def run(pytester, left_behind, monkeypatch):
-    """Run these tests with this plugin alone; nothing may stay behind."""
+    """Yield a function that runs tests with only this plugin; then check for leftovers."""
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
 
     def run(tests, *arguments):
@@ -25,7 +25,7 @@ def run(pytester, left_behind, monkeypatch):
     wait_until(lambda: not left_behind(), lambda: str(left_behind()))
 
 
-def test_the_examples_of_the_manual_pass_and_the_next_tests_find_all_as_new(run):
+def test_manual_examples_pass_and_later_tests_get_a_clean_state(run):
     afterwards = """
 @pytest.mark.parametrize("again", range(2))
 def test_as_new(respkv_cluster, respkv_client, again):
@@ -35,7 +35,7 @@ def test_as_new(respkv_cluster, respkv_client, again):
     run(examples("pytest.md") + afterwards).assert_outcomes(passed=4)
 
 
-def test_a_run_that_does_not_use_it_loads_next_to_nothing(run):
+def test_run_that_does_not_use_the_plugin_imports_almost_nothing(run):
     tests = """
         import sys
         def test():
@@ -45,7 +45,7 @@ def test_a_run_that_does_not_use_it_loads_next_to_nothing(run):
     run(tests).assert_outcomes(passed=1)
 
 
-def test_nothing_that_a_test_has_done_reaches_the_next(run):
+def test_no_state_leaks_from_one_test_to_the_next(run):
     tests = """
         import pytest
         LIBRARY = "#!lua name=mine\\nredis.register_function('one', function() return 1 end)"
@@ -87,7 +87,7 @@ def test_settings_come_from_the_file_and_the_command_line(run, pytester):
     wrong.stderr.fnmatch_lines(["*choose one of server, replicated, cluster"])
 
 
-def test_a_failure_shows_the_last_lines_of_the_nodes(run):
+def test_failure_shows_the_last_log_lines_of_the_nodes(run):
     tests = """
         def test(respkv_cluster_factory):
             respkv_cluster_factory(1).kill(1)
@@ -109,7 +109,7 @@ def test_eight_workers_have_a_server_each(run):
 
 @pytest.mark.usefixtures("run")
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
-def test_a_run_that_is_ended_leaves_nothing(pytester, left_behind, number):
+def test_interrupted_run_leaves_nothing_behind(pytester, left_behind, number):
     pytester.makepyfile("""
         import os, signal
         def test(respkv_cluster):

@@ -29,7 +29,7 @@ def test_the_examples_of_the_manual_run_and_leave_only_their_data(tmp_path, left
         assert server.client().get("starts") == b"1"
 
 
-def test_the_public_names_are_these():
+def test_public_names_are_exported_and_documented():
     assert respkv.__all__ == ["Cluster", "Error", "Node", "Server", "__version__"]
     assert respkv.testing.__all__ == ["Simulation", "SimulationFailed", "simulate"]
     for module in (respkv, respkv.testing):
@@ -53,7 +53,7 @@ def test_options_are_keywords_and_the_password_is_in_no_process_list(monkeypatch
         server.client()
 
 
-def test_a_start_that_fails_says_why(left_behind):
+def test_failed_start_reports_the_reason(left_behind):
     with pytest.raises(respkv.Error, match="'max-memory': it is unknown"):
         respkv.Server(max_memory=1).start()
     with (
@@ -64,7 +64,7 @@ def test_a_start_that_fails_says_why(left_behind):
     wait_until(lambda: not left_behind())
 
 
-async def test_it_starts_beside_other_tasks_and_comes_back_after_a_kill():
+async def test_async_start_does_not_block_other_tasks_and_server_restarts_after_a_kill():
     other = asyncio.create_task(asyncio.sleep(0))
     async with respkv.Server() as server:
         assert other.done()
@@ -97,14 +97,14 @@ with respkv.Server() as server:
 """
 
 
-def test_forked_copies_of_the_program_neither_stop_it_nor_keep_it(left_behind):
+def test_forked_children_neither_stop_the_server_nor_keep_it_alive(left_behind):
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     with subprocess.Popen([sys.executable, "-c", FORKS], **pipes) as program:
         assert int(program.stdout.readline())
         wait_until(lambda: len(left_behind()) == 1, lambda: str(left_behind()))
 
 
-ELSEWHERE = """
+PORTABILITY_PROGRAM = """
 import os, respkv, respkv.testing
 
 with respkv.Cluster(one_server=True, cluster_hold_ms=30_000) as cluster:
@@ -126,11 +126,13 @@ if not hasattr(os, "fork"):
 
 
 @pytest.mark.usefixtures("left_behind")
-@pytest.mark.parametrize(("system", "told"), [("macos", "uvloop"), ("windows", "asyncio True")])
-def test_it_keeps_its_data_without_what_another_system_lacks(system, told, monkeypatch, tmp_path):
+@pytest.mark.parametrize(("system", "expected"), [("macos", "uvloop"), ("windows", "asyncio True")])
+def test_data_persists_with_only_the_apis_of_another_system(
+    system, expected, monkeypatch, tmp_path
+):
     monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parent / "other_system"), os.pathsep)
     monkeypatch.setenv("LIKE_SYSTEM", system)
-    program = [sys.executable, "-c", ELSEWHERE]
+    program = [sys.executable, "-c", PORTABILITY_PROGRAM]
     done = subprocess.run(program, cwd=tmp_path, capture_output=True, text=True)
     assert done.stderr == ""
-    assert done.stdout.split() == ["3000000", "b'1'", *told.split()]
+    assert done.stdout.split() == ["3000000", "b'1'", *expected.split()]

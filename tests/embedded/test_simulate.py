@@ -18,14 +18,16 @@ from respkv.testing import SimulationFailed, simulate
 from tests.manual.pages import examples
 
 
-def test_the_lock_of_the_manual_needs_its_token_and_the_seed_repeats_that(monkeypatch, tmp_path):
+def test_lock_example_needs_its_fencing_token_and_the_seed_reproduces_the_failure(
+    monkeypatch, tmp_path
+):
     manual = {}
     exec(examples("simulate.md"), manual)
     simulate(manual["deposits"], range(10))
     with pytest.raises(SimulationFailed, match="a deposit is lost") as failed:
         simulate(lambda simulation: manual["deposits"](simulation, False), range(3, 1000), jobs=2)
     assert isinstance(failed.value.__cause__, AssertionError)
-    # Elsewhere: that is the installed package, which may be compiled.
+    # Another working directory imports the installed package, which may be compiled.
     monkeypatch.setenv("RESPKV_SEED", str(failed.value.seed))
     again = examples("simulate.md") + "simulate(lambda simulation: deposits(simulation, False))"
     done = subprocess.run(
@@ -35,7 +37,7 @@ def test_the_lock_of_the_manual_needs_its_token_and_the_seed_repeats_that(monkey
 
 
 @pytest.mark.parametrize("one_server", [True, False])
-def test_all_that_a_scenario_sees_follows_the_seed(one_server):
+def test_everything_a_scenario_observes_is_determined_by_the_seed(one_server):
     runs = []
 
     async def work(simulation, seen):
@@ -60,10 +62,8 @@ def test_all_that_a_scenario_sees_follows_the_seed(one_server):
     assert before == (time.time, monotonic, os.urandom, random.getstate())
 
 
-@pytest.mark.parametrize(
-    "trouble", ["crashes", "cuts", "disconnects", "node_pauses", "task_pauses"]
-)
-def test_each_trouble_reaches_a_client_and_loses_nothing(trouble):
+@pytest.mark.parametrize("fault", ["crashes", "cuts", "disconnects", "node_pauses", "task_pauses"])
+def test_each_fault_is_visible_to_a_client_and_loses_no_write(fault):
     noticed = []
 
     async def scenario(simulation):
@@ -81,7 +81,7 @@ def test_each_trouble_reaches_a_client_and_loses_nothing(trouble):
 
     simulate(scenario, [1], seconds=1, troubles=[])
     assert not any(noticed)
-    simulate(scenario, [1], troubles=[trouble])
+    simulate(scenario, [1], troubles=[fault])
     assert any(noticed)
 
 
@@ -108,7 +108,7 @@ def test_queues_subscribers_and_info_work_while_leaders_change():
     simulate(scenario, [1], seconds=3, troubles=["leader_changes"])
 
 
-def test_a_scenario_that_hangs_fails_with_where_it_waits():
+def test_hung_scenario_reports_where_it_waits():
     async def waits_for_ever(simulation):
         simulation.note("my own line")
         await asyncio.Event().wait()
@@ -117,7 +117,7 @@ def test_a_scenario_that_hangs_fails_with_where_it_waits():
         simulate(waits_for_ever, [1], nodes=1)
 
 
-def test_an_assertion_counts_in_a_task_that_nobody_awaits():
+def test_assertion_in_a_task_that_is_never_awaited_fails_the_run():
     async def watch():
         raise AssertionError("seen aside")
 
@@ -128,7 +128,7 @@ def test_an_assertion_counts_in_a_task_that_nobody_awaits():
         simulate(scenario, [1])
 
 
-def test_a_failure_that_does_not_repeat_is_told_all_the_same():
+def test_failure_that_does_not_reproduce_is_still_reported():
     parent = os.getpid()
 
     async def scenario(simulation):
@@ -139,7 +139,7 @@ def test_a_failure_that_does_not_repeat_is_told_all_the_same():
         simulate(scenario, range(2), jobs=2)
 
 
-async def test_mistakes_are_named():
+async def test_usage_errors_are_reported():
     with pytest.raises(RuntimeError, match="plain `def`"):
         simulate(print)
     with pytest.raises(ValueError, match="some of crashes, cuts"):

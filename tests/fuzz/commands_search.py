@@ -1,10 +1,10 @@
-"""Searches for calls that fail inside, end the process, or take time or memory out of proportion.
+"""Fuzzes commands for internal errors, crashes, and disproportionate time or memory use.
 
-Each seed makes up a sequence of calls of all commands of the data, whose arguments are at the edges of
-what can be said: of 64 bits, of floating point, empty, repeated, out of order, of another type. Every
-fourth begins with RESTORE of payloads that were damaged and sealed again.
+Each seed generates a sequence of calls of all data commands with boundary arguments: 64-bit and
+floating-point limits, and empty, repeated, reordered or wrongly typed values. Every fourth seed
+starts by restoring corrupted payloads with valid checksums.
 
-python -m tests.fuzz.commands_search --calls 1000000 --seed 1
+    python -m tests.fuzz.commands_search --calls 1000000 --seed 1
 """
 
 import faulthandler
@@ -24,18 +24,18 @@ from tests.commands.reference import Argv, Ours
 from tests.fuzz.crash_search import ChildSearch
 from tests.harness.long_threshold import made_long
 
-CALLS_OF_SEED: Final = 50
-IN_STEPS_EVERY: Final = 7  # seeds: one whose replies are made in steps as long ones are
-PROVEN_EVERY: Final = 10  # seeds: one whose states are compared with those of replicas
+CALLS_PER_SEED: Final = 50
+INCREMENTAL_EVERY: Final = 7  # one seed in this many builds all replies incrementally
+VERIFIED_EVERY: Final = 10  # one seed in this many compares the state with that of replicas
 RESTORED_EVERY: Final = 4
-SILENCE_MAX_S: Final = 60  # of the child, within one seed: it hangs
-# What one call may take on values of a few hundred bytes. Strings may have half a gigabyte by a single
-# SETBIT: then it is seconds.
+SILENCE_MAX_S: Final = 60  # a child that spends this long on one seed has hung
+# Limits for one call on values of a few hundred bytes. A single SETBIT can grow a string to half a
+# gigabyte, and calls on such a keyspace may take seconds.
 CPU_MAX_S: Final = 1.0
 REPLY_BYTES_MAX: Final = 8 << 20
 LARGE_BYTES: Final = 8 << 20
 LARGE_CPU_MAX_S: Final = 8.0
-LARGE_CALLS: Final = 3  # on such a keyspace, then it is emptied
+LARGE_CALLS: Final = 3  # calls on a large keyspace before it is reset
 
 EDGES: Final = [
     *(b"%d" % (sign * (1 << bits) + more) for bits in (31, 32, 53, 62, 63, 64) for sign in (1, -1) for more in (-1, 0, 1)),
@@ -54,7 +54,7 @@ OPTIONS: Final = b"""NX XX GT LT CH INCR EX PX EXAT PXAT KEEPTTL GET PERSIST LIM
     ENTRIESREAD ENTRIESADDED MAXDELETEDID WITHVALUES FULL ASYNC SYNC""".split()  # fmt: skip
 BYTES: Final = (0, 1, 2, 0x3F, 0x40, 0x7F, 0x80, 0x81, 0xC0, 0xC3, 0xE0, 0xF0, 0xF4, 0xFE, 0xFF)
 
-# Forms that Redis writes and we only read, each with its type before it.
+# Encodings that Redis writes and respkv only reads, each prefixed with its type byte.
 PACKED: Final = [
     bytes((kind,)) + before + pack_length(len(content)) + content
     for kind, before, content in (
@@ -74,19 +74,19 @@ def declared() -> list[Command]:
     """Return the commands that work on the keyspace, subcommands included."""
     commands = [part for one in TABLE.values() for part in (one, *one.subcommands.values())]
     unique = {one.name: one for one in commands if not one.flags & (CONNECTION | INTERNAL | SCRIPT)}
-    # PFSELFTEST takes no arguments, and a third of a second.
+    # PFSELFTEST has no arguments to fuzz, and takes a third of a second.
     return [one for one in unique.values() if not one.subcommands and one.name != b"PFSELFTEST"]
 
 
 class Search:
-    """Makes the calls of one seed after the other, and checks what each takes."""
+    """Runs the calls of each seed, and checks their CPU time and reply size."""
 
-    def __init__(self, says: Callable[[Argv], None]) -> None:
-        """`says` is told of each call before it runs."""
-        self._says = says
+    def __init__(self, on_call: Callable[[Argv], None]) -> None:
+        """`on_call` receives each call before it runs."""
+        self._on_call = on_call
         self._commands = declared()
         self._setup = Calls(SeededChance(0)).setup()
-        self._chance: Random
+        self._rng: Random
         self._ours: Ours
         self._large_calls = 0
 
@@ -94,20 +94,20 @@ class Search:
         """Run the calls of a seed.
 
         Raises:
-            AssertionError: a call has taken too much.
-            Exception: whatever no client may cause.
+            AssertionError: a call exceeded a limit.
+            Exception: an internal error, which no client must be able to cause.
         """
-        chance = self._chance = Random(seed)
+        rng = self._rng = Random(seed)
         calls = Calls(SeededChance(seed))
-        self._begin(proves=seed % PROVEN_EVERY == 0)
-        with made_long(True) if seed % IN_STEPS_EVERY == 0 else nullcontext():
+        self._begin(proves=seed % VERIFIED_EVERY == 0)
+        with made_long(True) if seed % INCREMENTAL_EVERY == 0 else nullcontext():
             if seed % RESTORED_EVERY == 0:
                 self._restore_damaged()
-            for _ in range(CALLS_OF_SEED):
-                self._call(self._edged(calls.of(chance.choice(self._commands))))
+            for _ in range(CALLS_PER_SEED):
+                self._call(self._edged(calls.of(rng.choice(self._commands))))
                 if self._large_calls == LARGE_CALLS:
                     self._begin(proves=False)
-        if self._ours.is_followed:  # and was not emptied, as it grew too large
+        if self._ours.is_followed:  # false if the keyspace grew too large and was reset
             self._ours.check_replicas()
 
     def _begin(self, proves: bool) -> None:
@@ -117,50 +117,52 @@ class Search:
             self._ours.call(argv)
 
     def _call(self, argv: Argv) -> bytes:
-        self._says(argv)
+        self._on_call(argv)
         was_large = self._ours.keyspace.used_bytes() > LARGE_BYTES
         began = time.process_time()
-        reply = self._ours.call(argv, self._chance.choice((2, 3)))
-        taken = time.process_time() - began
+        reply = self._ours.call(argv, self._rng.choice((2, 3)))
+        elapsed = time.process_time() - began
         is_large = was_large or self._ours.keyspace.used_bytes() > LARGE_BYTES
         self._large_calls += is_large
-        assert taken < (LARGE_CPU_MAX_S if is_large else CPU_MAX_S), f"it took {taken:.1f} s"
-        assert is_large or len(reply) < REPLY_BYTES_MAX, f"it replied {len(reply):,} bytes"
+        assert elapsed < (LARGE_CPU_MAX_S if is_large else CPU_MAX_S), (
+            f"the call took {elapsed:.1f} s"
+        )
+        assert is_large or len(reply) < REPLY_BYTES_MAX, f"a reply of {len(reply):,} bytes"
         return reply
 
     def _edged(self, argv: Argv) -> Argv:
-        """Return a call with some arguments at an edge, repeated or moved."""
-        chance = self._chance
+        """Return the call with some arguments set to boundary values, repeated or shuffled."""
+        rng = self._rng
         first = 2 if argv[0] in (b"XGROUP", b"XINFO", b"OBJECT", b"MEMORY") else 1
         if len(argv) <= first:
             return argv
-        for _ in range(chance.choice((0, 1, 1, 1, 2, 3))):
-            at = chance.randrange(min(first + (chance.random() < 0.8), len(argv) - 1), len(argv))
-            argv[at] = chance.choice(EDGES if chance.random() < 0.9 else OPTIONS)
-        kind = chance.random()
+        for _ in range(rng.choice((0, 1, 1, 1, 2, 3))):
+            at = rng.randrange(min(first + (rng.random() < 0.8), len(argv) - 1), len(argv))
+            argv[at] = rng.choice(EDGES if rng.random() < 0.9 else OPTIONS)
+        kind = rng.random()
         if kind < 0.1:
-            at = chance.randrange(first, len(argv))
-            argv += argv[at : at + chance.randrange(1, 4)]
+            at = rng.randrange(first, len(argv))
+            argv += argv[at : at + rng.randrange(1, 4)]
         elif kind < 0.2:
-            argv += [chance.choice(OPTIONS), chance.choice(EDGES)][: chance.randrange(1, 3)]
+            argv += [rng.choice(OPTIONS), rng.choice(EDGES)][: rng.randrange(1, 3)]
         elif kind < 0.25:
-            behind = argv[first + 1 :]
-            chance.shuffle(behind)
-            argv[first + 1 :] = behind
+            tail = argv[first + 1 :]
+            rng.shuffle(tail)
+            argv[first + 1 :] = tail
         return argv
 
     def _restore_damaged(self) -> None:
-        """Give some keys what is left of a value's payload after damage."""
-        chance, ours = self._chance, self._ours
+        """Restore corrupted payloads into some keys."""
+        rng, ours = self._rng, self._ours
         bodies = PACKED.copy()
         for key in ALL_KEYS.encode().split():
             reply = ours.call([b"DUMP", key])
             if reply.startswith(b"$") and reply != b"$-1\r\n":
                 payload = reply[reply.index(b"\n") + 1 : -2]
                 bodies.append(payload[: body_bytes(payload)])
-        for key in chance.choices(ALL_KEYS.encode().split(), k=20):
-            body = bytearray(chance.choice(bodies))
-            for _ in range(chance.choice((0, 1, 1, 2, 3))):
+        for key in rng.choices(ALL_KEYS.encode().split(), k=20):
+            body = bytearray(rng.choice(bodies))
+            for _ in range(rng.choice((0, 1, 1, 2, 3))):
                 self._damage(body, bodies)
             reply = self._call([b"RESTORE", key, b"0", seal(bytes(body)), b"REPLACE"])
             assert reply in (b"+OK\r\n", b"-ERR Bad data format\r\n"), reply
@@ -168,39 +170,39 @@ class Search:
                 again = self._call([b"DUMP", key])
                 payload = again[again.index(b"\n") + 1 : -2]
                 reply = self._call([b"RESTORE", key, b"0", payload, b"REPLACE"])
-                assert reply == b"+OK\r\n", f"what DUMP says of it is refused: {payload!r}"
+                assert reply == b"+OK\r\n", f"RESTORE refused the output of DUMP: {payload!r}"
 
     def _damage(self, body: bytearray, bodies: list[bytes]) -> None:
-        chance = self._chance
-        at = chance.randrange(len(body) + 1)
-        kind = chance.randrange(6)
+        rng = self._rng
+        at = rng.randrange(len(body) + 1)
+        kind = rng.randrange(6)
         if kind == 0 and at < len(body):
-            body[at] ^= 1 << chance.randrange(8)
+            body[at] ^= 1 << rng.randrange(8)
         elif kind == 1 and at < len(body):
-            body[at] = chance.choice(BYTES)
+            body[at] = rng.choice(BYTES)
         elif kind == 2:
-            del body[at : at + chance.choice((1, 1, 2, 8, len(body)))]
+            del body[at : at + rng.choice((1, 1, 2, 8, len(body)))]
         elif kind == 3:
-            other = chance.choice(bodies)
-            start = chance.randrange(len(other))
-            body[at:at] = other[start : start + chance.choice((1, 4, 16, len(other)))]
+            other = rng.choice(bodies)
+            start = rng.randrange(len(other))
+            body[at:at] = other[start : start + rng.choice((1, 4, 16, len(other)))]
         elif kind == 4:
-            length = chance.choice(
+            length = rng.choice(
                 (0, 1, 255, 1 << 16, 1 << 29, (1 << 32) - 1, 1 << 62, (1 << 64) - 1)
             )
             body[at : at + 1] = pack_length(length)
         elif body:
-            body[0] = chance.randrange(22)
+            body[0] = rng.randrange(22)
 
 
 def run_seeds(seeds: Iterator[int]) -> None:
-    """Run some seeds in this process."""
+    """Run the seeds in this process."""
     latest: list[Argv] = []
 
-    def says(argv: Argv) -> None:
+    def on_call(argv: Argv) -> None:
         latest[:] = [argv]
 
-    search = Search(says)
+    search = Search(on_call)
     for seed in seeds:
         faulthandler.dump_traceback_later(SILENCE_MAX_S - 5)
         try:
@@ -210,7 +212,7 @@ def run_seeds(seeds: Iterator[int]) -> None:
     faulthandler.cancel_dump_traceback_later()
 
 
-SEARCH: Final = ChildSearch("tests.fuzz.commands_search", CALLS_OF_SEED, SILENCE_MAX_S, run_seeds)
+SEARCH: Final = ChildSearch("tests.fuzz.commands_search", CALLS_PER_SEED, SILENCE_MAX_S, run_seeds)
 
 if __name__ == "__main__":
     SEARCH.main(__doc__)

@@ -1,10 +1,10 @@
-"""Searches for lines of a configuration file that mean something else to redis-server.
+"""Differential fuzzer for configuration files, against redis-server.
 
-Lines are made up from a seed. Those that respkv takes fill a file, which redis-server has to take as
-well, with the same values in the end, also after CONFIG REWRITE. Of the others it has to refuse each
-that is tried.
+Lines are generated from a seed. The lines that respkv accepts form a file, which redis-server must
+also accept with the same resulting values, before and after CONFIG REWRITE. redis-server must
+refuse a sample of the other lines.
 
-python -m tests.fuzz.config_search --lines 1000000 --seed 1
+    python -m tests.fuzz.config_search --lines 1000000 --seed 1
 """
 
 import argparse
@@ -23,24 +23,25 @@ from respkv.node.host.config_file import rewrite_config
 from tests.commands.reference import RawConnection
 from tests.harness.reference_programs import prefer_unpacked, reference_server
 
-LINES_OF_FILE: Final = 400
-REFUSED_COMPARED: Final = 0.05  # of the lines that ours refuses: each takes a process
+LINES_PER_FILE: Final = 400
+REFUSED_COMPARED: Final = 0.05  # share of the refused lines to compare; each needs a process
 KNOWN_MAX: Final = 50
 BLANK: Final = b" \t\r\v\f"
 REFUSED: Final = b"FATAL CONFIG FILE ERROR"
 READY: Final = b"ready to accept connections"
 
-# Here by design another range, what redis-server looks up in its surroundings, or what ours refuses.
+# Directives that have a different range by design, that redis-server checks against its
+# environment, or that respkv refuses.
 NOT_COMPARED: Final = {
     "aclfile", "activedefrag", "cluster-announce-ip", "databases", "dir", "proc-title-template", "replicaof", "slaveof", "tls-cluster",
     "tls-port", "tls-replication", "tracking-table-max-keys",
 }  # fmt: skip
-# Before the lines, as the defaults differ.
+# Precedes the generated lines, because the defaults differ.
 BEGIN: Final = b"""
 appendfsync everysec
 save ""
 """
-# Behind the lines, so that redis-server starts whatever they say, and answers the one who asks.
+# Follows the generated lines, so that redis-server always starts and answers queries.
 END: Final = b"""
 port 0
 unixsocketperm 700
@@ -66,13 +67,13 @@ server_cpulist ""
 bind 127.0.0.1
 loglevel notice
 """
-OURS_ONLY: Final = {
+RESPKV_ONLY: Final = {
     "client-listener", "cluster-announce-replicas", "cluster-auto-join", "cluster-election-timeout-ms", "cluster-hold-ms", "cluster-join",
     "cluster-move-bytes-per-second", "cluster-partitions", "cluster-peer-queue-bytes", "cluster-peers", "cluster-replication-factor", "cluster-secret", "cluster-secret-file", "cluster-zone", "http-port", "http-tls",
     "log-bytes-max", "log-format", "read-consistency", "refuse-huge-commands", "replica-reads", "requirepass-file",
     "sentinel-master-name", "sentinel-port", "snapshot-log-bytes",
 }  # fmt: skip
-NAMES: Final = sorted({*OPTIONS, *ALIASES} - NOT_COMPARED - OURS_ONLY)
+NAMES: Final = sorted({*OPTIONS, *ALIASES} - NOT_COMPARED - RESPKV_ONLY)
 WORDS: Final = (
     *("yes", "no", "YES", "No", "0", "1", "2", "-1", "7", "07", "+7", "10", "63", "100", "700", "0x10", "1000", "16384"),
     *("65535", "65536", "2147483647", "2147483648", "9223372036854775807", "9223372036854775808", "1e1", "99.9", "101"),
@@ -87,40 +88,40 @@ ESCAPES: Final = (
 BLANKS: Final = (b" ", b" ", b" ", b" ", b"  ", b"\t", b" \t ", b"\v", b"\f", b"\r")
 
 
-def word(chance: random.Random) -> bytes:
-    """Return an argument as somebody may write it, mostly with quotes that match."""
-    text = to_bytes(chance.choice(WORDS))
-    if chance.random() < 0.3:
-        text = bytes(chance.choices(BYTES, k=chance.randrange(8)))
-    style = chance.random()
+def word(rng: random.Random) -> bytes:
+    """Return a random argument, usually with balanced quotes."""
+    text = to_bytes(rng.choice(WORDS))
+    if rng.random() < 0.3:
+        text = bytes(rng.choices(BYTES, k=rng.randrange(8)))
+    style = rng.random()
     if style < 0.5 and text and not set(text) & set(b" \t\r\v\f'\""):
         return text
     if style < 0.7:
         return b"'" + text.replace(b"'", b"\\'") + b"'"
     if style < 0.95:
         escaped = text.replace(b"\\", b"\\\\").replace(b'"', b'\\"')
-        return b'"' + escaped + chance.choice(ESCAPES) + b'"'
+        return b'"' + escaped + rng.choice(ESCAPES) + b'"'
     return text
 
 
-def made_line(chance: random.Random, takes: dict[str, list[bytes]]) -> bytes:
-    """Return a line; `takes` has arguments that names took before, which most lines repeat."""
-    name = chance.choice(NAMES)
-    if takes.get(name) and chance.random() < 0.9:
-        arguments = chance.choice(takes[name])
+def generate_line(rng: random.Random, accepted_arguments: dict[str, list[bytes]]) -> bytes:
+    """Return a random line; most lines reuse arguments that `accepted_arguments` lists."""
+    name = rng.choice(NAMES)
+    if accepted_arguments.get(name) and rng.random() < 0.9:
+        arguments = rng.choice(accepted_arguments[name])
     else:
-        count = chance.choice((1, 1, 1, 1, 1, 1, 2, 2, 3, 4, 0))
-        arguments = chance.choice(BLANKS).join([word(chance) for _ in range(count)])
-    shown = name.upper() if chance.random() < 0.1 else name
-    line = shown.encode() + chance.choice(BLANKS) + arguments
-    kind = chance.random()
+        count = rng.choice((1, 1, 1, 1, 1, 1, 2, 2, 3, 4, 0))
+        arguments = rng.choice(BLANKS).join([word(rng) for _ in range(count)])
+    shown = name.upper() if rng.random() < 0.1 else name
+    line = shown.encode() + rng.choice(BLANKS) + arguments
+    kind = rng.random()
     if kind < 0.03:
         return b"#" + line
     if kind < 0.06:
-        return chance.choice((b" ", b"\t", b"\r", b"\f")) + line + chance.choice(BLANKS)
+        return rng.choice((b" ", b"\t", b"\r", b"\f")) + line + rng.choice(BLANKS)
     if kind < 0.07:
-        at = chance.randrange(len(line))
-        return line[:at] + bytes([chance.choice(BYTES)]) + line[at + 1 :]
+        at = rng.randrange(len(line))
+        return line[:at] + bytes([rng.choice(BYTES)]) + line[at + 1 :]
     return line
 
 
@@ -129,11 +130,11 @@ def _int32(digits: bytes) -> int:
 
 
 class Search:
-    """Compares files in a directory of its own."""
+    """Writes configuration files into a directory, and compares how both servers read them."""
 
     def __init__(self, directory: Path, seed: int) -> None:
-        self._chance = random.Random(seed)
-        self._takes = {
+        self._rng = random.Random(seed)
+        self._accepted_arguments = {
             name: [option.default.encode() if option.many else b'"%b"' % option.default.encode()]
             for name, option in OPTIONS.items()
         }
@@ -143,21 +144,21 @@ class Search:
         self._scratch = Config()
 
     def compare(self, count: int) -> str | None:
-        """Compare so many made-up lines; return where the two differ, if they do."""
-        taken: list[bytes] = []
+        """Compare `count` generated lines; return the first difference, if any."""
+        accepted: list[bytes] = []
         self._scratch = Config()
-        while len(taken) < count:
-            line = made_line(self._chance, self._takes)
-            if self._is_taken(line):
-                taken.append(line)
-            elif self._chance.random() < REFUSED_COMPARED:
+        while len(accepted) < count:
+            line = generate_line(self._rng, self._accepted_arguments)
+            if self._is_accepted(line):
+                accepted.append(line)
+            elif self._rng.random() < REFUSED_COMPARED:
                 count -= 1
                 self._write(line)
-                if self._started() is not None:
-                    return f"only redis-server takes {line!r}"
-        return self._different(taken)
+                if self._redis_values() is not None:
+                    return f"only redis-server accepts {line!r}"
+        return self._difference(accepted)
 
-    def _is_taken(self, line: bytes) -> bool:
+    def _is_accepted(self, line: bytes) -> bool:
         words = line_words(line)
         try:
             if words:
@@ -165,41 +166,41 @@ class Search:
         except ConfigError:
             return False
         if words:
-            known = self._takes.setdefault(words[0].lower(), [])
+            known = self._accepted_arguments.setdefault(words[0].lower(), [])
             if len(known) < KNOWN_MAX:
                 known.append(line.lstrip(BLANK)[len(words[0]) :].lstrip(BLANK))
         return words is not None
 
-    def _different(self, lines: list[bytes]) -> str | None:
-        """Say what is not alike when both read these lines, or what CONFIG REWRITE makes of them."""
+    def _difference(self, lines: list[bytes]) -> str | None:
+        """Describe how the servers differ on these lines, or on their CONFIG REWRITE output."""
         self._write(b"\n".join(lines))
         config = read_config(str(self._file), [])
-        if self._chance.random() < 0.5:
+        if self._rng.random() < 0.5:
             rewrite_config(config, str(self._file))
-        said = self._started()
-        if said is None:
+        redis_values = self._redis_values()
+        if redis_values is None:
             if len(lines) == 1:
-                return f"only respkv takes {lines[0]!r}"
+                return f"only respkv accepts {lines[0]!r}"
             half = len(lines) // 2
-            return self._different(lines[:half]) or self._different(lines[half:])
-        for name, theirs in said.items():
+            return self._difference(lines[:half]) or self._difference(lines[half:])
+        for name, theirs in redis_values.items():
             if name in OPTIONS and name not in NOT_COMPARED:
                 ours = to_bytes(config.text(name))
-                if name == "save":  # redis-server keeps 32 bits of each number of changes
+                if name == "save":  # redis-server truncates each change count to 32 bits
                     numbers = ours.split()
                     numbers[1::2] = [b"%d" % _int32(changes) for changes in numbers[1::2]]
                     ours = b" ".join(numbers)
                 if ours != theirs:
                     about = [line for line in lines if name.encode() in line.lower()]
-                    return f"{name} is {theirs!r} for redis-server and {ours!r} here: {about}"
+                    return f"{name} is {theirs!r} for redis-server and {ours!r} for respkv: {about}"
         return None
 
     def _write(self, text: bytes) -> None:
         socket = b'%b\nunixsocket "%b"\n' % (END, bytes(self._socket))
         self._file.write_bytes(BEGIN + text + socket)
 
-    def _started(self) -> dict[str, bytes] | None:
-        """Return the values that redis-server has from the file; None: it refuses it."""
+    def _redis_values(self) -> dict[str, bytes] | None:
+        """Start redis-server on the file and return its values, or None if it refuses the file."""
         with subprocess.Popen(
             [reference_server(), str(self._file)],
             cwd=self._directory,
@@ -213,7 +214,7 @@ class Search:
                 if READY in line:
                     break
             else:
-                return None  # it ended: a name with a dot is one of a module
+                return None  # redis-server exited: a name with a dot belongs to a module
             try:
                 return self._values()
             finally:
@@ -223,7 +224,7 @@ class Search:
         try:
             password = to_bytes(read_config(str(self._file), [])["requirepass"])
         except ConfigError:
-            return {}  # redis-server alone has taken it
+            return {}  # only redis-server accepted the file
         connection = RawConnection(self._socket)
         if password:
             connection.call([b"AUTH", password])
@@ -240,20 +241,20 @@ class Search:
 
 
 def search(lines: int, seed: int) -> str | None:
-    """Compare so many lines; return the first difference."""
+    """Compare `lines` generated lines; return the first difference, if any."""
     with tempfile.TemporaryDirectory() as directory:
         found = Search(Path(directory), seed)
-        for begin in range(0, lines, LINES_OF_FILE):
-            problem = found.compare(min(LINES_OF_FILE, lines - begin))
+        for begin in range(0, lines, LINES_PER_FILE):
+            problem = found.compare(min(LINES_PER_FILE, lines - begin))
             if problem is not None:
                 return problem
-            if begin and begin % (100 * LINES_OF_FILE) == 0:
-                print(f"{begin:,} lines are alike", file=sys.stderr, flush=True)
+            if begin and begin % (100 * LINES_PER_FILE) == 0:
+                print(f"{begin:,} lines match", file=sys.stderr, flush=True)
     return None
 
 
 def main() -> None:
-    """Read the command line, and search."""
+    """Parse the command line and run the fuzzer."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--lines", type=int, default=10_000)
     parser.add_argument("--seed", type=int, default=1)
@@ -262,7 +263,7 @@ def main() -> None:
     problem = search(options.lines, options.seed)
     if problem is not None:
         sys.exit(f"seed {options.seed}: {problem}")
-    print(f"{options.lines:,} lines from seed {options.seed}: redis-server reads them alike")
+    print(f"{options.lines:,} lines from seed {options.seed}: no differences from redis-server")
 
 
 if __name__ == "__main__":

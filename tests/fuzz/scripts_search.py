@@ -1,9 +1,9 @@
-"""Searches for calls of a script that end the process, or keep it from ever going on.
+"""Fuzzes the Lua API for calls that crash or hang the process.
 
-Scripts made up from a seed call every function that they can reach, with odd arguments and with what
-earlier calls returned. They run in a child process, which is told to end each after a while.
+Scripts generated from a seed call every reachable function, with odd arguments and with the results
+of earlier calls. They run in a child process, which kills any script that runs too long.
 
-python -m tests.fuzz.scripts_search --calls 1000000 --seed 1
+    python -m tests.fuzz.scripts_search --calls 1000000 --seed 1
 """
 
 import random
@@ -14,10 +14,10 @@ from typing import Final
 from tests.commands.reference import Ours
 from tests.fuzz.crash_search import ChildSearch
 
-CALLS_OF_SCRIPT: Final = 50
-LOOKS_MAX: Final = 200  # of one script, until it is ended
+CALLS_PER_SCRIPT: Final = 50
+TIME_CHECKS_MAX: Final = 200  # a script is killed after this many time checks
 
-FUNCTIONS_OF: Final = b"""
+LIST_FUNCTIONS: Final = b"""
 local names = {}
 for name, member in pairs(_G) do
   if type(member) == 'function' then
@@ -73,51 +73,51 @@ COMMANDS: Final = (
 )  # fmt: skip
 
 
-def value(chance: random.Random) -> str:
-    """Return a made-up argument."""
-    kind = chance.random()
+def value(rng: random.Random) -> str:
+    """Return a random Lua argument."""
+    kind = rng.random()
     if kind < 0.65:
-        return chance.choice(VALUES)
+        return rng.choice(VALUES)
     if kind < 0.95:
-        return f"v[{chance.randrange(1, 31)}]"
-    return f"{{{value(chance)}, {value(chance)}, x={value(chance)}}}"
+        return f"v[{rng.randrange(1, 31)}]"
+    return f"{{{value(rng)}, {value(rng)}, x={value(rng)}}}"
 
 
 def script(seed: int, functions: list[str]) -> bytes:
     """Return the script of a seed."""
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     lines = [BEGIN]
-    for _ in range(CALLS_OF_SCRIPT):
-        arguments = ", ".join([value(chance) for _ in range(chance.choice((0, 1, 1, 2, 2, 3, 4)))])
-        name = chance.choice(functions)
-        if chance.random() < 0.1:
-            name = f"v[{chance.randrange(1, 31)}]"
-        elif chance.random() < 0.1:
-            begin = chance.choice(COMMANDS)
+    for _ in range(CALLS_PER_SCRIPT):
+        arguments = ", ".join([value(rng) for _ in range(rng.choice((0, 1, 1, 2, 2, 3, 4)))])
+        name = rng.choice(functions)
+        if rng.random() < 0.1:
+            name = f"v[{rng.randrange(1, 31)}]"
+        elif rng.random() < 0.1:
+            begin = rng.choice(COMMANDS)
             arguments = f"{begin}, {arguments}" if arguments else begin
-            name = chance.choice(("redis.call", "redis.pcall"))
+            name = rng.choice(("redis.call", "redis.pcall"))
         lines.append(f"call({name}{', ' if arguments else ''}{arguments})")
-    lines.append(f"return leaked and 'LEAKED ' .. leaked or {value(chance)}")
+    lines.append(f"return leaked and 'LEAKED ' .. leaked or {value(rng)}")
     return "\n".join(lines).encode()
 
 
 def run_scripts(seeds: Iterator[int]) -> None:
-    """Run the scripts of some seeds in this process."""
+    """Run the scripts of the seeds in this process."""
     ours = Ours()
-    found = ours.call([b"EVAL", FUNCTIONS_OF, b"0"]).split(b"\r\n")
+    found = ours.call([b"EVAL", LIST_FUNCTIONS, b"0"]).split(b"\r\n")
     functions = [name.decode() for name in found[2::2]]
     for seed in seeds:
         argv = [b"EVAL", script(seed, functions), b"1", b"key", b"a"]
-        reply = ours.call_for(argv, LOOKS_MAX)
+        reply = ours.call_for(argv, TIME_CHECKS_MAX)
         if b"LEAKED" in reply[:20]:
-            sys.exit(f"a script sees more than Lua: {reply[:500]!r}")
+            sys.exit(f"a Python object leaked into a script: {reply[:500]!r}")
         if seed % 20 == 0:
             ours = Ours()
         if ours.call([b"EVAL", b"return 'fine'", b"0"]) != b"$4\r\nfine\r\n":
-            sys.exit("scripts do not run any more")
+            sys.exit("scripts no longer run")
 
 
-SEARCH: Final = ChildSearch("tests.fuzz.scripts_search", CALLS_OF_SCRIPT, 120, run_scripts)
+SEARCH: Final = ChildSearch("tests.fuzz.scripts_search", CALLS_PER_SCRIPT, 120, run_scripts)
 
 if __name__ == "__main__":
     SEARCH.main(__doc__)

@@ -1,4 +1,4 @@
-"""A container type for tests of what the keyspace does with values that are no strings."""
+"""A minimal container type, for testing how the keyspace handles non-string values."""
 
 from respkv.keyspace.strings.packed import AS_THEY_ARE, Packer
 from respkv.keyspace.types.encoding_limits import Limits

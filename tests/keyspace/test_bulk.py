@@ -1,4 +1,4 @@
-"""Many elements added together leave what the same ones leave that come one by one."""
+"""Bulk insertion leaves the same state as inserting the elements one by one."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -54,5 +54,5 @@ def test_members_of_a_sorted_set(rounds: list[list[bytes]]) -> None:
 
 
 @given(st.lists(WORDS, max_size=40))
-def test_integers_are_told_from_what_looks_like_them(members: list[bytes]) -> None:
+def test_integers_are_distinguished_from_similar_strings(members: list[bytes]) -> None:
     assert all_integers(members) == all(map(is_integer, members))

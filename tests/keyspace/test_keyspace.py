@@ -13,7 +13,7 @@ from tests.keyspace.boxes import Box
 
 
 def at(now_ms: int, keyspace: Keyspace | None = None) -> Keyspace:
-    """Return a keyspace that applies an entry of this time."""
+    """Return a keyspace that is applying an entry with this log time."""
     keyspace = keyspace or Keyspace()
     keyspace.begin_entry(1, 1, now_ms)
     keyspace.applying = True
@@ -38,7 +38,7 @@ def test_a_key_expires_after_its_deadline_and_not_at_it() -> None:
     assert keyspace.size() == 0
 
 
-def test_a_read_changes_nothing_when_it_meets_an_expired_key() -> None:
+def test_read_of_an_expired_key_changes_nothing() -> None:
     keyspace = at(1_000)
     keyspace.set(b"k", b"v")
     keyspace.set_deadline(b"k", 1_500)
@@ -54,7 +54,7 @@ def test_a_read_changes_nothing_when_it_meets_an_expired_key() -> None:
     assert keyspace.size() == 1
 
 
-def test_a_read_past_a_deadline_by_the_leaders_clock_alone_waits_for_log_time() -> None:
+def test_read_past_a_deadline_by_the_leader_clock_alone_waits_for_log_time() -> None:
     keyspace = at(1_000)
     keyspace.set(b"k", b"v")
     keyspace.set_deadline(b"k", 2_000)
@@ -73,8 +73,8 @@ def test_a_read_past_a_deadline_by_the_leaders_clock_alone_waits_for_log_time() 
     assert keyspace.lookup(b"k") is None
 
 
-def test_a_watched_key_has_changed_once_it_expires_whoever_meets_it_first() -> None:
-    for meets_it in (Keyspace.lookup, Keyspace.delete, lambda *_: None):
+def test_watched_key_changes_on_expiry_regardless_of_the_first_access() -> None:
+    for access in (Keyspace.lookup, Keyspace.delete, lambda *_: None):
         keyspace = at(1_000)
         keyspace.set(b"k", b"v")
         keyspace.set_deadline(b"k", 2_000)
@@ -82,12 +82,12 @@ def test_a_watched_key_has_changed_once_it_expires_whoever_meets_it_first() -> N
         at(2_000, keyspace)
         assert not keyspace.has_changed(watched)
         at(2_001, keyspace)
-        meets_it(keyspace, b"k")
+        access(keyspace, b"k")
         assert keyspace.has_changed(watched)
 
 
 @pytest.mark.parametrize("semantics", [3, 4])
-def test_the_removal_of_what_had_expired_is_a_change_by_semantics_3_only(semantics: int) -> None:
+def test_removing_an_expired_key_counts_as_a_change_only_in_semantics_3(semantics: int) -> None:
     for remove in (
         lambda keyspace: keyspace.lookup(b"k"),
         lambda keyspace: keyspace.sweep(10),
@@ -138,7 +138,7 @@ def test_every_effective_change_counts_and_a_read_does_not() -> None:
 
 
 @pytest.mark.parametrize("others", [0, 5, COUNTED_SINGLY])
-def test_flushing_and_swapping_change_the_keys_that_were_there(others: int) -> None:
+def test_flush_and_swap_change_only_the_existing_keys(others: int) -> None:
     keyspace = at(1)
     for number in range(others):
         keyspace.set(b"other%d" % number, b"v")
@@ -151,14 +151,14 @@ def test_flushing_and_swapping_change_the_keys_that_were_there(others: int) -> N
     keyspace.flush_all()
     flushed = [keyspace.counter(db, b"k") for db in range(3)]
     assert swapped[0] < flushed[0]
-    if others <= 5:  # with very many, the bucket of a missing key counts another's change
+    if others <= 5:  # with very many keys, a missing key shares its counter with a changed one
         assert before[2] == flushed[2]
     keyspace.swap(0, 1)
     keyspace.flush_all()
     assert flushed == [keyspace.counter(db, b"k") for db in range(3)]
 
 
-def test_by_semantics_1_flushing_and_swapping_change_every_key() -> None:
+def test_flush_and_swap_change_every_key_in_semantics_1() -> None:
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1, semantics=1)
     keyspace.set(b"other", b"v")
@@ -169,7 +169,7 @@ def test_by_semantics_1_flushing_and_swapping_change_every_key() -> None:
     assert keyspace.counters == [counter + 2 for counter in before]
 
 
-def test_a_sweep_takes_expired_keys_of_all_databases_and_no_other() -> None:
+def test_sweep_removes_only_expired_keys_in_all_databases() -> None:
     keyspace = at(1_000)
     for db in (2, 0):
         for number in range(10):
@@ -201,7 +201,7 @@ def test_a_moved_deadline_leaves_nothing_behind_for_the_sweep() -> None:
     assert keyspace.next_deadline_ms() is None
 
 
-def test_deadlines_moved_for_ever_do_not_pile_up() -> None:
+def test_repeatedly_moved_deadlines_do_not_accumulate() -> None:
     keyspace = at(0)
     keyspace.set(b"k", b"v")
     for turn in range(50_000):
@@ -209,7 +209,7 @@ def test_deadlines_moved_for_ever_do_not_pile_up() -> None:
     assert len(keyspace.databases[0].deadlines._windows) < 5_000
 
 
-def test_chance_follows_from_the_log_while_applying_and_changes_between_reads() -> None:
+def test_rng_is_determined_by_the_log_while_applying_and_varies_between_reads() -> None:
     one, other = at(1), at(1)
     assert one.chance().below(1 << 60) == other.chance().below(1 << 60)
     one.position = 1
@@ -229,7 +229,7 @@ def test_random_key_finds_the_only_key_that_has_not_expired() -> None:
     assert keyspace.size() == 1_001
 
 
-def test_a_dump_keeps_everything() -> None:
+def test_dump_preserves_the_whole_state() -> None:
     keyspace = at(5_000)
     keyspace.set(b"a", b"1")
     keyspace.set(b"grown", bytearray(b"abc"))
@@ -250,7 +250,7 @@ def test_a_dump_keeps_everything() -> None:
     assert loaded.counters == keyspace.counters
 
 
-def test_chunks_are_small_but_for_large_values() -> None:
+def test_chunks_are_small_except_for_large_values() -> None:
     keyspace = at(1)
     for number in range(10_000):
         keyspace.store(0, b"key%d" % number, b"x" * 50, 10_000 + number)
@@ -262,7 +262,7 @@ def test_chunks_are_small_but_for_large_values() -> None:
 @pytest.mark.parametrize(
     "chunks", [[], [b""], [b"S"], [b"X"], [b"H" + bytes(30)]], ids=["none", "empty", "S", "X", "H"]
 )
-def test_what_is_no_dump_is_refused(chunks: list[bytes]) -> None:
+def test_invalid_dump_is_refused(chunks: list[bytes]) -> None:
     with pytest.raises(InvariantViolation):
         Keyspace.load(chunks)
 
@@ -308,7 +308,7 @@ def test_dropped_memory_is_freed_in_slices() -> None:
     assert not keyspace.free_some(1)
 
 
-def test_a_key_that_a_counter_creates_has_just_been_used() -> None:
+def test_key_created_by_incr_has_zero_idle_time() -> None:
     keyspace = at(1_000)
     keyspace.follow_accesses(Accesses(False, 0, 0, 1_000))
     at(61_000, keyspace)

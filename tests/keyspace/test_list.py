@@ -1,4 +1,4 @@
-"""A list in blocks does what a plain list does, wherever its blocks end and whichever are packed."""
+"""The block-based list behaves like a Python list, for any block boundaries and packing."""
 
 import tracemalloc
 from random import Random
@@ -14,11 +14,11 @@ from respkv.keyspace.types.list import List, load
 from respkv.wire.streamed_reply import LongReply
 
 
-def some_items(chance: Random, count: int, kinds: int) -> list[bytes]:
-    """Return items that contain each other, are empty, or too long to be packed."""
-    long = [b"1" * 63, b"1" * 64, b"1" * 300] if chance.random() < 0.1 else []
+def some_items(rng: Random, count: int, kinds: int) -> list[bytes]:
+    """Return items that are substrings of each other, empty, or too long to be packed."""
+    long = [b"1" * 63, b"1" * 64, b"1" * 300] if rng.random() < 0.1 else []
     choices = [b"", b"\x01", *long, *[b"%d" % number for number in range(kinds)]]
-    return chance.choices(choices, k=count)
+    return rng.choices(choices, k=count)
 
 
 def positions_of(plain: list[bytes], item: bytes, left: bool, within: int) -> list[int]:
@@ -26,33 +26,33 @@ def positions_of(plain: list[bytes], item: bytes, left: bool, within: int) -> li
     return [at for at in order[:within] if plain[at] == item]
 
 
-def change(chance: Random, kinds: int, list_: List, plain: list[bytes]) -> None:
-    left = chance.random() < 0.5
-    count = chance.choice([1, 1, 1, 2, 127, 128, 129, 700])
-    (item,) = some_items(chance, 1, kinds)
-    way = chance.choice(["push", "push", "pop", "pop_some", "set", "insert", "insert", "remove"])
+def change(rng: Random, kinds: int, list_: List, plain: list[bytes]) -> None:
+    left = rng.random() < 0.5
+    count = rng.choice([1, 1, 1, 2, 127, 128, 129, 700])
+    (item,) = some_items(rng, 1, kinds)
+    way = rng.choice(["push", "push", "pop", "pop_some", "set", "insert", "insert", "remove"])
     if way == "push" or not plain:
-        items = some_items(chance, count, kinds)
+        items = some_items(rng, count, kinds)
         list_.push(items, left)
         plain[:] = items[::-1] + plain if left else plain + items
     elif way == "pop":
         assert list_.pop(left) == plain.pop(0 if left else -1)
     elif way == "pop_some":
         popped = [plain.pop(0 if left else -1) for _ in range(min(count, len(plain)))]
-        if chance.random() < 0.5:
+        if rng.random() < 0.5:
             assert list_.pop_some(count, left) == popped
         else:
             list_.drop(count, left)
     elif way == "set":
-        index = chance.randrange(-len(plain), len(plain))
+        index = rng.randrange(-len(plain), len(plain))
         list_.set(index, item)
         plain[index] = item
     elif way == "insert":
-        index = chance.randint(0, len(plain))
+        index = rng.randint(0, len(plain))
         list_.insert(index, item)
         plain.insert(index, item)
     else:
-        limit = chance.choice([0, count])
+        limit = rng.choice([0, count])
         gone = positions_of(plain, item, left, len(plain))[: limit or None]
         assert list_.remove(item, left, limit) == len(gone)
         for at in sorted(gone, reverse=True):
@@ -61,31 +61,31 @@ def change(chance: Random, kinds: int, list_: List, plain: list[bytes]) -> None:
 
 @pytest.mark.parametrize("kinds", [1, 5, 500])
 @pytest.mark.parametrize("seed", range(4))
-def test_it_is_a_list(seed: int, kinds: int) -> None:
-    chance = Random(seed)
+def test_list_behaves_like_a_python_list(seed: int, kinds: int) -> None:
+    rng = Random(seed)
     list_, plain = List(), []
     for _ in range(400):
-        change(chance, kinds, list_, plain)
+        change(rng, kinds, list_, plain)
         assert list_.all() == plain
         assert (len(list_), list_.payload_bytes) == (len(plain), sum(map(len, plain)))
         if not plain:
             assert list_.memory_bytes() == List().memory_bytes()
             continue
-        index = chance.randrange(-len(plain), len(plain))
+        index = rng.randrange(-len(plain), len(plain))
         assert list_.get(index) == plain[index]
-        start, end = sorted([chance.randint(0, len(plain)), chance.randint(0, len(plain))])
+        start, end = sorted([rng.randint(0, len(plain)), rng.randint(0, len(plain))])
         part = list_.part(start, end)
         assert list_.between(start, end) == plain[start:end]
         assert part.payload_bytes == sum(map(len, plain[start:end]))
         assert [item for some in iter(part.pop_part, []) for item in some] == plain[start:end]
         assert part.memory_bytes() == List().memory_bytes()
-        left, skip, limit = chance.random() < 0.5, chance.randrange(3), chance.randrange(3)
+        left, skip, limit = rng.random() < 0.5, rng.randrange(3), rng.randrange(3)
         found = positions_of(plain, plain[index], left, end)[skip:][: limit or None]
         assert list_.find(plain[index], left, skip, limit, end) == found
     assert load(list_.dump()).all() == plain
 
 
-def test_short_items_take_little_more_than_their_bytes_also_when_most_are_removed() -> None:
+def test_short_items_have_little_overhead_even_after_most_are_removed() -> None:
     items = [b"removed" if number % 100 else b"item:%09d" % number for number in range(200_000)]
     list_ = List(items)
     assert list_.memory_bytes() < 1.5 * list_.payload_bytes
@@ -94,7 +94,7 @@ def test_short_items_take_little_more_than_their_bytes_also_when_most_are_remove
 
 
 @pytest.mark.parametrize("longest", [0, 100, 513, 5_000])
-def test_a_dump_and_a_digest_do_not_tell_which_items_are_packed(longest: int) -> None:
+def test_dump_and_digest_do_not_depend_on_packing(longest: int) -> None:
     items = [b"%d" % number for number in range(10_000)]
     items[5_000:5_020] = [b"x" * longest] * 20
     list_ = List(items)
@@ -107,7 +107,7 @@ def test_a_dump_and_a_digest_do_not_tell_which_items_are_packed(longest: int) ->
 
 
 @pytest.mark.parametrize("work", ["dump", "load", "LRANGE"])
-def test_work_on_all_items_makes_no_object_for_each_at_once(work: str) -> None:
+def test_bulk_operations_do_not_unpack_all_items_at_once(work: str) -> None:
     count = 200_000
     list_ = List([b"%d" % number for number in range(count)])
     keyspace, dumped = Keyspace(), list_.dump()
@@ -122,4 +122,4 @@ def test_work_on_all_items_makes_no_object_for_each_at_once(work: str) -> None:
         _, peak = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
-    assert peak < 33 * count  # the least that a bytes object takes
+    assert peak < 33 * count  # the minimum size of a bytes object

@@ -1,4 +1,4 @@
-"""Long strings: any changes give what a bytearray gives, and they are freed bit by bit."""
+"""Long strings behave like a bytearray under any changes, and are freed incrementally."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -9,20 +9,20 @@ from respkv.keyspace.lazyfree import HUGE_BYTES
 from respkv.keyspace.strings.long_string import BLOCK_BYTES, LONG_BYTES, LongString, growing
 
 BLOCK = 4
-places = st.integers(0, 40)
+offsets = st.integers(0, 40)
 steps = st.lists(
     st.one_of(
-        st.tuples(st.just("write"), places, st.binary(min_size=1, max_size=11)),
-        st.tuples(st.just("set"), places, st.binary(min_size=1, max_size=1)),
-        st.tuples(st.just("grow"), places, st.just(b"")),
-        st.tuples(st.just("copy"), places, st.just(b"")),
+        st.tuples(st.just("write"), offsets, st.binary(min_size=1, max_size=11)),
+        st.tuples(st.just("set"), offsets, st.binary(min_size=1, max_size=1)),
+        st.tuples(st.just("grow"), offsets, st.just(b"")),
+        st.tuples(st.just("copy"), offsets, st.just(b"")),
     ),
     max_size=12,
 )
 
 
-@given(st.binary(max_size=17), st.integers(0, 9), steps, places, places)
-def test_it_is_what_a_bytearray_would_be(
+@given(st.binary(max_size=17), st.integers(0, 9), steps, offsets, offsets)
+def test_long_string_behaves_like_a_bytearray(
     base: bytes, more: int, steps: list[tuple[str, int, bytes]], start: int, end: int
 ) -> None:
     string = LongString(base, len(base) + more, BLOCK)
@@ -54,7 +54,7 @@ def test_it_is_what_a_bytearray_would_be(
         assert at >= start
 
 
-def test_a_bit_far_away_takes_one_block() -> None:
+def test_write_at_a_far_offset_allocates_one_block() -> None:
     string = growing(None, 512 << 20)
     assert isinstance(string, LongString)
     string[-1 + (512 << 20)] = 7
@@ -64,12 +64,12 @@ def test_a_bit_far_away_takes_one_block() -> None:
     assert string.stored_from(BLOCK_BYTES) == (512 << 20) - BLOCK_BYTES
 
 
-def test_a_string_becomes_long_above_a_megabyte_and_shares_what_it_was() -> None:
+def test_string_becomes_long_above_a_megabyte_and_shares_its_original_bytes() -> None:
     assert isinstance(growing(b"x", LONG_BYTES), bytearray)
-    text = b"x" * LONG_BYTES
-    string = growing(text, LONG_BYTES + 1)
+    value = b"x" * LONG_BYTES
+    string = growing(value, LONG_BYTES + 1)
     assert isinstance(string, LongString)
-    assert string.base is text
+    assert string.base is value
     assert growing(string, 5) is string
     assert len(string) == LONG_BYTES + 1
 
@@ -81,14 +81,14 @@ def state(string: LongString | bytes) -> bytes:
     return keyspace.digest()
 
 
-def test_the_digest_does_not_show_what_kind_of_string_it_is() -> None:
+def test_digest_does_not_depend_on_the_string_representation() -> None:
     string = LongString(b"abc", LONG_BYTES + 2)
     string[LONG_BYTES:] = b"de"
     assert state(string) == state(bytes(string))
 
 
 def freed_in(keyspace: Keyspace) -> int:
-    """Free all, and return in how many slices of 5,000 elements."""
+    """Free all pending values, and return how many slices of 5,000 elements that took."""
     slices = 1
     while keyspace.free_some(5_000):
         slices += 1
@@ -96,14 +96,14 @@ def freed_in(keyspace: Keyspace) -> int:
 
 
 def test_huge_values_are_freed_in_slices() -> None:
-    """Sizes just above a few slices; what is freed is not looked at, but nobody may miss it."""
+    """Each value needs a few slices; the test counts the slices, not the freed memory."""
     size = 4 * HUGE_BYTES + 5
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1)
     for key in (b"deleted", b"replaced", b"grown", b"flushed"):
         keyspace.set(key, bytes(size))
     keyspace.set(b"grown", growing(keyspace.lookup(b"grown"), size + 1))  # type: ignore[arg-type]
-    freed_in(keyspace)  # nothing: what has grown holds its text
+    freed_in(keyspace)  # frees nothing: the grown string still holds its original bytes
     keyspace.delete(b"deleted")
     assert freed_in(keyspace) == 6
     set_(keyspace, [b"SET", b"replaced", b"small"])
@@ -115,15 +115,15 @@ def test_huge_values_are_freed_in_slices() -> None:
     assert keyspace.used_bytes() == Keyspace().used_bytes()
 
 
-def test_a_huge_text_that_a_reply_still_holds_stays_whole() -> None:
-    text = bytes(range(256)) * (3 * HUGE_BYTES // 256)
+def test_huge_string_held_by_a_reply_stays_intact() -> None:
+    value = bytes(range(256)) * (3 * HUGE_BYTES // 256)
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1)
-    keyspace.set(b"k", text)
+    keyspace.set(b"k", value)
     keyspace.delete(b"k")
     freed_in(keyspace)
-    assert len(text) == 3 * HUGE_BYTES
-    assert text[-256:] == bytes(range(256))
+    assert len(value) == 3 * HUGE_BYTES
+    assert value[-256:] == bytes(range(256))
 
 
 def test_blocks_are_freed_in_slices() -> None:

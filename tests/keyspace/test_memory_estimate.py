@@ -1,4 +1,4 @@
-"""The estimate of memory that `maxmemory` goes by is within 25 % of what a process grows by."""
+"""The memory estimate behind `maxmemory` is within 25 % of the process's actual growth."""
 
 import subprocess
 import sys
@@ -7,14 +7,14 @@ import pytest
 
 pytestmark = pytest.mark.system
 
-# Kind, elements of a value, elements in all: so many that what Python had free before does not count.
+# Type, elements per value, total elements. The totals dwarf the memory that Python had free before.
 CASES = ["string 64 100000", "deadline 64 100000"]
 for kind in ("hash", "list", "set", "zset", "stream"):
     CASES += [f"{kind} 8 100000", f"{kind} 100000 400000"]
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_the_estimate_is_near_what_a_process_grows_by(case: str) -> None:
+def test_estimate_is_close_to_process_growth(case: str) -> None:
     run = subprocess.run(
         [sys.executable, "-m", "bench.micro.memory", *case.split()],
         capture_output=True,

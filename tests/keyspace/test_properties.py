@@ -24,7 +24,7 @@ steps = st.lists(
 
 
 def apply(keyspace: Keyspace, step: tuple[str, bytes, int]) -> object:
-    """Run one step and return what it replied."""
+    """Run one step and return its result."""
     name, key, number = step
     if name == "set":
         keyspace.set(key, b"%d" % number)
@@ -58,7 +58,7 @@ def apply(keyspace: Keyspace, step: tuple[str, bytes, int]) -> object:
 
 
 def check(keyspace: Keyspace) -> None:
-    """The three views of a database agree."""
+    """Check that the three views of a database agree."""
     for database in keyspace.databases:
         assert len(database.keys) == noted(database.positions)
         assert set(database.keys) == set(database.values)
@@ -70,7 +70,7 @@ def check(keyspace: Keyspace) -> None:
 
 @settings(max_examples=150, deadline=None)
 @given(before=steps, after=steps)
-def test_a_loaded_dump_goes_on_exactly_as_the_original(
+def test_loaded_dump_behaves_exactly_like_the_original(
     before: list[tuple[str, bytes, int]], after: list[tuple[str, bytes, int]]
 ) -> None:
     original = Keyspace(DATABASES)
@@ -95,7 +95,7 @@ def test_a_loaded_dump_goes_on_exactly_as_the_original(
     count=st.integers(1, 7),
     per_step=st.integers(0, 8),
 )
-def test_a_scan_returns_every_key_that_is_there_from_start_to_end(
+def test_scan_returns_every_key_that_is_present_throughout(
     stable: int, changing: list[tuple[bool, int]], count: int, per_step: int
 ) -> None:
     keyspace = Keyspace()

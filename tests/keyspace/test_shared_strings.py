@@ -1,22 +1,22 @@
-"""A snapshot is as large as what the commands took, whatever length the values have."""
+"""Snapshots preserve shared and sparse strings, so their size follows the commands' input."""
 
 import tracemalloc
 from collections.abc import Callable
 
 import pytest
 
-from respkv import commands  # noqa: F401  (importing it declares them)
+from respkv import commands  # noqa: F401 - importing it declares the commands
 from respkv.commands.table import resolve
 from respkv.keyspace import snapshot_format
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.strings.long_string import LongString
 
 MIB = 1 << 20
-TEXT = bytes(range(256)) * 4096  # 1 MiB
+VALUE = bytes(range(256)) * 4096  # 1 MiB
 
 
 def run(keyspace: Keyspace, *lines: list[bytes]) -> Keyspace:
-    """Apply commands as an entry of the log does."""
+    """Apply the commands as one log entry."""
     keyspace.begin_entry(1, keyspace.index + 1, 1)
     keyspace.applying = True
     for argv in lines:
@@ -26,25 +26,25 @@ def run(keyspace: Keyspace, *lines: list[bytes]) -> Keyspace:
 
 
 def copies_of_a_string(keyspace: Keyspace) -> None:
-    run(keyspace, [b"SET", b"k", TEXT], *[[b"COPY", b"k", b"k%d" % n] for n in range(500)])
+    run(keyspace, [b"SET", b"k", VALUE], *[[b"COPY", b"k", b"k%d" % n] for n in range(500)])
 
 
 def copies_of_a_changed_string(keyspace: Keyspace) -> None:
-    run(keyspace, [b"SET", b"k", TEXT * 2], [b"SETBIT", b"k", b"9", b"0"])
+    run(keyspace, [b"SET", b"k", VALUE * 2], [b"SETBIT", b"k", b"9", b"0"])
     run(keyspace, *[[b"COPY", b"k", b"k%d" % number] for number in range(20)])
 
 
-def one_text_many_times(keyspace: Keyspace) -> None:
+def one_string_many_times(keyspace: Keyspace) -> None:
     sort = [b"SORT", b"l", b"BY", b"nosort", *[b"GET", b"#"] * 500, b"STORE", b"d"]
-    run(keyspace, [b"RPUSH", b"l", TEXT, b"small"], sort)
+    run(keyspace, [b"RPUSH", b"l", VALUE, b"small"], sort)
 
 
 def copies_of_containers(keyspace: Keyspace) -> None:
     run(
         keyspace,
-        [b"SADD", b"set", TEXT + b"set"],
-        [b"HSET", b"hash", b"field", TEXT + b"hash"],
-        [b"ZADD", b"zset", b"1", TEXT + b"zset"],
+        [b"SADD", b"set", VALUE + b"set"],
+        [b"HSET", b"hash", b"field", VALUE + b"hash"],
+        [b"ZADD", b"zset", b"1", VALUE + b"zset"],
         *[
             [b"COPY", kind, b"%b%d" % (kind, n)]
             for kind in (b"set", b"hash", b"zset")
@@ -62,12 +62,12 @@ def ends_of_empty_strings(keyspace: Keyspace) -> None:
     [
         copies_of_a_string,
         copies_of_a_changed_string,
-        one_text_many_times,
+        one_string_many_times,
         copies_of_containers,
         ends_of_empty_strings,
     ],
 )
-def test_a_dump_takes_what_the_commands_took(fill: Callable[[Keyspace], None]) -> None:
+def test_dump_size_is_proportional_to_the_command_input(fill: Callable[[Keyspace], None]) -> None:
     keyspace = Keyspace()
     fill(keyspace)
     chunks = list(keyspace.dump())
@@ -75,31 +75,31 @@ def test_a_dump_takes_what_the_commands_took(fill: Callable[[Keyspace], None]) -
     loaded = Keyspace.load(chunks)
     assert loaded.digest() == keyspace.digest()
     assert loaded.used_bytes() == keyspace.used_bytes()
-    again = list(loaded.dump())  # it shares them as well
+    again = list(loaded.dump())  # the loaded keyspace shares the strings too
     assert sum(map(len, again)) < 16 * MIB
 
 
-def test_the_digest_tells_contents_and_not_how_they_are_kept() -> None:
+def test_digest_depends_on_contents_and_not_on_representation() -> None:
     size = 3 * MIB + 5
-    whole = bytes(2 * MIB) + b"x" + bytes(size - 2 * MIB - 1)
-    kept = run(Keyspace(), [b"SET", b"k", whole])
+    value = bytes(2 * MIB) + b"x" + bytes(size - 2 * MIB - 1)
+    contiguous = run(Keyspace(), [b"SET", b"k", value])
     sparse = run(Keyspace(), [b"SETRANGE", b"k", b"%d" % (2 * MIB), b"x"])
     run(sparse, [b"SETRANGE", b"k", b"%d" % (size - 1), b"\0"])
-    changed = run(Keyspace(), [b"SET", b"k", whole[:-70_000]], [b"APPEND", b"k", bytes(70_000)])
+    changed = run(Keyspace(), [b"SET", b"k", value[:-70_000]], [b"APPEND", b"k", bytes(70_000)])
     assert isinstance(sparse.lookup(b"k"), LongString)
-    keyspaces = [kept, sparse, changed]
+    keyspaces = [contiguous, sparse, changed]
     for keyspace in keyspaces:
-        keyspace.counters = kept.counters
+        keyspace.counters = contiguous.counters
     assert len({keyspace.digest() for keyspace in keyspaces}) == 1
     for number, at in enumerate([0, 70_000, size - 1]):
         run(sparse, [b"SETRANGE", b"k", b"%d" % at, b"%d" % number])
-        run(kept, [b"SET", b"k", bytes(sparse.lookup(b"k"))])  # type: ignore[arg-type]
-        sparse.counters = kept.counters
-        assert sparse.digest() == kept.digest() != changed.digest()
+        run(contiguous, [b"SET", b"k", bytes(sparse.lookup(b"k"))])  # type: ignore[arg-type]
+        sparse.counters = contiguous.counters
+        assert sparse.digest() == contiguous.digest() != changed.digest()
 
 
-def test_a_chunk_that_is_too_long_for_a_file_is_cut() -> None:
-    """Sizes in a snapshot have 32 bits, and a container may take more."""
+def test_chunk_that_is_too_long_for_a_file_is_split() -> None:
+    """Sizes in a snapshot have 32 bits, and a container may be larger."""
     keyspace = run(Keyspace(), [b"RPUSH", b"l", *[b"%d" % number for number in range(1_000)]])
     header, *chunks = keyspace.dump()
     cut = [part for chunk in chunks for part in snapshot_format.in_parts(chunk, 100)]
@@ -107,12 +107,12 @@ def test_a_chunk_that_is_too_long_for_a_file_is_cut() -> None:
     assert Keyspace.load([header, *cut]).digest() == keyspace.digest()
 
 
-def test_by_semantics_3_a_dump_has_only_chunks_that_its_nodes_know() -> None:
+def test_semantics_3_dump_has_only_chunk_kinds_that_older_nodes_know() -> None:
     keyspace = Keyspace()
     copies = [[b"COPY", b"k", b"k%d" % number] for number in range(20)]
     run(
         keyspace,
-        [b"SET", b"k", TEXT[:100]],
+        [b"SET", b"k", VALUE[:100]],
         [b"SETRANGE", b"long", b"%d" % (2 * MIB), b"x"],
         *copies,
     )
@@ -123,13 +123,13 @@ def test_by_semantics_3_a_dump_has_only_chunks_that_its_nodes_know() -> None:
     assert Keyspace.load(chunks).digest() == keyspace.digest()
 
 
-def test_a_list_of_equal_items_takes_little_when_it_is_read_back() -> None:
+def test_loaded_list_of_equal_items_takes_little_memory() -> None:
     count = 100_000
     keyspace = run(Keyspace(), [b"RPUSH", b"l", *[b"number 7"] * count, b"end"])
     chunks = list(keyspace.dump())
     tracemalloc.start()
     loaded = Keyspace.load(chunks)
-    taken = tracemalloc.get_traced_memory()[0]
+    allocated = tracemalloc.get_traced_memory()[0]
     tracemalloc.stop()
     assert loaded.digest() == keyspace.digest()
-    assert taken < 20 * count
+    assert allocated < 20 * count

@@ -1,4 +1,4 @@
-"""What streams are made of, against plain lists."""
+"""The data structures of streams, checked against plain lists."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -81,9 +81,11 @@ def test_a_stream_is_a_list_of_entries(
             for entry_id in gone:
                 del expected[entry_id]
             if not approximate:
-                kept = list(expected)
+                remaining = list(expected)
                 assert (
-                    len(kept) <= number if name == "maxlen" else min(kept, default=number) >= number
+                    len(remaining) <= number
+                    if name == "maxlen"
+                    else min(remaining, default=number) >= number
                 )
         loaded = LOADERS[Stream.type_code](stream.dump())
         for each in (stream, loaded):

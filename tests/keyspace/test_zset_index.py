@@ -1,4 +1,4 @@
-"""The order of a sorted set's members against sortedcontainers', over several groups of blocks."""
+"""The sorted set index, checked against sortedcontainers across several groups of blocks."""
 
 from math import inf
 from random import Random
@@ -8,26 +8,26 @@ from sortedcontainers import SortedList
 
 from respkv.keyspace.types.zset_index import BLOCK_MAX, GROUP_SHIFT, Entry, Order
 
-HIGHEST = b"\xff" * 20  # no member is above it
+HIGHEST = b"\xff" * 20  # sorts after every member
 
 
-def score_of(chance: Random, distinct: int) -> float:
-    """Return one of so many scores, with the infinite ones among them."""
-    if chance.random() < 0.01:
-        return chance.choice((inf, -inf))
-    return float(chance.randrange(distinct))
+def score_of(rng: Random, distinct: int) -> float:
+    """Return one of `distinct` scores, which include the infinities."""
+    if rng.random() < 0.01:
+        return rng.choice((inf, -inf))
+    return float(rng.randrange(distinct))
 
 
-def check(order: Order, entries: SortedList, chance: Random) -> None:
-    """Ask for everything at some random places, and at both ends."""
+def check(order: Order, entries: SortedList, rng: Random) -> None:
+    """Check every query at some random positions and at both ends."""
     count = len(entries)
     assert len(order) == count
     assert order.slice(0, count) == list(entries)
     for _ in range(20):
-        start, stop = sorted((chance.randrange(count + 1), chance.randrange(count + 1)))
+        start, stop = sorted((rng.randrange(count + 1), rng.randrange(count + 1)))
         assert order.slice(start, stop) == entries[start:stop]
         assert order.slice(start, stop, reverse=True) == entries[start:stop][::-1]
-        score, member = entries[chance.randrange(count)]
+        score, member = entries[rng.randrange(count)]
         assert order.rank(score, member) == entries.index((score, member))
         for text in (member, member + b"-", b"", HIGHEST):
             below, through = entries.bisect_left((score, text)), entries.bisect((score, text))
@@ -49,44 +49,44 @@ def order_of(entries: list[Entry]) -> Order:
 
 
 @pytest.mark.parametrize("distinct", [1, 7, 1 << 40])
-def test_an_order_is_a_sorted_list(distinct: int) -> None:
-    chance = Random(distinct)
+def test_index_behaves_like_a_sorted_list(distinct: int) -> None:
+    rng = Random(distinct)
     wanted = BLOCK_MAX << (GROUP_SHIFT + 1)
     members = [b"member:%06d" % number for number in range(wanted)]
-    entries = SortedList((score_of(chance, distinct), member) for member in members[: wanted // 2])
-    order = order_of(chance.sample(entries, len(entries)))
-    check(order, entries, chance)
-    added = [(score_of(chance, distinct), member) for member in members[wanted // 2 :]]
+    entries = SortedList((score_of(rng, distinct), member) for member in members[: wanted // 2])
+    order = order_of(rng.sample(entries, len(entries)))
+    check(order, entries, rng)
+    added = [(score_of(rng, distinct), member) for member in members[wanted // 2 :]]
     third = len(added) // 3
     for entry in added[:third]:
         order.add(*entry)
     update(order, added[third : third + 100])
     update(order, added[third + 100 :])
     entries.update(added)
-    check(order, entries, chance)
-    copied, kept = order.copy(), entries.copy()
-    removed = set(chance.sample(entries, wanted // 4))
+    check(order, entries, rng)
+    copied, remaining = order.copy(), entries.copy()
+    removed = set(rng.sample(entries, wanted // 4))
     for entry in removed:
         order.remove(*entry)
         entries.remove(entry)
-    check(order, entries, chance)
+    check(order, entries, rng)
     for _ in range(3):
         assert order.pop(0) == entries.pop(0)
         assert order.pop(-1) == entries.pop()
-        rank = chance.randrange(len(entries))
+        rank = rng.randrange(len(entries))
         assert order.pop(rank) == entries.pop(rank)
         for width in (1, 10, 5_000):
-            start = chance.randrange(len(entries) - width)
+            start = rng.randrange(len(entries) - width)
             assert order.remove_slice(start, start + width) == entries[start : start + width]
             del entries[start : start + width]
-        check(order, entries, chance)
+        check(order, entries, rng)
     assert order.remove_slice(0, len(entries)) == list(entries)
     assert len(order) == 0
     assert order.slice(0, 10) == []
     assert order.rank_of_score(1.0, past=True) == order.rank_of_text(1.0, b"m", past=True) == 0
     order.add(2.0, b"again")
     assert order.slice(0, 1) == [(2.0, b"again")]
-    check(copied, kept, chance)
+    check(copied, remaining, rng)
 
 
 def test_blocks_that_are_emptied_one_by_one() -> None:

@@ -1,4 +1,4 @@
-"""Until when certificates are valid, read from their files."""
+"""Reading certificate expiry dates from PEM files."""
 
 import time
 from pathlib import Path
@@ -13,8 +13,8 @@ pytestmark = pytest.mark.system
 DAY = 86_400
 
 
-def test_each_certificate_of_a_file_has_its_end(tmp_path: Path) -> None:
-    """Dates from 2050 on are written in another form."""
+def test_expiry_of_each_certificate_in_a_file_is_read(tmp_path: Path) -> None:
+    """Dates from 2050 on use a different encoding."""
     authority = Authority(tmp_path)
     days = (1, 20_000, -1)
     files = [Path(authority.issue(str(end), days=end).cert).read_text() for end in days]
@@ -23,7 +23,7 @@ def test_each_certificate_of_a_file_has_its_end(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "x", "-----BEGIN CERTIFICATE-----\n-----END CERTIFICATE"])
-def test_a_file_may_hold_none(text: str) -> None:
+def test_file_may_contain_no_certificates(text: str) -> None:
     assert ends_of(text) == []
 
 

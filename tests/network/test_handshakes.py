@@ -1,4 +1,4 @@
-"""Many handshakes at once leave room for others."""
+"""Many concurrent TLS handshakes do not starve the event loop."""
 
 import asyncio
 import time
@@ -8,13 +8,13 @@ from respkv.network.tls.handshake_queue import TURN_SECONDS, Handshakes
 STEPS = 40
 
 
-async def test_others_have_their_turn_between_handshakes() -> None:
+async def test_other_tasks_run_between_handshakes() -> None:
     done: list[int] = []
     turns = 0
 
     def step(number: int) -> None:
-        ends = time.perf_counter() + TURN_SECONDS / 2
-        while time.perf_counter() < ends:
+        deadline = time.perf_counter() + TURN_SECONDS / 2
+        while time.perf_counter() < deadline:
             pass
         done.append(number)
 
@@ -28,9 +28,9 @@ async def test_others_have_their_turn_between_handshakes() -> None:
     assert turns >= STEPS / 3
 
 
-async def test_one_that_fails_holds_up_no_other() -> None:
+async def test_failed_handshake_does_not_delay_others() -> None:
     failures: list[object] = []
-    asyncio.get_running_loop().set_exception_handler(lambda _, said: failures.append(said))
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: failures.append(context))
     done = asyncio.Event()
     handshakes = Handshakes()
     handshakes.add(lambda: [][0])

@@ -1,4 +1,4 @@
-"""Where peers are: names are asked for anew at each attempt, an announced host is tried as well."""
+"""Peer addresses: names are resolved on every dial, and an announced host is also tried."""
 
 import socket
 from typing import Any
@@ -14,12 +14,12 @@ HOST = "127.0.0.1"
 
 
 def closed_address() -> str:
-    """A loopback address where nobody listens."""
+    """Return a loopback address without a listener."""
     return "127.0.0.9"
 
 
-class Names:
-    """A name server whose answers change."""
+class FakeResolver:
+    """A fake resolver whose answers the test can change."""
 
     def __init__(self) -> None:
         self.addresses: dict[str, str] = {}
@@ -32,15 +32,15 @@ class Names:
         return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (self.addresses[host], port))]
 
 
-def network(number: int, names: Names, states: list[tuple[int, bool]]) -> PeerNetwork:
+def network(number: int, names: FakeResolver, states: list[tuple[int, bool]]) -> PeerNetwork:
     return PeerNetwork(
         number, f"node-{number}", "cluster", b"secret", lambda *_: None,
         lambda peer, up: states.append((peer, up)), 1 << 20, lambda: 0.1, resolve=names,
     )  # fmt: skip
 
 
-async def test_a_peer_is_found_again_where_its_name_leads_now() -> None:
-    names, states = Names(), [(0, False)]
+async def test_peer_is_found_again_after_its_name_resolves_to_a_new_address() -> None:
+    names, states = FakeResolver(), [(0, False)]
     a, b = network(1, names, states), network(2, names, [])
     try:
         port = b.listen(HOST, 0)
@@ -65,35 +65,35 @@ async def test_a_peer_is_found_again_where_its_name_leads_now() -> None:
         await b.close()
 
 
-async def test_an_announced_host_is_tried_where_the_name_leads_nowhere_or_to_another_node() -> None:
-    names, states = Names(), [(0, False)]
-    a, b, stranger = network(1, names, states), network(2, names, []), network(3, names, [])
+async def test_announced_host_is_tried_if_the_name_does_not_lead_to_the_peer() -> None:
+    names, states = FakeResolver(), [(0, False)]
+    a, b, other_node = network(1, names, states), network(2, names, []), network(3, names, [])
     try:
         port = b.listen("127.0.0.2", 0)
-        stranger.listen("127.0.0.3", port)  # somebody else has the old address now
+        other_node.listen("127.0.0.3", port)  # another node now has the old address
         b.set_peer(1, "node-1", HOST, a.listen(HOST, 0))
         names.addresses["gone.example"] = "127.0.0.3"
         a.set_peer(2, "node-2", "gone.example", port, "127.0.0.2")
         await until(lambda: states[-1] == (2, True))
-        assert stranger.counters.refused >= 1
+        assert other_node.counters.refused >= 1
     finally:
-        for node in (a, b, stranger):
+        for node in (a, b, other_node):
             await node.close()
 
 
-async def test_all_peers_hear_an_announcement_now_or_when_their_link_opens() -> None:
-    heard: list[bytes] = []
-    names, states = Names(), [(0, False)]
+async def test_peers_receive_an_announcement_at_once_or_when_their_link_opens() -> None:
+    received: list[bytes] = []
+    names, states = FakeResolver(), [(0, False)]
     a, b = network(1, names, states), network(2, names, [])
-    b.on_announcement = heard.append
+    b.on_announcement = received.append
     try:
         port = b.listen(HOST, 0)
         b.set_peer(1, "node-1", HOST, a.listen(HOST, 0))
         a.announce(b"before")
         a.set_peer(2, "node-2", HOST, port)
-        await until(lambda: heard == [b"before"])
+        await until(lambda: received == [b"before"])
         a.announce(b"now")
-        await until(lambda: heard == [b"before", b"now"])
+        await until(lambda: received == [b"before", b"now"])
     finally:
         await a.close()
         await b.close()

@@ -1,4 +1,4 @@
-"""The handshake between nodes: who is let in, who is not, and what nobody learns from it."""
+"""The peer handshake: which nodes are accepted or refused, and that the secret never leaks."""
 
 import pytest
 from hypothesis import given
@@ -29,7 +29,7 @@ def nonce(number: int) -> bytes:
 def pair(
     dialer: Identity | None = None, acceptor: Identity | None = None, wanted: str = "b"
 ) -> tuple[Dialer, Acceptor]:
-    """Node a, which dials node b; b knows a and c."""
+    """Return a dialer for node a and an acceptor for node b, which knows a and c."""
     return (
         Dialer(dialer or Identity("a", "cluster", SECRET), wanted, nonce(1)),
         Acceptor(acceptor or Identity("b", "cluster", SECRET), ("a", "c").__contains__, nonce(2)),
@@ -37,12 +37,12 @@ def pair(
 
 
 def of_release(semantics: int, node_id: str) -> Identity:
-    """Return a node that knows no higher semantics."""
+    """Return the identity of a node whose newest known semantics is `semantics`."""
     return Identity(node_id, "cluster", SECRET, semantics, newest=semantics)
 
 
-def converse(dialer: Dialer, acceptor: Acceptor) -> list[bytes]:
-    """Let both talk to the end; return what went over the wire."""
+def run_handshake(dialer: Dialer, acceptor: Acceptor) -> list[bytes]:
+    """Run the handshake to completion; return the messages that were exchanged."""
     hello = dialer.hello()
     challenge = acceptor.challenge(hello)
     proof = dialer.proof(challenge)
@@ -54,22 +54,22 @@ def converse(dialer: Dialer, acceptor: Acceptor) -> list[bytes]:
 @pytest.mark.parametrize("secret", [SECRET, b"", b"\0" * 100])
 def test_nodes_with_the_same_secret_and_cluster_accept_each_other(secret: bytes) -> None:
     dialer, acceptor = pair(Identity("a", "cluster", secret), Identity("b", "cluster", secret))
-    wire = converse(dialer, acceptor)
+    wire = run_handshake(dialer, acceptor)
     assert acceptor.peer_id == "a"
-    assert not secret or not any(secret in said for said in wire)
+    assert not secret or not any(secret in message for message in wire)
 
 
-def test_the_secret_is_in_no_text_that_could_be_logged() -> None:
+def test_secret_appears_in_no_message_that_could_be_logged() -> None:
     identity = Identity("a", "cluster", SECRET)
     dialer, acceptor = pair(identity, Identity("b", "cluster", b"other"))
     with pytest.raises(WrongSecret) as refusal:
-        converse(dialer, acceptor)
+        run_handshake(dialer, acceptor)
     for shown in (str(refusal.value), repr(refusal.value), repr(identity), repr(dialer)):
         assert "correct" not in shown
 
 
 @pytest.mark.parametrize("wrong", [b"", b"Correct horse", SECRET + b"\n"])
-def test_a_wrong_secret_is_refused_by_the_side_that_was_dialed(wrong: bytes) -> None:
+def test_wrong_secret_is_refused_by_the_acceptor(wrong: bytes) -> None:
     dialer, acceptor = pair(Identity("a", "cluster", wrong))
     proof = dialer.proof(acceptor.challenge(dialer.hello()))
     with pytest.raises(WrongSecret):
@@ -85,8 +85,8 @@ def test_a_dialed_node_that_does_not_know_the_secret_is_refused() -> None:
 
 
 def test_another_cluster_is_refused_by_both_sides() -> None:
-    stranger = Identity("b", "other", SECRET)
-    dialer, acceptor = pair(acceptor=stranger)
+    foreign = Identity("b", "other", SECRET)
+    dialer, acceptor = pair(acceptor=foreign)
     with pytest.raises(WrongCluster, match="wrong cluster id: 'cluster'"):
         acceptor.challenge(dialer.hello())
     challenge = acceptor.challenge(pair(Identity("a", "other", SECRET))[0].hello())
@@ -96,12 +96,12 @@ def test_another_cluster_is_refused_by_both_sides() -> None:
 
 def test_unknown_semantics_are_refused_by_both_sides_whatever_follows_them() -> None:
     dialer, acceptor = pair()
-    for take in (acceptor.challenge, dialer.proof):
+    for handle in (acceptor.challenge, dialer.proof):
         with pytest.raises(WrongVersion, match="install a newer one here"):
-            take(b"\xff\x00 of a layout unknown today")
+            handle(b"\xff\x00 of a layout unknown today")
 
 
-def test_a_release_that_does_not_know_the_semantics_in_use_is_refused_whoever_dials() -> None:
+def test_release_that_lacks_the_active_semantics_is_refused_in_both_directions() -> None:
     dialer, acceptor = pair(dialer=of_release(UNTOLD_SEMANTICS, "a"))
     with pytest.raises(WrongVersion):
         dialer.proof(acceptor.challenge(dialer.hello()))
@@ -110,24 +110,24 @@ def test_a_release_that_does_not_know_the_semantics_in_use_is_refused_whoever_di
         acceptor.challenge(dialer.hello())
 
 
-def test_one_that_knows_them_and_has_not_heard_of_their_use_is_let_in() -> None:
-    converse(*pair(dialer=Identity("a", "cluster", SECRET, UNTOLD_SEMANTICS)))
-    converse(*pair(acceptor=Identity("b", "cluster", SECRET, UNTOLD_SEMANTICS)))
+def test_node_that_supports_the_active_semantics_but_has_not_activated_them_is_accepted() -> None:
+    run_handshake(*pair(dialer=Identity("a", "cluster", SECRET, UNTOLD_SEMANTICS)))
+    run_handshake(*pair(acceptor=Identity("b", "cluster", SECRET, UNTOLD_SEMANTICS)))
 
 
-def test_a_node_of_the_release_before_is_let_in_until_newer_semantics_are_in_use() -> None:
+def test_previous_release_is_accepted_until_newer_semantics_are_active() -> None:
     upgraded = Identity("b", "cluster", SECRET, UNTOLD_SEMANTICS)
-    wire = converse(*pair(dialer=of_release(UNTOLD_SEMANTICS, "a"), acceptor=upgraded))
-    assert {said[:2] for said in wire[:2]} == {b"\x03\x00"}
+    wire = run_handshake(*pair(dialer=of_release(UNTOLD_SEMANTICS, "a"), acceptor=upgraded))
+    assert {message[:2] for message in wire[:2]} == {b"\x03\x00"}
 
 
-def test_a_node_id_that_is_no_peers_is_refused() -> None:
+def test_unknown_node_id_is_refused() -> None:
     dialer, acceptor = pair(Identity("stranger", "cluster", SECRET))
     with pytest.raises(ForeignNode, match="foreign node id: 'stranger'"):
         acceptor.challenge(dialer.hello())
 
 
-def test_a_node_that_is_not_the_one_looked_for_is_refused_by_both_sides() -> None:
+def test_unexpected_node_is_refused_by_both_sides() -> None:
     dialer, acceptor = pair(wanted="c")
     with pytest.raises(ForeignNode, match="it looks for 'c', this is b"):
         acceptor.challenge(dialer.hello())
@@ -143,8 +143,8 @@ def test_a_node_does_not_accept_itself() -> None:
         acceptor.challenge(Dialer(me, "b", nonce(1)).hello())
 
 
-def test_an_old_answer_does_not_fit_a_new_challenge() -> None:
-    hello, _, proof, welcome = converse(*pair())
+def test_replayed_proof_does_not_match_a_new_challenge() -> None:
+    hello, _, proof, welcome = run_handshake(*pair())
     again = Acceptor(Identity("b", "cluster", SECRET), {"a"}.__contains__, nonce(3))
     again.challenge(hello)
     with pytest.raises(WrongSecret):
@@ -155,18 +155,18 @@ def test_an_old_answer_does_not_fit_a_new_challenge() -> None:
         dialer.finish(welcome)
 
 
-def test_ones_own_challenge_and_answer_sent_back_prove_nothing() -> None:
+def test_reflected_challenge_and_proof_are_refused() -> None:
     dialer, acceptor = pair()
     proof = dialer.proof(acceptor.challenge(dialer.hello()))
     with pytest.raises(WrongSecret):
-        dialer.finish(proof)  # as the acceptor's, without knowing the secret
+        dialer.finish(proof)  # the dialer's own proof, reflected as the acceptor's
     mirror = Acceptor(Identity("b", "cluster", b"unknown"), {"a"}.__contains__, nonce(1))
     with pytest.raises(WrongSecret, match="own challenge"):
         dialer.proof(mirror.challenge(dialer.hello()))
 
 
-def test_an_answer_made_for_one_node_does_not_fit_another() -> None:
-    """Node b passes node a's proof on to node c, as if it were node a."""
+def test_proof_for_one_node_is_refused_by_another() -> None:
+    """Node b relays node a's proof to node c, impersonating node a."""
     dialer, b = pair()
     c = Acceptor(Identity("c", "cluster", SECRET), {"a"}.__contains__, nonce(2))
     c.challenge(Dialer(Identity("a", "cluster", SECRET), "c", nonce(1)).hello())
@@ -182,17 +182,17 @@ def test_a_proof_before_a_challenge_is_refused() -> None:
 
 
 @given(st.binary(max_size=120), st.booleans())
-def test_random_bytes_are_refused_by_name(noise: bytes, of_this_release: bool) -> None:
+def test_random_bytes_are_refused_with_a_known_reason(noise: bytes, of_this_release: bool) -> None:
     data = SEMANTICS.to_bytes(2, "little") + noise if of_this_release else noise
     dialer, acceptor = pair()
-    for take in (acceptor.challenge, dialer.proof):
+    for handle in (acceptor.challenge, dialer.proof):
         with pytest.raises(Refused) as refusal:
-            take(data)
+            handle(data)
         assert refusal.value.code in REASONS
 
 
 @given(st.integers(0, 64))
-def test_a_hello_cut_short_is_malformed(cut: int) -> None:
+def test_truncated_hello_is_malformed(cut: int) -> None:
     dialer, acceptor = pair()
     hello = dialer.hello()
     with pytest.raises(Malformed):

@@ -1,4 +1,4 @@
-"""What waits for a peer: bounded, in order for each partition, heartbeats between chunks."""
+"""The per-peer send queue: bounded, ordered per partition, with heartbeats between chunks."""
 
 import pytest
 from hypothesis import given
@@ -30,12 +30,12 @@ def heartbeat(number: int) -> Message:
 
 
 class Receiver:
-    """What arrives, as (partition, kind, number)."""
+    """Decodes a queue's frames, and records each message as (partition, kind, number)."""
 
     def __init__(self) -> None:
         self.splitter = FrameSplitter()
         self.joiner = ChunkJoiner()
-        self.got: list[tuple[int, str, int]] = []
+        self.received: list[tuple[int, str, int]] = []
         self.frames = 0
 
     def take(self, queue: PeerQueue, bytes_max: int) -> None:
@@ -54,9 +54,9 @@ class Receiver:
         partition, message = decode_message(data, start, end)
         assert isinstance(message, Message)
         if message.kind == HEARTBEAT:
-            self.got.append((partition, "heartbeat", message.context))
+            self.received.append((partition, "heartbeat", message.context))
         else:
-            self.got.append((partition, "append", message.index))
+            self.received.append((partition, "append", message.index))
 
 
 SIZES = (0, 100, EXPRESS_BYTES_MAX, 3 * BODY_BYTES_MAX)
@@ -77,10 +77,10 @@ def test_appends_of_a_partition_stay_in_order_and_all_arrive(
     while queue.bytes:
         receiver.take(queue, BODY_BYTES_MAX)
     assert queue.messages == 0
-    assert queue.messages_taken == len(receiver.got) == len(steps)
+    assert queue.messages_taken == len(receiver.received) == len(steps)
     for partition in range(3):
         for kind in ("append", "heartbeat"):
-            numbers = [one[2] for one in receiver.got if one[:2] == (partition, kind)]
+            numbers = [one[2] for one in receiver.received if one[:2] == (partition, kind)]
             assert numbers == sorted(numbers)
 
 
@@ -88,18 +88,18 @@ def test_heartbeats_and_other_partitions_pass_between_the_chunks_of_a_large_appe
     queue, receiver = PeerQueue(1 << 30), Receiver()
     queue.add(1, append(1, 5 << 20))
     receiver.take(queue, 1)
-    queue.add(1, append(2, 10))  # stays behind it
+    queue.add(1, append(2, 10))  # stays behind the large append
     queue.add(1, heartbeat(3))
     queue.add(2, append(4, 10))
     while queue.bytes:
         receiver.take(queue, 1)
-    assert receiver.got == [
+    assert receiver.received == [
         (1, "heartbeat", 3), (2, "append", 4), (1, "append", 1), (1, "append", 2),
     ]  # fmt: skip
-    queue.add(1, append(5, 10))  # nothing large is before it any more
+    queue.add(1, append(5, 10))  # no large message is ahead of it any more
     queue.add(2, append(6, 10))
     receiver.take(queue, 1)
-    assert receiver.got[-2:] == [(1, "append", 5), (2, "append", 6)]
+    assert receiver.received[-2:] == [(1, "append", 5), (2, "append", 6)]
 
 
 def test_batches_for_the_leader_may_be_large_and_stay_in_order() -> None:
@@ -122,14 +122,14 @@ def test_the_messages_of_a_turn_share_a_frame() -> None:
     for number in range(1000):
         queue.add(number, heartbeat(number))
     receiver.take(queue, BODY_BYTES_MAX)
-    assert (receiver.frames, len(receiver.got)) == (1, 1000)
+    assert (receiver.frames, len(receiver.received)) == (1, 1000)
 
 
-def test_a_full_queue_takes_no_more_data_but_still_heartbeats_up_to_a_second_bound() -> None:
+def test_full_queue_refuses_data_but_accepts_heartbeats_up_to_a_second_bound() -> None:
     queue = PeerQueue(1 << 20)
-    taken = 0
-    while queue.add(1, append(taken, 100_000)):
-        taken += 1
+    accepted = 0
+    while queue.add(1, append(accepted, 100_000)):
+        accepted += 1
     assert (1 << 20) <= queue.bytes < (1 << 20) + 110_000
     assert not queue.add(2, SnapshotChunk(1, 2, 1, 1, 1, 0, 10, b"x"))
     heartbeats = 0
@@ -145,6 +145,6 @@ def test_a_full_queue_takes_no_more_data_but_still_heartbeats_up_to_a_second_bou
 @pytest.mark.parametrize(
     "body", [b"\1\0\0", b"\5\0\0\0abcd", b"\1\0\0\0a\xff\xff\xff\xff"], ids=repr
 )
-def test_sizes_that_do_not_add_up_are_refused(body: bytes) -> None:
+def test_inconsistent_sizes_are_refused(body: bytes) -> None:
     with pytest.raises(FrameError):
         message_bounds(body)

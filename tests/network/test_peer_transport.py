@@ -1,4 +1,4 @@
-"""Nodes that talk over real loopback sockets, on both event loops; strangers are not let in."""
+"""The peer transport over loopback sockets, on both event loops, including authentication."""
 
 import asyncio
 import logging
@@ -23,7 +23,7 @@ from respkv.wire.frames import MORE, Frame, FrameSplitter, pack_frame
 
 HOST = "127.0.0.1"
 SECRET = b"open sesame"
-PATIENCE_SECONDS = 20
+TIMEOUT_SECONDS = 20
 
 pytestmark = [
     pytest.mark.system,
@@ -57,8 +57,8 @@ def summary(message: PeerMessage) -> tuple[str, int]:
     return "append", message.index
 
 
-class Happenings(logging.Handler):
-    """Wakes whoever waits when anything is received, reported or logged."""
+class EventMonitor(logging.Handler):
+    """Wakes waiting tests when a message, a link state change or a log line arrives."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -70,7 +70,7 @@ class Happenings(logging.Handler):
         self.event.set()
 
     async def until(self, condition: Callable[[], bool]) -> None:
-        async with asyncio.timeout(PATIENCE_SECONDS):
+        async with asyncio.timeout(TIMEOUT_SECONDS):
             while not condition():
                 await self.event.wait()
                 self.event.clear()
@@ -80,40 +80,40 @@ class Node:
     def __init__(
         self, cluster: "Cluster", number: int, cluster_id: str, secret: bytes, queue_bytes_max: int
     ) -> None:
-        self.happenings = cluster.happenings
+        self.monitor = cluster.monitor
         self.inbox: list[tuple[int, PeerMessage]] = []
         self.states: list[tuple[int, bool]] = []
         self.port = 0
         self.network = PeerNetwork(
             number, f"node-{number}", cluster_id, secret, self._message, self._state,
             queue_bytes_max,
-            lambda: PATIENCE_SECONDS,  # down only when dialing fails, not when this process stalls
+            lambda: TIMEOUT_SECONDS,  # down only when dialing fails, not when this process stalls
         )  # fmt: skip
 
     def _message(self, partition: int, message: PeerMessage) -> None:
         self.inbox.append((partition, message))
-        self.happenings.event.set()
+        self.monitor.event.set()
 
     def _state(self, number: int, up: bool) -> None:
         self.states.append((number, up))
-        self.happenings.event.set()
+        self.monitor.event.set()
 
-    def say(self, *messages: Message, partition: int = 0) -> None:
-        """One turn."""
+    def send(self, *messages: Message, partition: int = 0) -> None:
+        """Send the messages in one turn."""
         for message in messages:
             self.network.send(partition, message)
         self.network.flush()
 
     @property
-    def heard(self) -> list[tuple[str, int]]:
+    def delivered(self) -> list[tuple[str, int]]:
         return [summary(message) for _, message in self.inbox]
 
 
 class Cluster:
-    """Owns what a test starts, and stops it."""
+    """Owns the nodes that a test starts, so that the fixture can close them."""
 
     def __init__(self) -> None:
-        self.happenings = Happenings()
+        self.monitor = EventMonitor()
         self.nodes: list[Node] = []
 
     async def node(
@@ -131,7 +131,7 @@ class Cluster:
         return node
 
     async def pair(self) -> tuple[Node, Node]:
-        """Two nodes whose links are up both ways."""
+        """Return two nodes whose links are up in both directions."""
         a, b = await self.node(1), await self.node(2)
         a.network.set_peer(2, "node-2", HOST, b.port)
         b.network.set_peer(1, "node-1", HOST, a.port)
@@ -139,24 +139,24 @@ class Cluster:
         return a, b
 
     async def until(self, condition: Callable[[], bool]) -> None:
-        await self.happenings.until(condition)
+        await self.monitor.until(condition)
 
 
 @pytest.fixture
 async def cluster() -> AsyncIterator[Cluster]:
     cluster = Cluster()
     logger = logging.getLogger("respkv")
-    logger.addHandler(cluster.happenings)
+    logger.addHandler(cluster.monitor)
     try:
         yield cluster
     finally:
-        logger.removeHandler(cluster.happenings)
+        logger.removeHandler(cluster.monitor)
         for node in cluster.nodes:
             await node.network.close()
 
 
 class RawPeer:
-    """The other end of one connection, spoken by hand."""
+    """One end of a peer connection, on which the test reads and writes raw frames."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.reader = reader
@@ -166,7 +166,7 @@ class RawPeer:
 
     async def frame(self) -> Frame | None:
         """Return the next frame, None at the end of the connection."""
-        async with asyncio.timeout(PATIENCE_SECONDS):
+        async with asyncio.timeout(TIMEOUT_SECONDS):
             while not self._frames:
                 try:
                     data = await self.reader.read(1 << 16)
@@ -183,7 +183,7 @@ class RawPeer:
         assert frame[0] == kind
         return frame[2]
 
-    def say(self, kind: int, body: bytes, flags: int = 0) -> None:
+    def send(self, kind: int, body: bytes, flags: int = 0) -> None:
         self.writer.write(pack_frame(kind, flags, body))
 
 
@@ -197,18 +197,18 @@ async def connected(port: int) -> AsyncIterator[RawPeer]:
 
 
 @asynccontextmanager
-async def let_in(node: Node) -> AsyncIterator[RawPeer]:
-    """A connection to node 2 that has proved to be node 1."""
+async def authenticated(node: Node) -> AsyncIterator[RawPeer]:
+    """Yield a connection to node 2 that is authenticated as node 1."""
     async with connected(node.port) as raw:
         dialer = Dialer(Identity("node-1", "cluster", SECRET), "node-2", bytes(NONCE_BYTES))
-        raw.say(HELLO, dialer.hello())
-        raw.say(PROOF, dialer.proof(await raw.body(CHALLENGE)))
+        raw.send(HELLO, dialer.hello())
+        raw.send(PROOF, dialer.proof(await raw.body(CHALLENGE)))
         dialer.finish(await raw.body(WELCOME))
         yield raw
 
 
 async def knows_node_1(cluster: Cluster) -> Node:
-    """Node 2, which nobody answers at node 1's address."""
+    """Return node 2, with node 1 configured at an address without a listener."""
     node = await cluster.node(2)
     node.network.set_peer(1, "node-1", HOST, unused_port())
     return node
@@ -226,16 +226,16 @@ def unused_port() -> int:
 async def test_messages_arrive_in_order_in_both_directions(cluster: Cluster) -> None:
     a, b = await cluster.pair()
     for turn in range(100):
-        a.say(*(append(2, 50 * turn + number, 400) for number in range(50)))
-        b.say(Message(HEARTBEAT, 2, 1, 1, context=turn))
+        a.send(*(append(2, 50 * turn + number, 400) for number in range(50)))
+        b.send(Message(HEARTBEAT, 2, 1, 1, context=turn))
     await cluster.until(lambda: len(b.inbox) == 5000 and len(a.inbox) == 100)
-    assert b.heard == [("append", number) for number in range(5000)]
-    assert a.heard == [("heartbeat", number) for number in range(100)]
+    assert b.delivered == [("append", number) for number in range(5000)]
+    assert a.delivered == [("heartbeat", number) for number in range(100)]
     assert a.network.counters.messages_sent == b.network.counters.messages_received == 5000
     assert a.network.counters.bytes_sent == b.network.counters.bytes_received
 
 
-async def test_five_nodes_hear_each_only_what_is_for_them(cluster: Cluster) -> None:
+async def test_each_of_five_nodes_receives_only_its_own_messages(cluster: Cluster) -> None:
     nodes = [await cluster.node(number) for number in range(1, 6)]
     for number, node in enumerate(nodes, 1):
         for peer, other in enumerate(nodes, 1):
@@ -244,11 +244,11 @@ async def test_five_nodes_hear_each_only_what_is_for_them(cluster: Cluster) -> N
     await cluster.until(lambda: all(len(node.states) == 4 for node in nodes))
     for number, node in enumerate(nodes, 1):
         others = (peer for peer in range(1, 6) if peer != number)
-        node.say(*(heartbeat(peer, 10 * number + peer, sender=number) for peer in others))
+        node.send(*(heartbeat(peer, 10 * number + peer, sender=number) for peer in others))
     await cluster.until(lambda: all(len(node.inbox) == 4 for node in nodes))
     for number, node in enumerate(nodes, 1):
         expected = {("heartbeat", 10 * peer + number) for peer in range(1, 6) if peer != number}
-        assert set(node.heard) == expected
+        assert set(node.delivered) == expected
 
 
 async def test_heartbeats_pass_a_5_mb_message_and_small_appends_of_its_partition_do_not(
@@ -257,11 +257,11 @@ async def test_heartbeats_pass_a_5_mb_message_and_small_appends_of_its_partition
     """Frames are chunked to 256 KiB with heartbeats between."""
     a, b = await cluster.pair()
     large = append(2, 1, 5_000_000)
-    a.say(large, append(2, 2), partition=7)
-    a.say(heartbeat(2, 3), partition=7)
-    a.say(append(2, 4), partition=8)
+    a.send(large, append(2, 2), partition=7)
+    a.send(heartbeat(2, 3), partition=7)
+    a.send(append(2, 4), partition=8)
     await cluster.until(lambda: len(b.inbox) == 4)
-    assert b.heard == [("heartbeat", 3), ("append", 4), ("append", 1), ("append", 2)]
+    assert b.delivered == [("heartbeat", 3), ("append", 4), ("append", 1), ("append", 2)]
     assert entry_of(b.inbox[2][1]) == large.entries[0]
     assert [partition for partition, _ in b.inbox] == [7, 8, 7, 7]
 
@@ -292,9 +292,9 @@ async def test_nothing_is_written_before_the_turn_ends_and_then_one_frame(
         assert len(message_bounds(body)) == 100
 
 
-async def test_a_message_to_nobody_is_dropped_and_counted(cluster: Cluster) -> None:
+async def test_message_to_an_unknown_peer_is_dropped_and_counted(cluster: Cluster) -> None:
     a = await cluster.node(1)
-    a.say(heartbeat(9, 1))
+    a.send(heartbeat(9, 1))
     assert a.network.counters.messages_dropped == 1
 
 
@@ -303,7 +303,7 @@ async def test_a_message_to_nobody_is_dropped_and_counted(cluster: Cluster) -> N
 
 @asynccontextmanager
 async def raw_peer_of(node: Node) -> AsyncIterator[RawPeer]:
-    """Node 2, spoken by hand: it lets node 1 in, then reads only when the test does."""
+    """Yield a raw node 2 that accepts node 1, and then reads only when the test does."""
     arrived: asyncio.Future[RawPeer] = asyncio.get_running_loop().create_future()
 
     async def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -311,8 +311,8 @@ async def raw_peer_of(node: Node) -> AsyncIterator[RawPeer]:
         acceptor = Acceptor(
             Identity("node-2", "cluster", SECRET), {"node-1"}.__contains__, bytes(NONCE_BYTES)
         )
-        raw.say(CHALLENGE, acceptor.challenge(await raw.body(HELLO)))
-        raw.say(WELCOME, acceptor.welcome(await raw.body(PROOF)))
+        raw.send(CHALLENGE, acceptor.challenge(await raw.body(HELLO)))
+        raw.send(WELCOME, acceptor.welcome(await raw.body(PROOF)))
         arrived.set_result(raw)
 
     server = await asyncio.start_server(accept, HOST, 0)
@@ -336,34 +336,34 @@ async def test_a_peer_that_does_not_read_fills_a_bounded_queue_and_the_newest_is
         queue = a.network.links[2].queue
         sent = 0
         while not counters.messages_dropped:
-            a.say(append(2, sent, 50_000))
+            a.send(append(2, sent, 50_000))
             sent += 1
             assert queue.bytes < bound + 60_000
-            await asyncio.sleep(0)  # a turn of the loop, in which sockets take what they can
-        a.say(heartbeat(2, 1))
-        assert counters.messages_dropped == 1  # there is still room for a heartbeat
-        heard: list[tuple[str, int]] = []
-        while len(heard) < sent:
+            await asyncio.sleep(0)  # one turn of the loop, in which the sockets send what they can
+        a.send(heartbeat(2, 1))
+        assert counters.messages_dropped == 1  # the queue still has capacity for a heartbeat
+        delivered: list[tuple[str, int]] = []
+        while len(delivered) < sent:
             body = await raw.body(MESSAGES)
             for start, end in message_bounds(body):
-                heard.append(summary(decode_message(body, start, end)[1]))
-        assert heard == [("append", number) for number in range(sent - 1)] + [("heartbeat", 1)]
+                delivered.append(summary(decode_message(body, start, end)[1]))
+        assert delivered == [("append", number) for number in range(sent - 1)] + [("heartbeat", 1)]
         assert queue.bytes == 0
 
 
-async def test_little_waits_for_a_peer_that_is_away(cluster: Cluster) -> None:
+async def test_queue_for_an_unreachable_peer_is_small(cluster: Cluster) -> None:
     a = await cluster.node(1)
     b = await cluster.node(2)
     b.network.set_peer(1, "node-1", HOST, a.port)
     a.network.set_peer(2, "node-2", HOST, b.port)
     for number in range(1000):
-        a.say(append(2, number, 1000))
+        a.send(append(2, number, 1000))
     assert a.network.counters.messages_dropped > 700
     await cluster.until(lambda: len(b.inbox) == 1000 - a.network.counters.messages_dropped)
-    assert b.heard == [("append", number) for number in range(len(b.inbox))]
+    assert b.delivered == [("append", number) for number in range(len(b.inbox))]
 
 
-async def test_a_flood_is_read_in_slices_between_which_others_are_served(
+async def test_flood_is_read_in_slices_that_let_other_tasks_run(
     cluster: Cluster,
 ) -> None:
     node = await knows_node_1(cluster)
@@ -371,7 +371,7 @@ async def test_a_flood_is_read_in_slices_between_which_others_are_served(
     for number in range(20_000):
         queue.add(0, append(2, number, 400))
     flood = b"".join(queue.take(1 << 30))
-    async with let_in(node) as raw:
+    async with authenticated(node) as raw:
         loop = asyncio.get_running_loop()
         slices: list[int] = []
         seen = node.network.counters.bytes_received
@@ -387,19 +387,19 @@ async def test_a_flood_is_read_in_slices_between_which_others_are_served(
         each_turn()
         raw.writer.write(flood)
         await cluster.until(lambda: len(node.inbox) == 20_000)
-    assert node.heard == [("append", number) for number in range(20_000)]
+    assert node.delivered == [("append", number) for number in range(20_000)]
     assert max(slices) <= 2 * SLICE_BYTES
 
 
-async def test_a_stranger_cannot_announce_a_large_frame(cluster: Cluster) -> None:
+async def test_unauthenticated_connection_cannot_announce_a_large_frame(cluster: Cluster) -> None:
     node = await knows_node_1(cluster)
     async with connected(node.port) as raw:
         raw.writer.write(pack_frame(HELLO, 0, bytes(200_000))[:20])
         assert await raw.frame() is None
-    assert "a body of 200000 bytes, more than 4096" in cluster.happenings.lines[0]
+    assert "a body of 200000 bytes, more than 4096" in cluster.monitor.lines[0]
 
 
-async def test_strangers_are_bounded(cluster: Cluster) -> None:
+async def test_unauthenticated_connections_are_bounded(cluster: Cluster) -> None:
     node = await knows_node_1(cluster)
     silent = [await asyncio.open_connection(HOST, node.port) for _ in range(STRANGERS_MAX)]
     try:
@@ -411,33 +411,33 @@ async def test_strangers_are_bounded(cluster: Cluster) -> None:
             writer.close()
 
 
-async def test_who_says_nothing_is_given_up_and_a_silent_peer_is_dialed_again(
+async def test_silent_connection_times_out_and_a_silent_peer_is_redialed(
     cluster: Cluster,
 ) -> None:
     node = await knows_node_1(cluster)
     arrivals: asyncio.Queue[asyncio.StreamWriter] = asyncio.Queue()
 
-    async def say_nothing(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def stay_silent(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await arrivals.put(writer)
 
-    silent = await asyncio.start_server(say_nothing, HOST, 0)
+    silent = await asyncio.start_server(stay_silent, HOST, 0)
     node.network.set_peer(3, "node-3", HOST, silent.sockets[0].getsockname()[1])
-    async with asyncio.timeout(PATIENCE_SECONDS), connected(node.port) as raw:
+    async with asyncio.timeout(TIMEOUT_SECONDS), connected(node.port) as raw:
         first = await arrivals.get()
         assert await raw.frame() is None
         second = await arrivals.get()
     for writer in (first, second):
         writer.close()
     silent.close()
-    # A stopped process accepts as well: that is no refusal.
-    assert len(cluster.happenings.lines) == node.network.counters.refused == 1
-    assert "not finished in 2 s" in cluster.happenings.lines[0]
+    # A stopped process also accepts connections, so a silent peer is not a refusal.
+    assert len(cluster.monitor.lines) == node.network.counters.refused == 1
+    assert "not finished in 2 s" in cluster.monitor.lines[0]
 
 
-# --- links that come and go ----------------------------------------------------------------------
+# --- link failures and reconnects ----------------------------------------------------------------
 
 
-async def test_a_peer_that_restarts_is_reported_down_then_up_and_hears_again(
+async def test_restarted_peer_is_reported_down_then_up_and_receives_messages_again(
     cluster: Cluster,
 ) -> None:
     a, b = await cluster.pair()
@@ -446,11 +446,11 @@ async def test_a_peer_that_restarts_is_reported_down_then_up_and_hears_again(
     again = await cluster.node(2, port=b.port)
     again.network.set_peer(1, "node-1", HOST, a.port)
     await cluster.until(lambda: a.states[-1] == (2, True) and again.states == [(1, True)])
-    a.say(heartbeat(2, 1))
-    await cluster.until(lambda: again.heard == [("heartbeat", 1)])
+    a.send(heartbeat(2, 1))
+    await cluster.until(lambda: again.delivered == [("heartbeat", 1)])
     assert a.states == [(2, True), (2, False), (2, True)]
     assert a.network.counters.reconnects == 1
-    assert b.heard == []
+    assert b.delivered == []
 
 
 async def test_a_peer_that_was_never_reached_is_reported_down(cluster: Cluster) -> None:
@@ -458,7 +458,7 @@ async def test_a_peer_that_was_never_reached_is_reported_down(cluster: Cluster) 
     await cluster.until(lambda: node.states == [(1, False)])
 
 
-async def test_what_a_lost_link_left_unsent_is_dropped_also_a_message_sent_in_part(
+async def test_unsent_and_partly_sent_messages_of_a_lost_link_are_dropped(
     cluster: Cluster,
 ) -> None:
     a = await cluster.node(1)
@@ -466,23 +466,23 @@ async def test_what_a_lost_link_left_unsent_is_dropped_also_a_message_sent_in_pa
     async with raw_peer_of(a) as raw:
         await cluster.until(lambda: a.states == [(2, True)])
         queue_of_2 = a.network.links[2].queue
-        a.say(append(2, 1, 30_000_000), append(2, 2))
+        a.send(append(2, 1, 30_000_000), append(2, 2))
         frame = await raw.frame()
         assert frame is not None
         assert frame[:2] == (CHUNK, MORE)
     await cluster.until(lambda: a.states[-1] == (2, False))
     assert a.network.counters.messages_dropped == 2
     assert queue_of_2.bytes == 0
-    for number in range(1000):  # most of these would be out of date before anybody reads them
-        a.say(append(2, number, 1000))
+    for number in range(1000):  # most of these would be stale before the peer reads them
+        a.send(append(2, number, 1000))
     assert a.network.counters.messages_dropped > 700
     b = await cluster.node(2)
     b.network.set_peer(1, "node-1", HOST, a.port)
     a.network.set_peer(2, "node-2", HOST, b.port)
     await cluster.until(lambda: a.states[-1] == (2, True) and queue_of_2.bytes == 0)
-    a.say(append(2, 5000, 1_000_000))
-    await cluster.until(lambda: b.heard[-1:] == [("append", 5000)])
-    assert b.heard[:-1] == [("append", number) for number in range(len(b.heard) - 1)]
+    a.send(append(2, 5000, 1_000_000))
+    await cluster.until(lambda: b.delivered[-1:] == [("append", 5000)])
+    assert b.delivered[:-1] == [("append", number) for number in range(len(b.delivered) - 1)]
 
 
 async def test_a_peer_at_a_new_address_is_found_again(cluster: Cluster) -> None:
@@ -492,38 +492,38 @@ async def test_a_peer_at_a_new_address_is_found_again(cluster: Cluster) -> None:
     a.network.set_peer(2, "node-2", "localhost", moved.port)
     await cluster.until(lambda: moved.states == [(1, True)])
     await b.network.close()
-    a.say(heartbeat(2, 1))
-    await cluster.until(lambda: moved.heard == [("heartbeat", 1)])
+    a.send(heartbeat(2, 1))
+    await cluster.until(lambda: moved.delivered == [("heartbeat", 1)])
 
 
-async def test_a_second_connection_of_a_peer_ends_the_first(cluster: Cluster) -> None:
+async def test_second_connection_of_a_peer_closes_the_first(cluster: Cluster) -> None:
     node = await knows_node_1(cluster)
-    async with let_in(node) as first, let_in(node) as second:
+    async with authenticated(node) as first, authenticated(node) as second:
         assert await first.frame() is None
         queue = PeerQueue(1 << 20)
         queue.add(0, heartbeat(2, 5))
         second.writer.write(b"".join(queue.take(1 << 20)))
-        await cluster.until(lambda: node.heard == [("heartbeat", 5)])
+        await cluster.until(lambda: node.delivered == [("heartbeat", 5)])
 
 
-async def test_a_forgotten_peer_is_not_let_in_any_more(cluster: Cluster) -> None:
+async def test_forgotten_peer_is_refused(cluster: Cluster) -> None:
     a, b = await cluster.pair()
     await b.network.forget_peer(1)
     await cluster.until(lambda: a.states[-1] == (2, False))
-    await cluster.until(lambda: any("foreign node id" in line for line in cluster.happenings.lines))
-    b.say(heartbeat(1, 1, sender=2))
+    await cluster.until(lambda: any("foreign node id" in line for line in cluster.monitor.lines))
+    b.send(heartbeat(1, 1, sender=2))
     assert b.network.counters.messages_dropped == 1
 
 
 async def test_after_close_nothing_is_reported(cluster: Cluster) -> None:
     a, b = await cluster.pair()
-    a.say(heartbeat(2, 1))
+    a.send(heartbeat(2, 1))
     await a.network.close()
-    await cluster.until(lambda: b.heard == [("heartbeat", 1)] and b.states[-1] == (1, False))
+    await cluster.until(lambda: b.delivered == [("heartbeat", 1)] and b.states[-1] == (1, False))
     assert a.states == [(2, True)]
 
 
-# --- who is not let in ---------------------------------------------------------------------------
+# --- refused connections -------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -535,19 +535,19 @@ async def test_after_close_nothing_is_reported(cluster: Cluster) -> None:
     ],
     ids=["secret", "empty secret", "cluster id"],
 )
-async def test_a_node_that_does_not_belong_is_refused_and_each_side_says_so_once(
+async def test_foreign_node_is_refused_and_each_side_logs_it_once(
     cluster: Cluster, wrong: dict[str, str], reason: str
 ) -> None:
     a, b = await cluster.node(1), await cluster.node(2, **wrong)  # type: ignore[arg-type]
     b.network.set_peer(1, "node-1", HOST, unused_port())
     a.network.set_peer(2, "node-2", HOST, b.port)
-    a.say(heartbeat(2, 1))
-    await cluster.until(lambda: len(cluster.happenings.lines) == 2)
+    a.send(heartbeat(2, 1))
+    await cluster.until(lambda: len(cluster.monitor.lines) == 2)
     refused = b.network.counters.refused
     a.network.links[2].dial_soon()
     # The next attempts are counted, and not logged again.
     await turns_until(lambda: b.network.counters.refused >= refused + 2)
-    lines = sorted(cluster.happenings.lines)
+    lines = sorted(cluster.monitor.lines)
     assert len(lines) == 2
     assert all(reason in line for line in lines)
     assert "by the other side" in " ".join(lines)
@@ -558,7 +558,7 @@ async def test_a_node_that_does_not_belong_is_refused_and_each_side_says_so_once
 
 
 async def turns_until(condition: Callable[[], bool]) -> None:
-    async with asyncio.timeout(PATIENCE_SECONDS):
+    async with asyncio.timeout(TIMEOUT_SECONDS):
         while not condition():
             await asyncio.sleep(0)
 
@@ -575,20 +575,20 @@ async def turns_until(condition: Callable[[], bool]) -> None:
     ],
     ids=["version", "stranger", "itself"],
 )
-async def test_a_dialer_that_is_not_let_in_is_told_why(
+async def test_refused_dialer_receives_the_reason(
     cluster: Cluster, identity: Identity, reason: str
 ) -> None:
     node = await knows_node_1(cluster)
     async with connected(node.port) as raw:
-        raw.say(HELLO, Dialer(identity, "node-2", bytes(NONCE_BYTES)).hello())
+        raw.send(HELLO, Dialer(identity, "node-2", bytes(NONCE_BYTES)).hello())
         assert len(await raw.body(REFUSAL)) == 1
         assert await raw.frame() is None
-    assert reason in cluster.happenings.lines[0]
+    assert reason in cluster.monitor.lines[0]
     assert node.network.counters.refused == 1
 
 
 @pytest.mark.parametrize(
-    "garbage",
+    "junk",
     [
         b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n",
         b"*1\r\n$4\r\nPING\r\n" * 10,
@@ -601,19 +601,21 @@ async def test_a_dialer_that_is_not_let_in_is_told_why(
         pack_frame(HELLO, 0, bytes(2000)),
         pack_frame(99, 0, b""),
     ],
-    ids=lambda garbage: repr(garbage[:12]),
+    ids=lambda junk: repr(junk[:12]),
 )
-async def test_garbage_is_refused_and_the_node_goes_on(cluster: Cluster, garbage: bytes) -> None:
+async def test_invalid_input_is_refused_and_the_node_keeps_working(
+    cluster: Cluster, junk: bytes
+) -> None:
     a, b = await cluster.pair()
     for _ in range(2):
         async with connected(b.port) as raw:
-            raw.writer.write(garbage)
+            raw.writer.write(junk)
             frame = await raw.frame()
             assert frame is None or (frame[0] == REFUSAL and await raw.frame() is None)
     assert b.network.counters.refused == 2
-    assert len(cluster.happenings.lines) == 1
-    a.say(heartbeat(2, 1))
-    await cluster.until(lambda: b.heard == [("heartbeat", 1)])
+    assert len(cluster.monitor.lines) == 1
+    a.send(heartbeat(2, 1))
+    await cluster.until(lambda: b.delivered == [("heartbeat", 1)])
 
 
 @pytest.mark.parametrize(
@@ -627,49 +629,51 @@ async def test_garbage_is_refused_and_the_node_goes_on(cluster: Cluster, garbage
         (99, b""),
     ],
 )
-async def test_a_peer_that_sends_no_messages_loses_its_connection(
+async def test_peer_that_sends_invalid_frames_is_disconnected(
     cluster: Cluster, kind: int, body: bytes
 ) -> None:
     node = await knows_node_1(cluster)
-    async with let_in(node) as raw:
-        raw.say(kind, body)
+    async with authenticated(node) as raw:
+        raw.send(kind, body)
         assert await raw.frame() is None
     assert node.inbox == []
     assert node.network.counters.refused == 1
 
 
-async def test_a_frame_whose_length_has_grown_on_the_way_is_not_waited_for_to_its_end(
+async def test_frame_with_a_corrupted_length_times_out(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(protocol, "FRAME_SECONDS", 0.0)
     node = await knows_node_1(cluster)
-    async with let_in(node) as raw:
+    async with authenticated(node) as raw:
         for begun in (pack_frame(MESSAGES, 0, bytes(100_000))[:50], bytes(50)):
             received = node.network.counters.bytes_received
             raw.writer.write(begun)
             while node.network.counters.bytes_received == received:
                 await node.network.drain()
         assert await raw.frame() is None
-    assert "a frame does not end" in cluster.happenings.lines[0]
+    assert "a frame does not end" in cluster.monitor.lines[0]
 
 
 @pytest.mark.parametrize(("sender", "recipient"), [(3, 2), (1, 3)])
-async def test_a_peer_cannot_speak_for_another_nor_to_another(
+async def test_message_with_a_wrong_sender_or_recipient_is_refused(
     cluster: Cluster, sender: int, recipient: int
 ) -> None:
     node = await knows_node_1(cluster)
     queue = PeerQueue(1 << 20)
     queue.add(0, heartbeat(2, 1))
     queue.add(0, heartbeat(recipient, 2, sender=sender))
-    async with let_in(node) as raw:
+    async with authenticated(node) as raw:
         raw.writer.write(b"".join(queue.take(1 << 20)))
         assert await raw.frame() is None
     assert node.inbox == []
 
 
-async def test_draining_takes_what_came_while_the_node_stood_still(cluster: Cluster) -> None:
+async def test_drain_reads_messages_that_arrived_while_the_node_was_paused(
+    cluster: Cluster,
+) -> None:
     node = await knows_node_1(cluster)
-    async with let_in(node) as raw:
+    async with authenticated(node) as raw:
         queue = PeerQueue(1 << 20)
         for number in range(10):
             queue.add(0, heartbeat(2, number))
@@ -677,17 +681,17 @@ async def test_draining_takes_what_came_while_the_node_stood_still(cluster: Clus
         with socket.socket(fileno=os.dup(descriptor)) as direct:
             direct.sendall(b"".join(queue.take(1 << 20)))  # the loop does not run meanwhile
         await node.network.drain()
-        assert node.heard == [("heartbeat", number) for number in range(10)]
+        assert node.delivered == [("heartbeat", number) for number in range(10)]
 
 
 async def test_a_message_cut_off_by_the_end_of_a_connection_is_not_delivered(
     cluster: Cluster,
 ) -> None:
     node = await knows_node_1(cluster)
-    async with let_in(node) as raw:
-        raw.say(CHUNK, b"a part", MORE)
-    async with let_in(node) as raw:
+    async with authenticated(node) as raw:
+        raw.send(CHUNK, b"a part", MORE)
+    async with authenticated(node) as raw:
         queue = PeerQueue(1 << 20)
         queue.add(0, heartbeat(2, 1))
         raw.writer.write(b"".join(queue.take(1 << 20)))
-        await cluster.until(lambda: node.heard == [("heartbeat", 1)])
+        await cluster.until(lambda: node.delivered == [("heartbeat", 1)])

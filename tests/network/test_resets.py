@@ -1,4 +1,4 @@
-"""Connections that are reset as soon as they are made, as those of a process that is killed."""
+"""Connections that are reset right after connecting, as when the client process is killed."""
 
 import asyncio
 import signal
@@ -24,7 +24,7 @@ from tests.harness.wait import PATIENCE_SECONDS
 
 pytestmark = pytest.mark.system
 
-ELSEWHERE = "127.0.0.5"  # to a node; `respkv http` takes all of 127.0.0.0/8 for this machine
+REMOTE = "127.0.0.5"  # remote for a node; `respkv http` treats all of 127.0.0.0/8 as local
 
 
 @contextmanager
@@ -37,24 +37,24 @@ def suspended(server: ServerProcess | HttpServer) -> Iterator[None]:
 
 
 def send_and_reset(server: ServerProcess | HttpServer, port: int, request: bytes) -> None:
-    """Be gone before the server accepts: it can read the request, and not who has sent it."""
+    """Reset before the server accepts, so that it can read the request but not the peer address."""
     with suspended(server):
-        connection = socket.create_connection(("127.0.0.1", port), PATIENCE_SECONDS, (ELSEWHERE, 0))
+        connection = socket.create_connection(("127.0.0.1", port), PATIENCE_SECONDS, (REMOTE, 0))
         connection.sendall(request)
         reset(connection)
 
 
-@pytest.mark.parametrize(("is_protected", "kept"), [("yes", b":0\r\n"), ("no", b":1\r\n")])
-def test_protected_mode_refuses_a_client_whose_address_is_gone(
-    tmp_path: Path, is_protected: str, kept: bytes
+@pytest.mark.parametrize(("is_protected", "expected"), [("yes", b":0\r\n"), ("no", b":1\r\n")])
+def test_protected_mode_refuses_a_client_with_an_unknown_address(
+    tmp_path: Path, is_protected: str, expected: bytes
 ) -> None:
     with ServerProcess(tmp_path / "data", "--protected-mode", is_protected) as server:
         send_and_reset(server, server.port, b"SET k v\r\n")
         assert server.ask(b"SET later v") == b"+OK\r\n"
-        assert server.ask(b"EXISTS k") == kept
+        assert server.ask(b"EXISTS k") == expected
 
 
-def test_such_a_client_may_not_do_what_only_local_ones_may(tmp_path: Path) -> None:
+def test_client_with_an_unknown_address_cannot_run_local_only_commands(tmp_path: Path) -> None:
     options = ("--protected-mode", "no", "--enable-debug-command", "local")
     with ServerProcess(tmp_path / "data", *options) as server:
         send_and_reset(server, server.port, b"DEBUG POPULATE 3\r\n")
@@ -62,7 +62,9 @@ def test_such_a_client_may_not_do_what_only_local_ones_may(tmp_path: Path) -> No
         assert server.ask(b"DBSIZE") == b":1\r\n"
 
 
-def test_nor_does_protected_mode_serve_it_over_http(server: ServerProcess) -> None:
+def test_protected_mode_refuses_an_http_client_with_an_unknown_address(
+    server: ServerProcess,
+) -> None:
     assert server.ask(b"SET k v") == server.ask(b"SET later v") == b"+OK\r\n"
     with HttpServer(server.port) as http:
         send_and_reset(http, http.port, b"DELETE /kv/k HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
@@ -70,7 +72,7 @@ def test_nor_does_protected_mode_serve_it_over_http(server: ServerProcess) -> No
     assert server.ask(b"EXISTS k") == b":1\r\n"
 
 
-def test_the_port_for_clients_of_sentinel_logs_no_error_for_it(tmp_path: Path) -> None:
+def test_sentinel_port_logs_no_error_for_a_reset_connection(tmp_path: Path) -> None:
     port = listening_port()
     with ServerProcess(tmp_path / "data", "--sentinel-port", str(port)) as server:
         send_and_reset(server, port, b"PING\r\n")
@@ -79,8 +81,8 @@ def test_the_port_for_clients_of_sentinel_logs_no_error_for_it(tmp_path: Path) -
 
 
 @pytest.mark.parametrize("turns", range(6))
-def test_a_node_asks_again_when_a_peer_dies_as_it_is_asked(tmp_path: Path, turns: int) -> None:
-    """The reset comes so many turns after the peer has accepted."""
+def test_bootstrap_retries_when_a_peer_resets_the_connection(tmp_path: Path, turns: int) -> None:
+    """The peer resets the connection `turns` turns after accepting it."""
 
     async def die_twice(listener: socket.socket) -> None:
         for _ in range(2):
@@ -98,10 +100,10 @@ def test_a_node_asks_again_when_a_peer_dies_as_it_is_asked(tmp_path: Path, turns
         config = Config()
         config.set("cluster-peers", f"127.0.0.1:{listener.getsockname()[1]}", "the test")
         node = FormingNode(Membership(RealFileSystem(), str(tmp_path)), config)
-        forming = asyncio.create_task(form(node, PeerTls()))
+        bootstrapping = asyncio.create_task(form(node, PeerTls()))
         dying = asyncio.create_task(die_twice(listener))
         ended, _ = await asyncio.wait(
-            (forming, dying), timeout=PATIENCE_SECONDS, return_when=asyncio.FIRST_COMPLETED
+            (bootstrapping, dying), timeout=PATIENCE_SECONDS, return_when=asyncio.FIRST_COMPLETED
         )
         assert ended == {dying}
 

@@ -1,4 +1,4 @@
-"""Names are resolved in threads that nobody waits for."""
+"""Host names are resolved in background threads that never delay exit."""
 
 import asyncio
 import socket
@@ -16,7 +16,7 @@ def answer(*addresses: str) -> list[Any]:
     return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (each, 1)) for each in addresses]
 
 
-async def test_every_address_of_a_name_is_told_and_addresses_are_not_asked_for() -> None:
+async def test_all_addresses_of_a_name_are_returned_and_literals_are_not_resolved() -> None:
     asked: list[str] = []
 
     def resolve(host: str, *_: object) -> list[Any]:
@@ -29,7 +29,7 @@ async def test_every_address_of_a_name_is_told_and_addresses_are_not_asked_for()
     assert asked == ["two.example"]
 
 
-async def test_a_name_that_is_not_known_is_an_error_of_who_asked() -> None:
+async def test_unknown_name_raises_in_the_caller() -> None:
     def resolve(*_: object) -> list[Any]:
         raise socket.gaierror(socket.EAI_NONAME, "not known")
 
@@ -37,7 +37,7 @@ async def test_a_name_that_is_not_known_is_an_error_of_who_asked() -> None:
         await NameResolver(resolve).addresses("nowhere.example", 1)
 
 
-async def test_few_are_asked_for_at_once_and_who_gave_up_is_not_forgotten() -> None:
+async def test_concurrent_lookups_are_bounded_including_cancelled_ones() -> None:
     asked: list[str] = []
     open_ = asyncio.Event()
     loop = asyncio.get_running_loop()
@@ -57,7 +57,7 @@ async def test_few_are_asked_for_at_once_and_who_gave_up_is_not_forgotten() -> N
         task.cancel()
     last = asyncio.create_task(names.addresses("last.example", 1))
     await asyncio.gather(*slow, return_exceptions=True)
-    assert "last.example" not in asked  # their threads still wait
+    assert "last.example" not in asked  # the threads of the cancelled lookups are still running
     open_.set()
     assert await last == ["10.0.0.1"]
 
@@ -79,7 +79,7 @@ asyncio.run(main())
 """
 
 
-def test_a_name_server_that_never_answers_keeps_no_process_from_ending() -> None:
+def test_hung_name_server_does_not_prevent_exit() -> None:
     run = [sys.executable, "-c", PROGRAM]
     ended = subprocess.run(run, capture_output=True, timeout=PATIENCE_SECONDS, check=True)
     assert ended.stderr == b""

@@ -1,1 +1,1 @@
-"""Bytes on the wire: what a client may send, and what it gets."""
+"""Tests of the wire formats: requests, replies and peer frames."""

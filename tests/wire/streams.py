@@ -1,4 +1,4 @@
-"""Streams of requests, cut into chunks; and what a parser makes of them."""
+"""Strategies for request streams and their chunking, and a helper that parses them."""
 
 from collections.abc import Callable
 from itertools import pairwise
@@ -15,7 +15,7 @@ arguments = st.one_of(
     st.integers(0, 99).map(lambda number: b"key:%012d" % number),
 )
 commands = st.lists(arguments, min_size=1, max_size=6)
-alike = st.lists(
+uniform = st.lists(
     st.tuples(
         st.just(b"SET"), st.binary(min_size=5, max_size=5), st.binary(min_size=9, max_size=9)
     ),
@@ -24,16 +24,16 @@ alike = st.lists(
 ).map(lambda pipeline: [list(argv) for argv in pipeline])
 pipelines = st.one_of(
     st.lists(commands, min_size=1, max_size=12),
-    alike,
-    st.tuples(alike, st.lists(commands, max_size=3), alike).map(
+    uniform,
+    st.tuples(uniform, st.lists(commands, max_size=3), uniform).map(
         lambda mixed: [argv for part in mixed for argv in part]
     ),
 )
 
 
-def cut(data: bytes, places: list[int]) -> list[bytes]:
-    """Return the chunks between `places`, taken modulo the length."""
-    ends = sorted({place % (len(data) + 1) for place in places} | {0, len(data)})
+def cut(data: bytes, offsets: list[int]) -> list[bytes]:
+    """Split `data` at `offsets`, taken modulo its length."""
+    ends = sorted({offset % (len(data) + 1) for offset in offsets} | {0, len(data)})
     return [data[start:end] for start, end in pairwise(ends)]
 
 
@@ -41,7 +41,7 @@ cuts = st.lists(st.integers(0, 1 << 16), max_size=12)
 
 
 class Parsed:
-    """All that a parser has said about a stream."""
+    """Everything that a parser produced for one stream."""
 
     def __init__(
         self,
@@ -67,7 +67,7 @@ class Parsed:
         self.error = None if self.parser.error is None else self.parser.error.text
 
     def outcome(self) -> tuple[list[Argv], bytes, bytes | None, int]:
-        """What must not depend on how the stream was cut."""
+        """Return the results that must not depend on the chunking."""
         return self.commands, self.raw, self.error, self.parser.buffered_bytes
 
 

@@ -1,4 +1,4 @@
-"""Limits and error texts of requests, byte for byte those of a real redis-server."""
+"""Request limits and protocol errors, compared byte for byte with redis-server."""
 
 import socket
 import subprocess
@@ -19,7 +19,7 @@ NO_AUTH = b"-NOAUTH Authentication required.\r\n"
 
 
 class RedisServer:
-    """A redis-server on a unix socket; each stream gets a connection of its own."""
+    """A redis-server on a Unix socket; each stream gets its own connection."""
 
     def __init__(self, directory: Path, *options: str) -> None:
         self._path = str(directory / "redis.sock")
@@ -35,7 +35,7 @@ class RedisServer:
         raise RuntimeError("redis-server did not start")
 
     def answers(self, stream: bytes) -> bytes:
-        """Return all that comes back until the server, or the stream, ends."""
+        """Send the stream and return all bytes received until the connection closes."""
         with socket.socket(socket.AF_UNIX) as connection:
             connection.settimeout(20)
             connection.connect(self._path)
@@ -44,7 +44,7 @@ class RedisServer:
                 connection.sendall(stream)
                 connection.shutdown(socket.SHUT_WR)
             except OSError:
-                pass  # it has answered and closed before it read all
+                pass  # the server replied and closed before reading everything
             try:
                 while data := connection.recv(1 << 16):
                     received += data
@@ -82,7 +82,7 @@ def locked_server(
 
 
 def our_answers(stream: bytes, authenticated: bool = True) -> bytes:
-    """Return what a server that knows ECHO only would answer."""
+    """Return the replies of a server that has respkv's parser and only ECHO."""
     parser = RequestParser()
     parser.authenticated = authenticated
     answers = []
@@ -144,16 +144,16 @@ STREAMS = [
 
 
 @pytest.mark.parametrize("stream", STREAMS, ids=lambda stream: repr(stream[:30]))
-def test_a_strange_stream_gets_the_answers_of_redis(
+def test_malformed_stream_gets_the_replies_of_redis(
     redis_server: RedisServer, stream: bytes
 ) -> None:
-    """After a good command and before another one, so that both are answered or dropped alike."""
+    """The stream sits between two valid commands, which both servers must answer or drop alike."""
     stream = ECHO + stream + ECHO
     assert our_answers(stream) == redis_server.answers(stream)
 
 
 @pytest.mark.parametrize("arguments", [1, 20])
-def test_limits_are_lifted_behind_auth_in_the_same_chunk(
+def test_limits_are_lifted_after_auth_in_the_same_chunk(
     locked_server: RedisServer, arguments: int
 ) -> None:
     """Clients that pipeline do not wait for the answer to AUTH."""
@@ -168,10 +168,10 @@ def test_limits_are_lifted_behind_auth_in_the_same_chunk(
 
 @pytest.mark.parametrize("beginning", [b"ECHO ", b"*", b"*1\r\n$", b"*2\r\n$1\r\na\r\n$"])
 @pytest.mark.parametrize("length", [100, 65_000, 100_000])
-def test_a_line_without_end_is_refused_when_it_is_long(
+def test_long_unterminated_line_is_refused(
     redis_server: RedisServer, beginning: bytes, length: int
 ) -> None:
-    """Above 64 KiB; redis-server takes a longer line whose end came with the same read."""
+    """The limit is 64 KiB; redis-server accepts a longer line that ends within the same read."""
     stream = ECHO + beginning + b"1" * length
     assert our_answers(stream) == redis_server.answers(stream)
 
@@ -188,9 +188,7 @@ def test_a_line_without_end_is_refused_when_it_is_long(
     ],
     ids=lambda stream: repr(stream[:30]),
 )
-def test_who_is_not_authenticated_may_send_little(
-    locked_server: RedisServer, stream: bytes
-) -> None:
+def test_unauthenticated_client_has_lower_limits(locked_server: RedisServer, stream: bytes) -> None:
     assert our_answers(stream, authenticated=False) == locked_server.answers(stream)
 
 

@@ -1,4 +1,4 @@
-"""Frames between nodes: what was packed comes out in any chunking, and nothing else ever does."""
+"""Peer frames: packed frames decode in any chunking, and corrupt bytes never yield a frame."""
 
 import pytest
 from hypothesis import given
@@ -24,7 +24,7 @@ def split(splitter: FrameSplitter, pieces: list[bytes]) -> list[Frame]:
 
 
 @given(frames, cuts)
-def test_what_is_packed_comes_out_in_any_chunking(sent: list[Frame], places: list[int]) -> None:
+def test_packed_frames_decode_in_any_chunking(sent: list[Frame], places: list[int]) -> None:
     stream = b"".join(pack_frame(*frame) for frame in sent)
     assert split(FrameSplitter(), cut(stream, places)) == sent
     assert split(FrameSplitter(), [stream[at : at + 1] for at in range(len(stream))]) == sent
@@ -49,14 +49,12 @@ def test_any_flipped_bit_is_noticed(sent: list[Frame], data: st.DataObject) -> N
         got = splitter.feed(bytes(stream))
     except FrameError:
         return
-    assert got == sent[: len(got)]  # a longer length: the rest is still being waited for
+    assert got == sent[: len(got)]  # the length grew, so the splitter still waits for the rest
     assert len(got) < len(sent)
 
 
 @given(st.binary(max_size=200), cuts)
-def test_random_bytes_are_refused_and_never_taken_for_a_frame(
-    noise: bytes, places: list[int]
-) -> None:
+def test_random_bytes_never_decode_as_a_frame(noise: bytes, places: list[int]) -> None:
     splitter = FrameSplitter()
     try:
         assert split(splitter, cut(noise, places)) == []
@@ -67,7 +65,7 @@ def test_random_bytes_are_refused_and_never_taken_for_a_frame(
         assert len(noise) < HEADER_BYTES or noise.startswith(b"rK")
 
 
-def test_another_version_and_a_wrong_checksum_have_names_of_their_own() -> None:
+def test_wrong_version_and_wrong_checksum_have_distinct_errors() -> None:
     good = pack_frame(1, 0, b"body")
     with pytest.raises(WrongFrameVersion, match="version 9, not 1"):
         FrameSplitter().feed(good[:2] + b"\x09" + good[3:])
@@ -76,7 +74,7 @@ def test_another_version_and_a_wrong_checksum_have_names_of_their_own() -> None:
 
 
 @given(st.lists(st.binary(min_size=1, max_size=9), min_size=1))
-def test_chunks_join_to_the_message_whose_last_one_says_so(chunks: list[bytes]) -> None:
+def test_chunks_are_joined_at_the_final_chunk(chunks: list[bytes]) -> None:
     joiner = ChunkJoiner()
     for _ in range(2):
         assert [joiner.add(MORE, chunk) for chunk in chunks[:-1]] == [None] * (len(chunks) - 1)

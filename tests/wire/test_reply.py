@@ -1,4 +1,4 @@
-"""Replies out: what hiredis, which every client may use, decodes is the value that was encoded."""
+"""Reply encoding: hiredis, which any client may use, decodes the value that was encoded."""
 
 from typing import Any
 
@@ -46,7 +46,7 @@ def decode(data: bytes) -> Any:
 
 
 def as_client_sees(reply: Any, resp: int) -> Any:
-    """Return what hiredis makes of a value: the table at the top of `wire/reply.py`."""
+    """Return the value as hiredis decodes it; see the table at the top of `wire/reply.py`."""
     if reply is None or reply is NULL_ARRAY:
         return None
     if isinstance(reply, bool):
@@ -76,7 +76,7 @@ def as_client_sees(reply: Any, resp: int) -> Any:
 
 
 def comparable(decoded: Any) -> Any:
-    """Errors compare by their text."""
+    """Return the value with errors replaced by their messages, so that they can be compared."""
     if isinstance(decoded, hiredis.ReplyError):
         return str(decoded)
     if isinstance(decoded, list):
@@ -116,7 +116,7 @@ def test_out_of_band_data_is_a_push_in_resp3_only() -> None:
         (0.1, b"0.10000000000000001"),
     ],
 )
-def test_doubles_are_spelled_as_redis_does(number: float, text: bytes) -> None:
+def test_doubles_are_formatted_as_in_redis(number: float, text: bytes) -> None:
     assert encode(number, 3) == b",%b\r\n" % text
     assert encode(number, 2) == bulk(text)
 

@@ -1,4 +1,4 @@
-"""Requests in, however they are cut: what was encoded comes out, and nothing is read twice."""
+"""Request parsing: encoded commands parse back in any chunking, and no byte is read twice."""
 
 import sys
 from types import FrameType
@@ -18,7 +18,7 @@ from tests.wire.streams import Parsed, commands, cut, cuts, encode_pipeline, pip
 
 
 @given(pipelines, cuts)
-def test_what_is_encoded_parses_back_in_any_chunking(
+def test_encoded_commands_parse_back_in_any_chunking(
     pipeline: list[Any], places: list[int]
 ) -> None:
     parsed = Parsed(cut(encode_pipeline(pipeline), places))
@@ -29,7 +29,7 @@ def test_what_is_encoded_parses_back_in_any_chunking(
 
 
 @given(pipelines, st.integers(0, 1 << 16))
-def test_commands_before_a_break_are_returned_and_nothing_after_it(
+def test_only_commands_before_a_protocol_error_are_returned(
     pipeline: list[Any], place: int
 ) -> None:
     parser = RequestParser()
@@ -50,16 +50,16 @@ def test_commands_before_a_break_are_returned_and_nothing_after_it(
 @example(b"*1\r\n$\r\na\r\n")
 @example(b"*\r\n$1\r\na\r\n")
 @example(b"*1\r$1\r\na\r\n")
-def test_both_builds_fast_paths_take_only_what_the_careful_one_would(data: bytes) -> None:
-    """The compiled build scans, the interpreted one splits; byte by byte neither is used."""
-    careful = Parsed([data[at : at + 1] for at in range(len(data))])
-    assert Parsed([data]).outcome() == careful.outcome()
+def test_fast_paths_of_both_builds_accept_only_what_the_slow_path_accepts(data: bytes) -> None:
+    """The compiled build scans and the interpreted build splits; single bytes use neither path."""
+    slow_path = Parsed([data[at : at + 1] for at in range(len(data))])
+    assert Parsed([data]).outcome() == slow_path.outcome()
     for take in (take_by_scanning, take_by_splitting):
         runs: list[Run] = []
         taken = take(data, runs)
         assert b"".join(raw for _, raw in runs) == data[:taken]
         found = [argv for argvs, _ in runs for argv in argvs]
-        assert found == careful.commands[: len(found)]
+        assert found == slow_path.commands[: len(found)]
 
 
 GET = b"*2\r\n$3\r\nGET\r\n$1\r\na\r\n"
@@ -75,12 +75,12 @@ GET = b"*2\r\n$3\r\nGET\r\n$1\r\na\r\n"
 @example(GET + b"*2\r\n$3\r\nGET\r\n$-1\r\n")
 @example(GET + b"*2\r\n$3\r\nGET\r\n$9\r\na\r\n" + GET)
 @example(b"*2\r\n$:\r\n" + b"x" * 10 + b"\r\n$1\r\na\r\n")
-def test_hiredis_takes_only_what_the_careful_one_would(data: bytes) -> None:
-    """The same for pipelines of GETs; what hiredis has begun with is not found in the next one."""
-    careful = Parsed([data[at : at + 1] for at in range(len(data))])
+def test_hiredis_accepts_only_what_the_slow_path_accepts(data: bytes) -> None:
+    """Uses pipelines of GETs; a partial parse in hiredis must not leak into the next pipeline."""
+    slow_path = Parsed([data[at : at + 1] for at in range(len(data))])
     runs: list[Run] = []
     if data[:1] == b"*" and take_alike(data, runs):
-        assert careful.outcome() == (runs[0][0], data, None, 0)
+        assert slow_path.outcome() == (runs[0][0], data, None, 0)
         assert len(runs) == 1
     else:
         assert runs == []
@@ -89,8 +89,8 @@ def test_hiredis_takes_only_what_the_careful_one_would(data: bytes) -> None:
 
 
 @pytest.mark.parametrize("kind", [b"*", b"~", b">", b"|"])
-def test_hiredis_is_not_told_of_huge_arrays(kind: bytes) -> None:
-    """It would make room for them, which takes 10 s."""
+def test_huge_arrays_are_not_passed_to_hiredis(kind: bytes) -> None:
+    """hiredis would allocate them, which takes 10 s."""
     huge = kind + b"1000000000\r\n"
     for data in (GET + huge + GET, GET * 20 + huge, b"*2\r\n$3\r\nGET\r\n" + huge):
         assert not take_alike(data, [])
@@ -166,7 +166,7 @@ def test_a_wrong_length_among_many_arguments_breaks_the_stream() -> None:
 
 
 def lines_executed(chunks: list[bytes]) -> int:
-    """Return how many lines of the parser run for `chunks`: its work, on any machine."""
+    """Return how many parser lines run for `chunks`, a machine-independent measure of work."""
     executed = 0
 
     def trace(frame: FrameType, event: str, _: object) -> Any:
@@ -189,7 +189,7 @@ def lines_executed(chunks: list[bytes]) -> int:
 
 
 def test_a_command_in_a_thousand_chunks_costs_no_more_than_in_one() -> None:
-    """What was read of an incomplete command is not read again at the next chunk."""
+    """The parsed part of an incomplete command is not read again for the next chunk."""
     data = encode_command([b"DEL"] + [b"k%d" % number for number in range(100_000)])
     step = len(data) // 1000 + 1
     chunks = [data[at : at + step] for at in range(0, len(data), step)]
@@ -197,7 +197,7 @@ def test_a_command_in_a_thousand_chunks_costs_no_more_than_in_one() -> None:
 
 
 def test_a_line_that_comes_byte_by_byte_is_searched_once() -> None:
-    """The parser remembers how far it has looked for a line's end."""
+    """The parser remembers how far it has searched for the end of a line."""
     chunks = [b"x"] * request.INLINE_BYTES_MAX
     parser = RequestParser()
     for chunk in chunks:

@@ -1,4 +1,4 @@
-"""Long replies in parts: the same bytes, none of the parts large, and nothing kept of what is given up."""
+"""Streamed replies have the usual bytes in small parts, and are freed when abandoned."""
 
 import gc
 import weakref
@@ -26,7 +26,7 @@ REPLIES: dict[str, list[Reply]] = {
 
 
 def copied(reply: Reply) -> Reply:
-    """Return a reply whose lists are its own: sending a long one empties them."""
+    """Return a copy of the reply's lists, because sending a long reply empties them."""
     if isinstance(reply, list):
         return [copied(item) for item in reply]
     if isinstance(reply, SetReply):
@@ -41,7 +41,7 @@ def copied(reply: Reply) -> Reply:
 
 
 def send(long: LongReply, parts: list[bytes]) -> None:
-    """Take all parts that there are."""
+    """Append all remaining parts to `parts`."""
     while (part := long.next_part()) is not None:
         parts.append(part)
 
@@ -53,7 +53,7 @@ def test_parts_are_small_and_make_up_the_reply(kind: str, resp: int, stepped: bo
     for reply in REPLIES[kind]:
         sent = copied(reply)
         held: list[list[Any]] = [SMALL.copy(), [], LARGE.copy()]
-        long = LongReply(SteppedReply(whole(sent), held) if stepped else sent, resp)
+        long = LongReply(SteppedReply(succeeding(sent), held) if stepped else sent, resp)
         parts: list[bytes] = []
         send(long, parts)
         assert b"".join(parts) == encode(reply, resp)
@@ -62,10 +62,10 @@ def test_parts_are_small_and_make_up_the_reply(kind: str, resp: int, stepped: bo
 
 
 @pytest.mark.parametrize("resp", [2, 3])
-def test_replies_of_a_transaction_are_each_made_in_parts(resp: int) -> None:
+def test_each_reply_of_a_transaction_is_streamed(resp: int) -> None:
     kinds = [reply for kind in REPLIES for reply in REPLIES[kind]]
     held: list[list[Any]] = []
-    stepped = [SteppedReply(whole(copied(reply)), []) for reply in kinds]
+    stepped = [SteppedReply(succeeding(copied(reply)), []) for reply in kinds]
     failed = SteppedReply(failing(held), held)
     long = LongReply(joined([SMALL.copy(), failed, *stepped, 5]), resp)
     parts: list[bytes] = []
@@ -85,10 +85,10 @@ def test_short_replies_of_a_transaction_are_one_list() -> None:
 
 
 class Item(list[int]):
-    """Something that shows whether it is still there."""
+    """A weakly referenceable item, so that tests can check that it was freed."""
 
 
-def whole(reply: Reply) -> Steps[Reply]:
+def succeeding(reply: Reply) -> Steps[Reply]:
     yield 0
     return reply
 
@@ -99,31 +99,31 @@ def failing(held: list[list[Any]]) -> Steps[Reply]:
     raise ValueError
 
 
-def given_up(long: LongReply) -> None:
+def abandon(long: LongReply) -> None:
     for _ in long.giving_up():
         pass
 
 
 @pytest.mark.parametrize("in_transaction", [False, True])
-def test_what_is_given_up_is_freed_wherever_it_is(in_transaction: bool) -> None:
+def test_abandoned_reply_is_freed_at_any_stage(in_transaction: bool) -> None:
     for steps_taken in range(6):
         held: list[list[Any]] = [[Item() for _ in range(25_000)]]
         seen = [weakref.ref(held[0][at]) for at in (0, 12_000, -1)]
         reply = PairMap([(b"a", [[Item()] for _ in range(700)]), (b"b", [[Item()]])])
         seen += [weakref.ref(items[-1][0]) for _, items in reply.items]
-        stepped = SteppedReply(whole(reply), held)
+        stepped = SteppedReply(succeeding(reply), held)
         long = LongReply(joined([1, stepped]) if in_transaction else stepped, 3)
         del reply, stepped
         for _ in range(steps_taken):
             long.next_part()
-        given_up(long)
+        abandon(long)
         assert long.bytes_left == 0
         del long
         gc.collect()
         assert [ref() for ref in seen] == [None] * len(seen)
 
 
-def test_what_fails_is_freed_behind_its_error() -> None:
+def test_failed_reply_is_freed_after_its_error() -> None:
     held: list[list[Any]] = [[Item() for _ in range(25_000)]]
     long = LongReply(SteppedReply(failing(held), held), 2)
     assert long.next_part() == b""

@@ -1,6 +1,6 @@
-"""Calls that wait, with several connections, against redis-server: who gets what, and when not.
+"""Blocking list commands on several connections, compared with redis-server.
 
-A line is `connection: command`; one that waits has its reply read by a later `connection?`.
+A script line is `connection: command`. A later `connection?` reads the reply of a blocked call.
 """
 
 import pytest
@@ -403,12 +403,14 @@ CASES = {
 
 @pytest.mark.parametrize("resp", [2, 3])
 @pytest.mark.parametrize("name", CASES)
-def test_who_gets_what(name: str, resp: int, reference: Reference, served: Served) -> None:
+def test_blocked_clients_are_served_as_in_redis(
+    name: str, resp: int, reference: Reference, served: Served
+) -> None:
     assert play(CASES[name], resp, served) == play(CASES[name], resp, reference)
 
 
 def play(script: str, resp: int, server: Reference | Served) -> list[tuple[str, bytes]]:
-    """Return each line that has a reply, with it."""
+    """Run a script and return each line that has a reply, paired with that reply."""
     lines = [line.strip() for line in script.strip().splitlines()]
     connections = {name: server.connect(resp) for name in "abcd"}
     ids = {name: int(each.call([b"CLIENT", b"ID"])[1:]) for name, each in connections.items()}
@@ -420,7 +422,7 @@ def play(script: str, resp: int, server: Reference | Served) -> list[tuple[str, 
                 seen.append((line, connection.reply()))
             elif line[1:] == "!":
                 connection.close()
-                wait_until_blocked(server, waiting_at(lines, number + 1))
+                wait_until_blocked(server, blocked_before(lines, number + 1))
             else:
                 argv = split(line[3:])
                 argv = [b"%d" % ids["a"] if word == b"#a" else word for word in argv]
@@ -428,7 +430,7 @@ def play(script: str, resp: int, server: Reference | Served) -> list[tuple[str, 
                 if line[1] != "+" and not is_answered_later(lines, number):
                     seen.append((line, connection.reply()))
                 else:
-                    wait_until_blocked(server, waiting_at(lines, number + 1))
+                    wait_until_blocked(server, blocked_before(lines, number + 1))
     finally:
         for connection in connections.values():
             connection.close()
@@ -437,13 +439,13 @@ def play(script: str, resp: int, server: Reference | Served) -> list[tuple[str, 
 
 
 def is_answered_later(lines: list[str], number: int) -> bool:
-    """Return whether the next line of the same connection reads this one's reply, or ends it."""
+    """Return whether the connection's next line reads this line's reply, or disconnects."""
     later = [line for line in lines[number + 1 :] if line[0] == lines[number][0]]
     return bool(later) and later[0][1] in "?!+" and lines[number][1] != "+"
 
 
-def waiting_at(lines: list[str], number: int) -> int:
-    """Return how many connections wait before line `number`."""
+def blocked_before(lines: list[str], number: int) -> int:
+    """Return how many connections are blocked before line `number`."""
     waiting = set()
     for at, line in enumerate(lines[:number]):
         if line[1] in "?!":
@@ -454,12 +456,12 @@ def waiting_at(lines: list[str], number: int) -> int:
 
 
 def wait_until_blocked(server: Reference | Served, count: int) -> None:
-    """Return once so many clients wait in a call."""
+    """Wait until `count` clients are blocked."""
     needle = b"blocked_clients:%d\r\n" % count
     wait_until(lambda: needle in server.call([b"INFO", b"clients"]))
 
 
-def test_a_waiter_is_dropped_when_its_connection_ends(served: Served) -> None:
+def test_blocked_call_is_dropped_when_its_connection_closes(served: Served) -> None:
     waits: RawConnection = served.connect()
     waits.send([b"BLPOP", b"k", b"0"])
     wait_until_blocked(served, 1)
@@ -469,8 +471,8 @@ def test_a_waiter_is_dropped_when_its_connection_ends(served: Served) -> None:
     assert served.call([b"LLEN", b"k"]) == b":1\r\n"
 
 
-def test_many_who_wait_for_many_keys(reference: Reference, served: Served) -> None:
-    """One transaction serves them all: each key's oldest first, key by key as they were filled."""
+def test_many_clients_blocked_on_many_keys(reference: Reference, served: Served) -> None:
+    """One transaction serves all clients: keys in push order, each key's oldest client first."""
     replies = []
     for server in (reference, served):
         server.clear()

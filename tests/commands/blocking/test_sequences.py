@@ -1,6 +1,6 @@
-"""Random calls of several connections, of which some wait, against redis-server.
+"""Random blocking and non-blocking calls on several connections, compared with redis-server.
 
-After every step the replies of all connections are compared: whom it served, and with what.
+After every step the test compares which connections were served, and their replies.
 """
 
 from typing import Final
@@ -13,8 +13,9 @@ from tests.commands.reference import Argv, RawConnection, Reference, Served
 from tests.harness.wait import wait_until
 
 KEYS: Final = [b"k1", b"k2", b"k3", b"k4"]
-WAITING: Final = 6  # connections that may wait; one more never does
-Step = tuple[int, list[Argv]]  # of several commands: MULTI ... EXEC of the one that never waits
+BLOCKING_CONNECTIONS: Final = 6  # connections that may block; one more never blocks
+# Several commands are a MULTI/EXEC on the connection that never blocks
+Step = tuple[int, list[Argv]]
 
 keys = st.sampled_from(KEYS)
 some_keys = st.lists(keys, min_size=1, max_size=3)
@@ -22,7 +23,7 @@ items = st.sampled_from([b"a", b"b", b"c", b"d"])
 some_items = st.lists(items, min_size=1, max_size=4)
 ends = st.sampled_from([b"LEFT", b"RIGHT"])
 forever = st.just(b"0")
-waits = st.one_of(
+blocking_calls = st.one_of(
     *[
         call_with(name, rest=some_keys).map(lambda argv: [*argv, b"0"])
         for name in ("BLPOP", "BRPOP")
@@ -43,15 +44,18 @@ changes = st.one_of(
     call("LTRIM", keys, st.just(b"1"), st.just(b"-1")),
 )
 steps = st.one_of(
-    st.tuples(st.integers(0, WAITING - 1), waits.map(lambda argv: [argv])),
-    st.tuples(st.just(WAITING), st.lists(changes, min_size=1, max_size=1)),
-    st.tuples(st.just(WAITING), st.lists(st.one_of(changes, waits), min_size=2, max_size=5)),
+    st.tuples(st.integers(0, BLOCKING_CONNECTIONS - 1), blocking_calls.map(lambda argv: [argv])),
+    st.tuples(st.just(BLOCKING_CONNECTIONS), st.lists(changes, min_size=1, max_size=1)),
+    st.tuples(
+        st.just(BLOCKING_CONNECTIONS),
+        st.lists(st.one_of(changes, blocking_calls), min_size=2, max_size=5),
+    ),
 )
 
 
 @shared
 @given(st.lists(steps, max_size=25))
-def test_everyone_gets_what_redis_gives(
+def test_every_client_gets_the_replies_of_redis(
     reference: Reference, served: Served, sequence: list[Step]
 ) -> None:
     seen = [play(sequence, server) for server in (reference, served)]
@@ -59,15 +63,15 @@ def test_everyone_gets_what_redis_gives(
 
 
 def play(sequence: list[Step], server: Reference | Served) -> list[list[tuple[int, bytes]]]:
-    """Return, for each step, the connections that got a reply with it; then what is stored."""
+    """Return the (connection, reply) pairs of each step, followed by the stored data."""
     server.clear()
-    connections = [server.connect() for _ in range(WAITING + 1)]
+    connections = [server.connect() for _ in range(BLOCKING_CONNECTIONS + 1)]
     outstanding: list[int] = []
     seen = []
     try:
         for number, commands in sequence:
             if number in outstanding:
-                continue  # it waits still, on both sides: all was equal so far
+                continue  # still blocked on both servers, as all replies so far were equal
             connection = connections[number]
             if len(commands) > 1:
                 for argv in ([b"MULTI"], *commands):
@@ -88,21 +92,21 @@ def play(sequence: list[Step], server: Reference | Served) -> list[list[tuple[in
 def settle(
     server: Reference | Served, connections: list[RawConnection], outstanding: list[int]
 ) -> list[tuple[int, bytes]]:
-    """Read what comes until everyone else waits; those that were answered leave `outstanding`."""
+    """Read replies until all other connections are blocked; update `outstanding`."""
     replies = []
 
-    def have_all_come() -> bool:
+    def is_settled() -> bool:
         for number in list(outstanding):
             if connections[number].has_reply():
                 replies.append((number, connections[number].reply()))
                 outstanding.remove(number)
         return blocked(server) == len(outstanding)
 
-    wait_until(have_all_come)
+    wait_until(is_settled)
     return sorted(replies)
 
 
 def blocked(server: Reference | Served) -> int:
-    """Return how many clients wait in a call."""
+    """Return the number of blocked clients."""
     info = server.call([b"INFO", b"clients"])
     return int(info.partition(b"blocked_clients:")[2].partition(b"\r\n")[0])

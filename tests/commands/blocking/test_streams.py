@@ -1,4 +1,4 @@
-"""XREAD and XREADGROUP that wait, with several connections, against redis-server."""
+"""Blocking XREAD and XREADGROUP on several connections, compared with redis-server."""
 
 import pytest
 
@@ -249,11 +249,13 @@ CASES = {
 
 @pytest.mark.parametrize("resp", [2, 3])
 @pytest.mark.parametrize("name", CASES)
-def test_who_gets_what(name: str, resp: int, reference: Reference, served: Served) -> None:
+def test_blocked_clients_are_served_as_in_redis(
+    name: str, resp: int, reference: Reference, served: Served
+) -> None:
     assert play(CASES[name], resp, served) == play(CASES[name], resp, reference)
 
 
-def test_a_call_that_waited_gets_a_thousand_entries_at_most(
+def test_unblocked_read_gets_at_most_a_thousand_entries(
     reference: Reference, served: Served
 ) -> None:
     for server in (reference, served):

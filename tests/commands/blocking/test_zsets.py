@@ -1,4 +1,4 @@
-"""Calls that wait for a sorted set, with several connections, against redis-server."""
+"""Blocking sorted set commands on several connections, compared with redis-server."""
 
 import pytest
 
@@ -170,5 +170,7 @@ CASES = {
 
 @pytest.mark.parametrize("resp", [2, 3])
 @pytest.mark.parametrize("name", CASES)
-def test_who_gets_what(name: str, resp: int, reference: Reference, served: Served) -> None:
+def test_blocked_clients_are_served_as_in_redis(
+    name: str, resp: int, reference: Reference, served: Served
+) -> None:
     assert play(CASES[name], resp, served) == play(CASES[name], resp, reference)

@@ -24,7 +24,7 @@ CONTAINERS = {
 }
 # A bare formula or command name has no wording to borrow.
 NOT_PROSE = re.compile(r"O\(1\)|`[A-Z ]+`")
-BORROWED_WORDS = 8  # so many consecutive words in common are no coincidence
+BORROWED_WORDS = 8  # this many consecutive words in common are no coincidence
 
 
 @pytest.fixture(scope="module")
@@ -122,7 +122,7 @@ def test_a_container_lists_its_subcommands(reference: Reference) -> None:
 
 
 @pytest.mark.parametrize("resp", [2, 3])
-def test_names_nobody_knows(resp: int, reference: Reference) -> None:
+def test_unknown_command_names(resp: int, reference: Reference) -> None:
     names = [b"nosuch", b"object|nosuch", b"nosuch|x", b"get|x", b"RESPKV.SWEEP"]
     assert encode(describe.info_reply(names), resp) == reference.call(
         [b"COMMAND", b"INFO", *names], resp
@@ -133,7 +133,8 @@ def test_names_nobody_knows(resp: int, reference: Reference) -> None:
 
 
 def test_count_and_list() -> None:
-    names = [command.display_name.encode() for command in describe.commands()]  # the node's as well
+    # Includes the node's commands
+    names = [command.display_name.encode() for command in describe.commands()]
     assert describe.count_reply() == len(names)
     assert {*names, b"object|freq"} <= set(describe.list_reply())
     assert set(NAMES) <= set(names)
@@ -194,14 +195,14 @@ def test_command_getkeys(line: str, resp: int, reference: Reference) -> None:
         assert encode(reply, resp) == reference.call([b"COMMAND", subcommand, *argv], resp)
 
 
-def test_keys_of_is_what_getkeys_replies() -> None:
+def test_keys_of_matches_getkeys() -> None:
     for line in ("GET k", "MSET a 1 b 2", "DEL a b c", "COPY a b DB 1", "OBJECT FREQ k", "LCS a b"):
         argv = split(line)
         assert keys_of(resolve(argv), argv) == describe.getkeys_reply(argv)
     assert keys_of(resolve([b"DBSIZE"]), [b"DBSIZE"]) == []
 
 
-def test_the_page_of_commands_has_the_table_that_its_command_writes(reference: Reference) -> None:
+def test_commands_page_has_the_generated_table(reference: Reference) -> None:
     assert between(PAGE, BEGIN, END) == table(reference), (
         "python -m tests.manual.command_table --write"
     )

@@ -1,4 +1,4 @@
-"""DUMP and RESTORE: every payload of redis-server is read here, and ours there."""
+"""DUMP and RESTORE: respkv and redis-server each read the other's payloads."""
 
 import tracemalloc
 
@@ -30,7 +30,8 @@ LONG = "x" * 100
 NUMBERS = ("0 1 -1 12 127 128 -128 -129 4095 -4096 4096 32767 -32768 32768 8388607 -8388608 8388608 "
            "2147483647 -2147483648 2147483648 9223372036854775807 -9223372036854775808 "
            "9223372036854775808 007 -0 +5 1.5").split()  # fmt: skip
-# Name: what makes the value; {n} items that differ, {long} ones, {text} of that many bytes.
+# The commands that build each value, by name. Placeholders expand to distinct items ({n}), long
+# items ({long}) or a string of that many bytes ({text}).
 VALUES = {
     **{f"string {number}": f"SET k {number}" for number in NUMBERS},
     "empty string": "SET k ''",
@@ -106,13 +107,13 @@ def content(server: Reference | Ours | Served) -> object:
     if kind == b"+stream":
         full = parse(server.call([b"XINFO", b"STREAM", b"k", b"FULL", b"COUNT", b"0"]))
         assert isinstance(full, list)
-        del full[2:6]  # how many nodes it has, which is nobody's promise
+        del full[2:6]  # the node counts are implementation details
         found.append(without_times(full))
     return found
 
 
 def without_times(info: object) -> object:
-    """Return what XINFO said, but not when: both servers were asked at times of their own."""
+    """Return an XINFO reply without timestamps, as the servers were queried at different times."""
     if isinstance(info, list):
         return [without_times(item) for item in info]
     text = str(info)
@@ -126,9 +127,7 @@ def dumped(server: Reference | Ours | Served, key: bytes = b"k") -> bytes:
 
 
 @pytest.mark.parametrize("name", VALUES)
-def test_our_payloads_load_there_and_theirs_here(
-    name: str, reference: Reference, handlers: Ours
-) -> None:
+def test_payloads_load_in_both_directions(name: str, reference: Reference, handlers: Ours) -> None:
     fill(reference, VALUES[name])
     fill(handlers, VALUES[name])
     expected = content(reference)
@@ -151,9 +150,7 @@ def test_payloads_of_short_strings_are_the_same_bytes(
     assert dumped(served) == dumped(reference)
 
 
-def test_a_payload_goes_through_a_whole_server_and_back(
-    reference: Reference, served: Served
-) -> None:
+def test_payload_round_trips_through_a_server_process(reference: Reference, served: Served) -> None:
     for lines in ("HSET k a 1 b 2", "RPUSH k a b 3 4", "SET k v"):
         fill(reference, "DEL k\n" + lines)
         assert served.call([b"RESTORE", b"k", b"0", dumped(reference), b"REPLACE"]) == b"+OK\r\n"
@@ -162,7 +159,8 @@ def test_a_payload_goes_through_a_whole_server_and_back(
         assert content(served) == content(reference)
 
 
-PAYLOAD = rb"\x00\xc0\x0a\x0a\x00\x6e\x9f\x57\x45\x0e\xae\x63\xbb"  # of Redis' documentation: 10
+# The value 10, from Redis' documentation
+PAYLOAD = rb"\x00\xc0\x0a\x0a\x00\x6e\x9f\x57\x45\x0e\xae\x63\xbb"
 CASES = {
     "options": f"""
         RESTORE k 0 {PAYLOAD.decode()}
@@ -225,10 +223,10 @@ test_replies_are_those_of_redis = replies_test(CASES)
 
 
 @pytest.mark.parametrize("policy", ["noeviction", "allkeys-lru", "allkeys-lfu"])
-def test_restored_keys_have_the_idle_time_or_frequency_that_is_given(
+def test_restore_sets_the_given_idle_time_or_frequency(
     policy: str, reference: Reference, served: Served
 ) -> None:
-    payload = seal(b"\0\1v")  # no integer: those are shared in Redis, with their times
+    payload = seal(b"\0\1v")  # not an integer: Redis shares those, along with their access times
     answers = []
     for server in (reference, served):
         server.clear()
@@ -242,7 +240,7 @@ def test_restored_keys_have_the_idle_time_or_frequency_that_is_given(
             assert server.call([b"RESTORE", key, b"0", payload, *option]) == b"+OK\r\n"
             for question, unit in ((b"IDLETIME", 100), (b"FREQ", 7)):
                 answer = server.call([b"OBJECT", question, key])
-                # Seconds may have passed by the time they are asked for.
+                # Seconds may pass before the idle time is read.
                 asked.append(int(answer[1:]) // unit if answer.startswith(b":") else answer)
         server.call([b"CONFIG", b"SET", b"maxmemory-policy", b"noeviction"])
         answers.append(asked)
@@ -271,7 +269,7 @@ WRONG_BODIES = {
 
 
 @pytest.mark.parametrize("name", WRONG_BODIES)
-def test_a_payload_that_is_sealed_and_wrong(
+def test_invalid_payload_with_a_valid_checksum_is_refused(
     name: str, reference: Reference, handlers: Ours
 ) -> None:
     argv = [b"RESTORE", b"k", b"0", seal(WRONG_BODIES[name])]
@@ -283,7 +281,7 @@ def packed(kind: int, content: bytes) -> bytes:
 
 
 def ziplist(*entries: bytes) -> bytes:
-    """Put together a ziplist of entries (their encoding and text) of less than 254 bytes."""
+    """Build a ziplist from entries (encoding and content) of less than 254 bytes each."""
     body, tail, before = b"", 10, 0
     for entry in entries:
         tail = 10 + len(body)
@@ -293,7 +291,7 @@ def ziplist(*entries: bytes) -> bytes:
     return header + len(entries).to_bytes(2, "little") + body + b"\xff"
 
 
-# What older versions wrote, made by hand after the descriptions in Redis' sources.
+# Payloads of older Redis versions, built from the format descriptions in Redis' sources.
 PAIR = ziplist(b"\x01a", b"\xf2")
 NUMBERED = ziplist(b"\x02hi", b"\xf3", b"\xfe\x80", b"\xc0\x00\x01", b"\xf0\x00\x00\x80",
                    b"\xd0\xff\xff\xff\x7f", b"\xe0" + b"\xff" * 8, b"\x40\x40" + b"x" * 64,
@@ -329,7 +327,7 @@ OLD_BODIES = {
 
 
 @pytest.mark.parametrize("name", OLD_BODIES)
-def test_what_older_versions_wrote(name: str, reference: Reference) -> None:
+def test_payloads_of_older_versions_are_restored(name: str, reference: Reference) -> None:
     body, expected = OLD_BODIES[name]
     assert reference.call([b"RESTORE", b"k", b"0", seal(body)]) == b"+OK\r\n"
     assert load_value(body) == expected
@@ -343,7 +341,7 @@ def stream_body(
     pending: bytes = b"\0",
     consumers: bytes = b"\0",
 ) -> bytes:
-    """Return a stream of the first version: one entry 5-1, a group; `entry` in the listpack."""
+    """Return a version 1 stream with one entry, 5-1, and a group; `entry` goes in the listpack."""
     items = [b"1", b"0", b"1", b"field", b"0", *entry.encode().split()]
     node = pack_listpack(items)
     key = (5 << 64 | 1).to_bytes(16, "big")
@@ -359,7 +357,7 @@ OWNED = b"\x01" + ID + TIME + b"\x02"  # one pending entry, delivered twice
 OWNER = b"\x01\x05alice" + TIME
 
 
-def test_a_stream_of_the_first_version(reference: Reference, handlers: Ours) -> None:
+def test_version_1_stream_is_restored(reference: Reference, handlers: Ours) -> None:
     for body in (stream_body(), stream_body(pending=OWNED, consumers=OWNER + b"\x01" + ID)):
         argv = [b"RESTORE", b"k", b"0", seal(body), b"REPLACE"]
         assert handlers.call(argv) == reference.call(argv) == b"+OK\r\n"
@@ -384,7 +382,7 @@ CONTRADICTIONS = {
 
 
 @pytest.mark.parametrize("name", CONTRADICTIONS)
-def test_a_stream_whose_parts_contradict_each_other(name: str, handlers: Ours) -> None:
+def test_inconsistent_stream_is_refused(name: str, handlers: Ours) -> None:
     argv = [b"RESTORE", b"k", b"0", seal(CONTRADICTIONS[name])]
     assert handlers.call(argv) == b"-ERR Bad data format\r\n"
 
@@ -394,7 +392,7 @@ def test_a_stream_whose_parts_contradict_each_other(name: str, handlers: Ours) -
 def test_damaged_payloads_are_refused_or_are_values(
     data: st.DataObject, reference: Reference
 ) -> None:
-    """Flipped, cut and glued bodies under a right checksum: an error of one kind, never a crash."""
+    """Flipped, truncated and spliced bodies with valid checksums raise one error type at most."""
     names = [name for name in VALUES if len(VALUES[name]) < 5_000]
     reference.call([b"FLUSHALL"])
     fill(reference, VALUES[data.draw(st.sampled_from(names))])
@@ -439,8 +437,8 @@ def try_body(body: bytes) -> None:
     ours.check_replicas()
 
 
-def test_items_that_come_again_and_again_take_little() -> None:
-    """Compressed, a million of them may have come in 25 KB: some bytes for each, not an object."""
+def test_repeated_items_take_little_memory() -> None:
+    """25 KB may decompress to a million items, so each must cost a few bytes, not an object."""
     count = 20_000
     for kinds in ([7], [0, 127], [1, 2, 300], [5, b"text"], [-1], [2, 4_000]):
         texts = [kind if isinstance(kind, bytes) else b"%d" % kind for kind in kinds]
@@ -454,7 +452,7 @@ def test_items_that_come_again_and_again_take_little() -> None:
         assert taken < 20 * count
 
 
-def test_lzf_never_makes_more_than_it_promised() -> None:
+def test_lzf_output_never_exceeds_the_declared_length() -> None:
     assert decompress(b"\x00a\xe0\xff\x00", 265) == b"a" * 265
     for packed, size in (
         (b"\x00a\xe0\xff\x00", 264),
@@ -466,7 +464,7 @@ def test_lzf_never_makes_more_than_it_promised() -> None:
             decompress(packed, size)
 
 
-def test_the_checksum_is_redis_own() -> None:
+def test_checksum_matches_redis() -> None:
     assert Model("CRC64-REDIS").calc(b"123456789") == 0xE9C6D914C4B8D9CA
     with pytest.raises(BadPayload):
         body_bytes(seal(b"\x00\x01a")[:-1])

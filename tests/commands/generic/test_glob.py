@@ -1,4 +1,4 @@
-"""Glob patterns that would take long if each place of a text were tried, or are refused."""
+"""Glob patterns that are quadratic for a naive matcher run in linear time, or are refused."""
 
 import time
 
@@ -11,7 +11,7 @@ LONG = 8_000
 
 
 def seconds(pattern: bytes, text: bytes) -> float:
-    """Return how long a pattern takes to say whether it matches, at best of five."""
+    """Return the time of one match, best of five."""
     best = float("inf")
     for _ in range(5):
         began = time.process_time()
@@ -24,8 +24,8 @@ def seconds(pattern: bytes, text: bytes) -> float:
     "pattern",
     [b"*%b", b"*%bb", b"*%bb*", b"*[ab]%b", b"a*%bb*b", b"%b*%b", b"[%b", b"*[%b*", b"*?*%b"],
 )
-def test_a_pattern_takes_time_as_it_and_the_text_are_long(pattern: bytes) -> None:
-    """Where each place is tried, four times the length takes sixteen times as long."""
+def test_match_time_is_linear_in_pattern_and_string_length(pattern: bytes) -> None:
+    """A matcher that tries every offset takes 16 times as long for 4 times the length."""
     times = [
         seconds(pattern.replace(b"%b", b"a" * length), b"a" * 2 * length + b"c")
         for length in (LONG, 4 * LONG - 100)
@@ -34,8 +34,8 @@ def test_a_pattern_takes_time_as_it_and_the_text_are_long(pattern: bytes) -> Non
 
 
 @pytest.mark.parametrize("item", [b"?", b"[ab]", b"[^b]"])
-def test_many_characters_that_may_vary_are_refused_between_two_stars(item: bytes) -> None:
-    """They would be tried at each place. In front, behind, and without stars they have one."""
+def test_many_wildcard_characters_between_two_stars_are_refused(item: bytes) -> None:
+    """They would be tried at every offset. A prefix, suffix or starless pattern has only one."""
     many = item * (REPEATED_ITEMS_MAX + 1)
     with pytest.raises(CommandError, match="between two stars"):
         matcher(b"*" + many + b"*")
@@ -46,8 +46,8 @@ def test_many_characters_that_may_vary_are_refused_between_two_stars(item: bytes
 
 
 @pytest.mark.parametrize("length", [1, 300])
-def test_what_stands_between_stars_does_not_overlap(length: int) -> None:
-    """A long text between stars is searched for, a short one is left to a regular expression."""
+def test_segments_between_stars_do_not_overlap(length: int) -> None:
+    """A long literal segment uses substring search, a short one a regular expression."""
     a, b = b"a" * length, b"b" * length
     matches = matcher(a + b"*" + b + b"*" + b + a)
     assert matches(a + b + b + a)

@@ -1,4 +1,4 @@
-"""MEMORY against redis-server: its replies where they are fixed, and estimates that add up."""
+"""MEMORY: fixed replies match redis-server's, and the estimates are consistent."""
 
 import pytest
 
@@ -25,15 +25,17 @@ CASES = {
         MEMORY USAGE k SAMPLES x
         """,
 }
-OF_THE_NODE = ["MEMORY HELP", "MEMORY DOCTOR x", "MEMORY PURGE", "MEMORY STATS x"]
+NODE_CASES = ["MEMORY HELP", "MEMORY DOCTOR x", "MEMORY PURGE", "MEMORY STATS x"]
 
 
 test_replies_are_those_of_redis = replies_test(CASES)
 
 
 @pytest.mark.parametrize("resp", [2, 3])
-@pytest.mark.parametrize("line", OF_THE_NODE)
-def test_replies_of_the_node(line: str, resp: int, reference: Reference, served: Served) -> None:
+@pytest.mark.parametrize("line", NODE_CASES)
+def test_node_level_replies_match_redis(
+    line: str, resp: int, reference: Reference, served: Served
+) -> None:
     ours, theirs = (without_prose(server.call(split(line), resp)) for server in (served, reference))
     assert ours == theirs
 
@@ -88,7 +90,7 @@ def test_usage_counts_what_a_value_holds(name: str, served: Served) -> None:
     assert 4_900 < sizes[1] - sizes[0] < 5_200
 
 
-def test_a_deadline_counts(served: Served) -> None:
+def test_usage_includes_the_deadline(served: Served) -> None:
     served.call([b"SET", b"k", b"v"])
     without = int(served.call([b"MEMORY", b"USAGE", b"k"])[1:])
     served.call([b"EXPIRE", b"k", b"1000"])
@@ -101,12 +103,12 @@ def test_statistics_have_redis_names(reference: Reference, served: Served) -> No
     ours, theirs = (parse(server.call([b"MEMORY", b"STATS"], 3)) for server in (served, reference))
     assert isinstance(ours, tuple)
     assert isinstance(theirs, tuple)
-    of_redis = {repr(name): value for name, value in theirs[1]}
+    redis_result = {repr(name): value for name, value in theirs[1]}
     for name, value in ours[1]:
-        assert repr(name) in of_redis
-        assert type(value) is type(of_redis[repr(name)])
+        assert repr(name) in redis_result
+        assert type(value) is type(redis_result[repr(name)])
         if name == b"$keys.count":
-            assert value == of_redis[repr(name)] == b":50"
+            assert value == redis_result[repr(name)] == b":50"
 
 
 @pytest.mark.parametrize("kind", [*FILLED, "STRING", "Hash", "nosuch", "none", ""])

@@ -1,4 +1,4 @@
-"""Slots of keys and of commands: what redis-server in cluster mode says of them."""
+"""Hash slots of keys and commands, compared with redis-server in cluster mode."""
 
 from collections.abc import Iterator
 
@@ -48,7 +48,7 @@ def test_hash_tags_of_any_shape(cluster: ClusterReference, key: bytes) -> None:
 
 
 @given(st.binary(min_size=1).filter(lambda tag: b"}" not in tag), st.binary())
-def test_a_tag_alone_decides(tag: bytes, rest: bytes) -> None:
+def test_only_the_hash_tag_determines_the_slot(tag: bytes, rest: bytes) -> None:
     assert slot_of(b"{%b}%b" % (tag, rest)) == slot_of(b"{%b}" % tag) < SLOTS
     assert b"{" in tag or slot_of(b"{%b}" % tag) == slot_of(tag)
 
@@ -68,9 +68,7 @@ def test_every_slot_is_used() -> None:
         "ZUNIONSTORE {t}d 2 {t}a {t}b", "ZUNION 2 a b", "ZRANGESTORE a b 0 1", "BZMPOP 1 1 a MIN",
     ],
 )  # fmt: skip
-def test_commands_over_several_slots_are_refused_like_redis_does(
-    line: str, cluster: ClusterReference
-) -> None:
+def test_cross_slot_commands_are_refused_as_in_redis(line: str, cluster: ClusterReference) -> None:
     argv = split(line)
     theirs = cluster.call(argv)
     command = resolve(argv)

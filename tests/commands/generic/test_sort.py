@@ -160,8 +160,8 @@ NUMBERS = (
     "0e-400 -0 .5 5. . 1-2 -- 1e5 1E-5 9223372036854775807 18446744073709551616 '' ' 1' '1 ' '\t2' "
     r"1\x002 \x00 1e 0.1 00012"
 )  # fmt: skip
-# An out-of-range number leaves errno behind, and all later numbers are wrong to Redis until
-# INCRBYFLOAT sets it back.
+# In Redis an out-of-range number leaves errno set, so SORT refuses all later numbers until
+# INCRBYFLOAT clears it.
 for number in split(NUMBERS):
     shown = number.decode().replace("\0", r"\x00")
     CASES[f"number {shown!r}"] = f"""
@@ -202,7 +202,7 @@ COMMANDS = st.one_of(
 @shared
 @given(sequence=st.lists(COMMANDS, min_size=3, max_size=25))
 def test_random_sequences(sequence: list[Argv], reference: Reference, served: Served) -> None:
-    """Where Redis promises no order: equal weights under ALPHA BY, and sets that are not sorted."""
+    """Redis specifies no order for equal weights under ALPHA BY, or for unsorted sets."""
     for server in (reference, served):
         server.call([b"FLUSHALL"])
     sequence = [argv for argv in sequence if not _unordered(argv)]
@@ -220,7 +220,7 @@ def _unordered(argv: Argv) -> bool:
 def cluster(
     tmp_path_factory: pytest.TempPathFactory, redis_programs: None
 ) -> Iterator[ClusterReference]:
-    """A redis-server in cluster mode that answers for every slot."""
+    """A redis-server in cluster mode that serves every slot."""
     reference = ClusterReference(tmp_path_factory.mktemp("cluster"))
     reference.call([b"CLUSTER", b"ADDSLOTSRANGE", b"0", b"16383"])
     wait_until(lambda: b"cluster_state:ok" in reference.call([b"CLUSTER", b"INFO"]))
@@ -233,7 +233,7 @@ def cluster(
     ["SORT l", "SORT l BY x*", "SORT l BY nosort", "SORT l GET #", "SORT_RO l GET x", "SORT l BY * x",
      "SORT l ALPHA STORE l", "SORT l NOSUCH GET x", "SORT l LIMIT x 1"],
 )  # fmt: skip
-def test_in_a_cluster_patterns_are_refused(line: str, cluster: ClusterReference) -> None:
+def test_patterns_are_refused_in_cluster_mode(line: str, cluster: ClusterReference) -> None:
     keyspace = Keyspace(databases=1)
     keyspace.begin_entry(1, 1, 1)
     keyspace.applying = True

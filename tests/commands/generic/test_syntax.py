@@ -1,4 +1,4 @@
-"""The notation of arguments in declarations."""
+"""Parsing the argument syntax of command declarations."""
 
 import pytest
 
@@ -6,14 +6,14 @@ from respkv.commands.introspection.syntax import Argument, parse_syntax
 
 
 def shape(arguments: list[Argument]) -> list[object]:
-    """Return what a test compares: (name, type, token, flags, nested)."""
+    """Return (name, type, token, flags, nested arguments) for each argument."""
     return [
         (argument.name, argument.type, argument.token, argument.flags, shape(argument.arguments))
         for argument in arguments
     ]
 
 
-def test_the_manuals_notation_is_understood_too() -> None:
+def test_notation_of_the_redis_manual_is_accepted() -> None:
     assert shape(parse_syntax("key [key ...]")) == shape(parse_syntax("key..."))
     assert shape(parse_syntax("key value [key value ...]")) == shape(
         parse_syntax("key_value(key value)...")

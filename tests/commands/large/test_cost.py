@@ -1,4 +1,4 @@
-"""What commands make is weighed before they are taken; see respkv/replica/admission.py."""
+"""The memory cost of commands is estimated before admission; see respkv/replica/admission.py."""
 
 import random
 from pathlib import Path
@@ -22,7 +22,7 @@ def used_bytes(ours: Ours, key: bytes) -> int:
 
 
 @pytest.mark.parametrize("name", VALUES)
-def test_a_payload_weighs_at_least_about_what_it_becomes(
+def test_payload_estimate_is_close_to_the_restored_size(
     name: str, reference: Reference, handlers: Ours
 ) -> None:
     reference.call([b"DEL", b"k"])
@@ -30,9 +30,9 @@ def test_a_payload_weighs_at_least_about_what_it_becomes(
     payload = dumped(reference)
     handlers.call([b"RESTORE", b"k", b"0", payload])
     used = used_bytes(handlers, b"k")
-    weight = payload_weight(payload)
-    assert weight < 10 * used  # items in a node may be long or short, which is not looked at
-    assert used < 4 * weight + LARGE_BYTES
+    estimate = payload_weight(payload)
+    assert estimate < 10 * used  # the estimate ignores the length of the items in a node
+    assert used < 4 * estimate + LARGE_BYTES
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_a_payload_weighs_at_least_about_what_it_becomes(
         "BITOP NOT to text",
     ],
 )
-def test_a_command_weighs_about_what_it_makes(line: str, handlers: Ours) -> None:
+def test_command_estimate_is_close_to_the_size_of_its_result(line: str, handlers: Ours) -> None:
     handlers.call([b"SADD", b"a", *MEMBERS])
     handlers.call([b"SADD", b"b", *MEMBERS])
     scored = [word for member in MEMBERS for word in (member, member)]
@@ -62,37 +62,37 @@ def test_a_command_weighs_about_what_it_makes(line: str, handlers: Ours) -> None
     argv = line.encode().split()
     command = resolve(argv)
     assert command.flags & WEIGHED
-    weight, key = weight_of(command, argv, lambda key: used_bytes(handlers, key))
+    estimate, key = weight_of(command, argv, lambda key: used_bytes(handlers, key))
     assert handlers.call(argv)[:1] == b":"
     assert key == b"to"
-    assert weight / 5 < used_bytes(handlers, b"to") < 2 * weight
+    assert estimate / 5 < used_bytes(handlers, b"to") < 2 * estimate
 
 
-def test_a_pipeline_of_unions_ends_at_maxmemory(tmp_path: Path) -> None:
-    """The first may exceed it, as in Redis; the others find that there is no memory left."""
+def test_pipeline_of_unions_stops_at_maxmemory(tmp_path: Path) -> None:
+    """One union may exceed the limit, as in Redis; all later ones get OOM."""
     served = Served(tmp_path, "--maxmemory", "10mb")
     for key in (b"a", b"b"):
         served.call([b"SADD", key, *[key + member for member in MEMBERS]])
     unions = [[b"SUNIONSTORE", b"to%d" % number, b"a", b"b"] for number in range(40)]
     replies = [reply[:4] for reply in served.call_all(unions)]
-    made = replies.count(b":300")
-    assert 0 < made < 10
-    assert replies == [b":300"] * made + [b"-OOM"] * (len(unions) - made)
+    stored = replies.count(b":300")
+    assert 0 < stored < 10
+    assert replies == [b":300"] * stored + [b"-OOM"] * (len(unions) - stored)
     served.close()
 
 
-def pipeline(chance: random.Random) -> list[Argv]:
-    """Return calls that make much, with others around them that have to stay in their order."""
+def pipeline(rng: random.Random) -> list[Argv]:
+    """Return expensive calls mixed with cheap ones, all of which must keep their order."""
     calls: list[Argv] = []
-    for _ in range(chance.randrange(5, 15)):
-        one, other = chance.sample([b"a", b"b", b"c", b"d"], 2)
-        block = chance.choice(
+    for _ in range(rng.randrange(5, 15)):
+        one, other = rng.sample([b"a", b"b", b"c", b"d"], 2)
+        block = rng.choice(
             [
                 [[b"SUNIONSTORE", one, other, b"a"]],
                 [[b"SUNIONSTORE", one, other, b"a"], [b"SINTERSTORE", other, one, b"b"]],
                 [[b"COPY", one, other, b"REPLACE"]],
                 [[b"SCARD", one]],
-                [[b"SADD", one, b"%d" % chance.randrange(100_000)], [b"SCARD", one]],
+                [[b"SADD", one, b"%d" % rng.randrange(100_000)], [b"SCARD", one]],
                 [[b"SADD", b"a", *MEMBERS[:3_000]], [b"COPY", b"a", one]],
                 [[b"MULTI"], [b"SREM", one, b"5"], [b"SCARD", one], [b"EXEC"]],
                 [[b"WATCH", one], [b"MULTI"], [b"COPY", one, other], [b"EXEC"], [b"SCARD", other]],
@@ -105,8 +105,8 @@ def pipeline(chance: random.Random) -> list[Argv]:
     return calls
 
 
-def test_replies_keep_their_order_whatever_waits(reference: Reference, served: Served) -> None:
-    chance = random.Random(1)
+def test_replies_keep_their_order_under_backpressure(reference: Reference, served: Served) -> None:
+    rng = random.Random(1)
     servers: tuple[Server, ...] = (reference, served)
     for server in servers:
         server.clear()
@@ -114,11 +114,11 @@ def test_replies_keep_their_order_whatever_waits(reference: Reference, served: S
         server.call([b"SADD", b"b", *[b"b" + member for member in MEMBERS]])
     connections = [[server.connect() for _ in range(2)] for server in servers]
     for _ in range(20):
-        calls = pipeline(chance)
+        calls = pipeline(rng)
         found = []
         for first, second in connections:
             found.append(first.call_all(calls))
-            found[-1] += second.call_all(calls)  # another's commands waited in between
+            found[-1] += second.call_all(calls)  # the same calls again, from another client
         assert found[1] == found[0], calls
     for pair in connections:
         for connection in pair:

@@ -1,4 +1,4 @@
-"""Very many random elements at once, which are picked in steps, and very many popped."""
+"""Huge counts for random picks, which run incrementally, and for pops."""
 
 from typing import Any
 
@@ -25,14 +25,14 @@ SCORED = [word for number in NUMBERS for word in (number, b"m" + number)]
     st.one_of(st.integers(LONG_ITEMS, COUNT - 1), st.integers(-COUNT, -LONG_ITEMS)),
     st.booleans(),
 )
-def test_what_is_picked_in_steps_is_what_is_picked_at_once(
+def test_incremental_picks_equal_picks_without_yielding(
     seed: int, count: int, with_values: bool
 ) -> None:
-    """A script writes what it has picked: every version must pick the same."""
+    """A script may store its picks, so every version must pick the same elements."""
     items, values = NUMBERS.copy(), [float(number) for number in range(COUNT)]
     reply: Any = picks(SeededChance(seed), count, items, values if with_values else None)
     assert isinstance(reply, SteppedReply)
-    items.reverse()  # as of the moment of the call
+    items.reverse()  # the picks must reflect the items at the time of the call
     found: Any = finish(reply.steps)
     expected = pick(SeededChance(seed), COUNT, count)
     if with_values:
@@ -42,7 +42,7 @@ def test_what_is_picked_in_steps_is_what_is_picked_at_once(
     assert found == [b"%d" % position for position in expected]
 
 
-def filled(server: Ours | Served | Reference) -> None:
+def fill(server: Ours | Served | Reference) -> None:
     for argv in (
         [b"SADD", b"set", *NUMBERS],
         [b"HSET", b"hash", *SCORED],
@@ -68,9 +68,11 @@ def members_in(reply: bytes) -> list[bytes]:
         ("ZRANDMEMBER zset -30000", 30_000, False),
     ],
 )
-def test_so_many_as_were_asked_for(served: Served, argv: str, count: int, distinct: bool) -> None:
+def test_reply_has_the_requested_count(
+    served: Served, argv: str, count: int, distinct: bool
+) -> None:
     served.clear()
-    filled(served)
+    fill(served)
     found = members_in(served.call(argv.encode().split()))
     assert len(found) == count
     assert len(set(found)) == count if distinct else COUNT // 2 < len(set(found)) < count
@@ -80,9 +82,7 @@ def test_so_many_as_were_asked_for(served: Served, argv: str, count: int, distin
 
 
 @pytest.mark.parametrize("resp", [2, 3])
-def test_searches_among_very_many_places_are_those_of_redis(
-    reference: Reference, served: Served, resp: int
-) -> None:
+def test_large_geo_searches_match_redis(reference: Reference, served: Served, resp: int) -> None:
     places = [
         word
         for number in range(12_000)
@@ -99,16 +99,16 @@ def test_searches_among_very_many_places_are_those_of_redis(
         argv = b"GEOSEARCH places FROMLONLAT 1.7 2.3".split() + options.encode().split()
         ours, theirs = served.call(argv, resp), reference.call(argv, resp)
         if b"COUNT" in argv and b"ANY" not in argv:
-            # Which of those that are as far away is nobody's promise.
+            # The order of members at equal distance is unspecified.
             assert ours.count(b"\r\n") == theirs.count(b"\r\n")
         else:
             assert comparable(argv, ours, resp) == comparable(argv, theirs, resp), options
 
 
 @pytest.mark.parametrize("resp", [2, 3])
-def test_fields_and_members_come_with_what_belongs_to_them(served: Served, resp: int) -> None:
+def test_fields_and_members_come_with_their_values_and_scores(served: Served, resp: int) -> None:
     served.clear()
-    filled(served)
+    fill(served)
     for argv in (b"HRANDFIELD hash 20500 WITHVALUES", b"ZRANDMEMBER zset -20500 WITHSCORES"):
         reply = served.call(argv.split(), resp)
         words = [word for word in reply.split(b"\r\n") if word[:1] not in (b"*", b"$", b"")]
@@ -126,13 +126,11 @@ def test_fields_and_members_come_with_what_belongs_to_them(served: Served, resp:
         "RPOP list 100000", "ZMPOP 2 none zset MAX COUNT 100000", "LMPOP 1 list RIGHT COUNT 20500",
     ],
 )  # fmt: skip
-def test_pops_of_very_many_are_those_of_redis(
-    reference: Reference, served: Served, argv: str
-) -> None:
+def test_large_pops_match_redis(reference: Reference, served: Served, argv: str) -> None:
     calls: list[Argv] = [argv.encode().split(), [b"ZCARD", b"zset"], [b"LLEN", b"list"]]
     for resp in (2, 3):
         for server in (reference, served):
             server.clear()
-            filled(server)
+            fill(server)
         for call in calls:
             assert served.call(call, resp) == reference.call(call, resp)

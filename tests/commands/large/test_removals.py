@@ -1,4 +1,4 @@
-"""Taking most of a large value at once leaves what taking its members one by one would."""
+"""Bulk removal from a large value leaves the same state as removing members one by one."""
 
 import pytest
 from hypothesis import given
@@ -16,7 +16,7 @@ COUNT = 300
 
 
 def filled(semantics: int, argv: Argv) -> Keyspace:
-    """Return a keyspace in which a command fills a key, which gets a deadline as well."""
+    """Return a keyspace with one key, which `argv` fills and which has a deadline."""
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1, semantics)
     keyspace.applying = True
@@ -31,7 +31,7 @@ def run(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 def scored(count: int) -> list[bytes]:
-    """Return scores and members, whose log order is another."""
+    """Return ZADD arguments whose insertion order differs from their score order."""
     parts: list[bytes] = []
     for number in range(count):
         parts += [b"%d" % (number * 77 % 40), b"m%d" % number]
@@ -90,8 +90,8 @@ def test_sets(count: int) -> None:
         assert [left.members.positions[member] for member in remaining] == list(range(len(left)))
 
 
-def test_by_semantics_1_what_is_left_stands_as_one_removal_after_the_other_moves_it() -> None:
-    """Logs that were written before must go on to mean what they meant."""
+def test_semantics_1_keeps_the_member_order_of_one_by_one_removal() -> None:
+    """Logs of earlier releases must replay to the same state."""
     keyspace = filled(1, [b"ZADD", b"z", *scored(COUNT)])
     run(keyspace, [b"ZREMRANGEBYRANK", b"z", b"0", b"-151"])
     zset = keyspace.lookup(b"z")

@@ -1,4 +1,4 @@
-"""What a command names again, and ids that a client chooses, cost no more than others do."""
+"""Repeated keys and client-chosen stream IDs cost no more than other arguments."""
 
 import random
 from itertools import chain
@@ -19,7 +19,7 @@ MEMBERS = 5_000
 
 
 def answer(keyspace: Keyspace, *argv: bytes) -> bytes:
-    """Return the whole reply to one command, as a client reads it."""
+    """Return the complete encoded reply to one command."""
     keyspace.begin_entry(1, keyspace.index + 1, 1)
     keyspace.applying = True
     encoded = encode_or_begin(resolve(list(argv)).handler(keyspace, list(argv)), 2)
@@ -32,26 +32,28 @@ def answer(keyspace: Keyspace, *argv: bytes) -> bytes:
     return b"".join(parts)
 
 
-@pytest.mark.parametrize("in_steps", [False, True])
+@pytest.mark.parametrize("incrementally", [False, True])
 @pytest.mark.parametrize("seed", range(30))
-def test_a_key_named_again_counts_as_a_copy_of_it_would(seed: int, in_steps: bool) -> None:
-    chance = random.Random(seed)
+def test_repeated_key_gives_the_same_result_as_a_copy_of_the_key(
+    seed: int, incrementally: bool
+) -> None:
+    rng = random.Random(seed)
     keyspace = Keyspace()
     weights = {
-        b"a": repr(chance.choice([1.0, -0.5])).encode(),
-        b"b": repr(chance.choice([1.0, 3.0])).encode(),
+        b"a": repr(rng.choice([1.0, -0.5])).encode(),
+        b"b": repr(rng.choice([1.0, 3.0])).encode(),
     }
-    for key, count in ((b"a", 5), (b"b", 7)):  # of one size, their order would be open
-        members = chance.sample(range(9), count)
-        scored = [(repr(chance.choice(SCORES)).encode(), b"%d" % member) for member in members]
+    for key, count in ((b"a", 5), (b"b", 7)):  # with equal sizes, their order would be unspecified
+        members = rng.sample(range(9), count)
+        scored = [(repr(rng.choice(SCORES)).encode(), b"%d" % member) for member in members]
         run(keyspace, [b"ZADD", key, *chain.from_iterable(scored)])
         run(keyspace, [b"SADD", b"s" + key, *[member for _, member in scored]])
         for kind in (key, b"s" + key):
             run(keyspace, *[[b"COPY", kind, b"%b%d" % (kind, n)] for n in range(NAMES)])
-    again = [chance.choice([b"a", b"b"]) for _ in range(NAMES)]
-    copies = [b"%b%d" % (key, number) for number, key in enumerate(again)]
-    options = [b"WEIGHTS", *[weights[key] for key in again]]
-    options += [b"AGGREGATE", chance.choice([b"SUM", b"MIN", b"MAX"])]
+    repeated = [rng.choice([b"a", b"b"]) for _ in range(NAMES)]
+    copies = [b"%b%d" % (key, number) for number, key in enumerate(repeated)]
+    options = [b"WEIGHTS", *[weights[key] for key in repeated]]
+    options += [b"AGGREGATE", rng.choice([b"SUM", b"MIN", b"MAX"])]
     count = b"%d" % NAMES
 
     def all_answers(keys: list[bytes]) -> list[bytes]:
@@ -72,12 +74,12 @@ def test_a_key_named_again_counts_as_a_copy_of_it_would(seed: int, in_steps: boo
             found.append(answer(keyspace, b"SMEMBERS", b"d"))
         return found
 
-    with made_long(in_steps):
-        assert all_answers(again) == all_answers(copies)
+    with made_long(incrementally):
+        assert all_answers(repeated) == all_answers(copies)
 
 
-@pytest.mark.parametrize("in_steps", [False, True])
-def test_a_stream_that_is_named_again_is_shown_again(in_steps: bool) -> None:
+@pytest.mark.parametrize("incrementally", [False, True])
+def test_repeated_stream_appears_repeatedly_in_the_reply(incrementally: bool) -> None:
     keyspace = Keyspace()
     run(keyspace, *[[b"XADD", b"x", b"1-%d" % number, b"f", b"v"] for number in range(1, 6)])
     run(keyspace, [b"XADD", b"y", b"1-1", b"f", b"v"])
@@ -86,7 +88,7 @@ def test_a_stream_that_is_named_again_is_shown_again(in_steps: bool) -> None:
         keys = [b"y" if each == b"0-1" else b"x" for each in ids]
         return answer(keyspace, b"XREAD", b"STREAMS", *keys, *ids)
 
-    with made_long(in_steps):
+    with made_long(incrementally):
         one, other, third = shown(b"0-0"), shown(b"1-2"), shown(b"0-1")
         several = shown(b"0-0", b"1-2", b"0-0", b"0-1", b"1-2", b"0-0")
     expected = [one, other, one, third, other, one]
@@ -94,7 +96,7 @@ def test_a_stream_that_is_named_again_is_shown_again(in_steps: bool) -> None:
 
 
 def seconds_of(keyspace: Keyspace, argv: list[bytes]) -> float:
-    """Return a command's CPU time; `timeit` keeps out the collection of other tests' garbage."""
+    """Return a command's CPU time; `timeit` excludes garbage collection caused by other tests."""
     return timeit(lambda: run(keyspace, argv), timer=thread_time, number=1)
 
 
@@ -109,7 +111,7 @@ def seconds_of(keyspace: Keyspace, argv: list[bytes]) -> float:
         b"ZDIFFSTORE d 41 other",
     ],
 )
-def test_a_key_named_again_takes_less_than_a_copy_of_it(words: bytes) -> None:
+def test_repeated_key_takes_less_time_than_copies_of_the_key(words: bytes) -> None:
     keyspace = Keyspace()
     members = [b"%d" % number for number in range(MEMBERS)]
     run(keyspace, [b"SADD", b"k", *members], [b"SADD", b"other", *[b"-" + m for m in members]])
@@ -123,7 +125,7 @@ def test_a_key_named_again_takes_less_than_a_copy_of_it(words: bytes) -> None:
 
 
 def test_ids_with_the_same_hash_are_delivered_as_fast_as_others() -> None:
-    """Python's hash of a number is its remainder by 2^61 - 1."""
+    """Python hashes an integer modulo 2^61 - 1."""
 
     def seconds(ids: list[int]) -> float:
         keyspace = run(Keyspace(), [b"XGROUP", b"CREATE", b"x", b"g", b"0", b"MKSTREAM"])
@@ -132,5 +134,5 @@ def test_ids_with_the_same_hash_are_delivered_as_fast_as_others() -> None:
         return seconds_of(keyspace, [b"XREADGROUP", b"GROUP", b"g", b"c", b"STREAMS", b"x", b">"])
 
     numbers = range(1, 10_001)
-    alike = seconds([(1 << 64) + number * ((1 << 61) - 1) for number in numbers])
-    assert alike < 8 * seconds([(1 << 64) + number for number in numbers])
+    colliding = seconds([(1 << 64) + number * ((1 << 61) - 1) for number in numbers])
+    assert colliding < 8 * seconds([(1 << 64) + number for number in numbers])

@@ -1,4 +1,4 @@
-"""SORT in steps: the same order as in one go, and one moment's answer whatever is written between."""
+"""Incremental SORT gives the usual order, and a point-in-time result under concurrent writes."""
 
 import contextlib
 import random
@@ -29,12 +29,12 @@ COUNT = LONG_ITEMS + 1_000
     st.integers(0, 30_000),
     st.integers(0, 30_000),
 )
-def test_sorting_in_steps_is_the_stable_sort(
+def test_incremental_sort_is_a_stable_sort(
     count: int, distinct: int, descending: bool, ties: bool, seed: int, first: int, end: int
 ) -> None:
-    chance = random.Random(seed)
-    keys = [float(chance.randrange(distinct)) for _ in range(count)]
-    others = [b"%d" % chance.randrange(100) for _ in range(count)] if ties else None
+    rng = random.Random(seed)
+    keys = [float(rng.randrange(distinct)) for _ in range(count)]
+    others = [b"%d" % rng.randrange(100) for _ in range(count)] if ties else None
     expected = list(range(count))
     if others is not None:
         expected.sort(key=others.__getitem__, reverse=descending)
@@ -45,14 +45,14 @@ def test_sorting_in_steps_is_the_stable_sort(
     assert sorted(found) == list(range(count))
 
 
-def test_no_step_sorts_keys_that_fit_their_sample_badly_in_one_go() -> None:
+def test_badly_sampled_keys_are_still_sorted_incrementally() -> None:
     keys = [0.0] * 100_000 + [float(number) for number in range(20_000)]
     steps = sort_in_steps(list(range(len(keys))), keys, None, False, (0, len(keys)))
     assert sum(1 for _ in steps) > 120
 
 
 class Database:
-    """A keyspace, its commands, and a SORT that is under way in it."""
+    """A keyspace with a long list and its weights, on which a SORT can be in progress."""
 
     def __init__(self) -> None:
         self.keyspace = Keyspace(2)
@@ -104,21 +104,21 @@ WRITES: list[Argv] = [
     ),
     st.dictionaries(st.integers(0, 150), st.sampled_from(WRITES), max_size=5),
 )
-def test_what_patterns_find_is_of_one_moment_whatever_is_written_between(
+def test_pattern_lookups_see_one_point_in_time_under_concurrent_writes(
     line: bytes, writes: dict[int, Argv]
 ) -> None:
     database = Database()
     argv = line.split()
     reply = database.read(argv)
     assert isinstance(reply, SteppedReply)
-    states: list[object] = [whole(database, argv)]
+    states: list[object] = [run_to_completion(database, argv)]
     step = 0
     try:
         while True:
             next(reply.steps)
             if step in writes:
                 database.write(writes[step])
-                states.append(whole(database, argv))
+                states.append(run_to_completion(database, argv))
             step += 1
     except StopIteration as end:
         found: object = end.value
@@ -130,33 +130,33 @@ def test_what_patterns_find_is_of_one_moment_whatever_is_written_between(
 @pytest.mark.parametrize(
     "line", [b"SORT l BY w* LIMIT 50 3 GET w*", b"SCAN 0 COUNT 100000 TYPE list", b"KEYS w7?"]
 )
-def test_steps_look_at_the_database_of_the_call_whatever_others_select_first(line: bytes) -> None:
+def test_steps_use_the_database_of_the_call_even_if_another_is_selected(line: bytes) -> None:
     database = Database()
     database.write(b"SET w77 expired PX 1".split())
     for _ in range(3):
         database.write(b"SET time passes".split())
     argv = line.split()
-    expected = whole(database, argv)
+    expected = run_to_completion(database, argv)
     reply = database.read(argv)
     assert isinstance(reply, SteppedReply)
     database.keyspace.select(1)
     assert reply.finish() == expected
 
 
-def test_a_write_before_the_first_step_does_not_mix_two_moments() -> None:
+def test_write_before_the_first_step_does_not_mix_two_states() -> None:
     database = Database()
     argv = b"SORT l BY nosort LIMIT 0 1 GET w*".split()
-    before = whole(database, argv)
+    before = run_to_completion(database, argv)
     first = database.read(b"LINDEX l 0".split())
     reply = database.read(argv)
     assert isinstance(reply, SteppedReply)
     database.write(b"LPUSH l new".split())
     database.write([b"SET", b"w%b" % first, b"never first in the list with this"])
-    assert reply.finish() in (before, whole(database, argv))
+    assert reply.finish() in (before, run_to_completion(database, argv))
 
 
-def whole(database: Database, argv: Argv) -> object:
-    """Return what the command finds in this state."""
+def run_to_completion(database: Database, argv: Argv) -> object:
+    """Run the command to completion on the current state, and return its reply or error text."""
     try:
         reply = database.read(argv)
     except CommandError as error:
@@ -166,9 +166,11 @@ def whole(database: Database, argv: Argv) -> object:
     return reply.text if isinstance(reply, CommandError) else reply
 
 
-def test_what_is_no_number_fails_as_in_one_go() -> None:
+def test_non_numeric_element_fails_as_in_a_short_list() -> None:
     database = Database()
     for bad in (b"x", b"1e999"):
         database.write([b"RPUSH", b"l", bad])
         database.write([b"RPUSH", b"short", bad])
-        assert whole(database, [b"SORT", b"l"]) == whole(database, [b"SORT", b"short"])
+        assert run_to_completion(database, [b"SORT", b"l"]) == run_to_completion(
+            database, [b"SORT", b"short"]
+        )

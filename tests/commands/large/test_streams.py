@@ -1,4 +1,4 @@
-"""Very many entries of a stream in steps: those of one moment, whatever is written between."""
+"""Incremental reads of a long stream give a point-in-time result under concurrent writes."""
 
 import contextlib
 
@@ -16,7 +16,7 @@ COUNT = LONG_ITEMS + 1_500
 
 
 class Database:
-    """A keyspace with a stream in it, in some nodes of which entries were deleted."""
+    """A keyspace with one stream, some of whose nodes have deleted entries."""
 
     def __init__(self) -> None:
         self.keyspace = Keyspace()
@@ -60,18 +60,20 @@ READS = [
     st.dictionaries(st.integers(0, 300), st.sampled_from(WRITES), max_size=4),
     st.sampled_from([2, 3]),
 )
-def test_entries_are_those_of_one_moment(line: bytes, writes: dict[int, bytes], resp: int) -> None:
+def test_entries_are_from_one_point_in_time(
+    line: bytes, writes: dict[int, bytes], resp: int
+) -> None:
     database = DATABASE
     database.call(b"COPY kept s REPLACE")
-    whole = encode(database.call(line), resp)
-    assert b"new" not in whole
-    begun = encode_or_begin(database.call(line), resp)
-    assert isinstance(begun, LongReply)
+    expected = encode(database.call(line), resp)
+    assert b"new" not in expected
+    long_reply = encode_or_begin(database.call(line), resp)
+    assert isinstance(long_reply, LongReply)
     parts: list[bytes] = []
-    while (part := begun.next_part()) is not None:
+    while (part := long_reply.next_part()) is not None:
         if (write := writes.pop(0, None)) is not None:
-            with contextlib.suppress(CommandError):  # its id is there already
+            with contextlib.suppress(CommandError):  # the ID may exist already
                 database.call(write)
         writes = {step - 1: write for step, write in writes.items()}
         parts.append(part)
-    assert b"".join(parts) == whole
+    assert b"".join(parts) == expected

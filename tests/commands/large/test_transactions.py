@@ -1,4 +1,4 @@
-"""Very long replies to commands in MULTI: made and sent in parts, each as of its own command."""
+"""Very long replies in MULTI are streamed, and each reflects the state at its own command."""
 
 from pathlib import Path
 
@@ -8,7 +8,7 @@ import redis
 from tests.commands.reference import Argv, Reference, Served
 from tests.conftest import ServerProcess
 
-COUNT = 25_000  # items of which replies are made in parts
+COUNT = 25_000  # enough items for a reply to be streamed
 NUMBERS = [b"%d" % (number * 7_919 % 30_011) for number in range(COUNT)]
 
 FILLED: list[Argv] = [
@@ -60,16 +60,16 @@ def test_replies_are_those_of_redis(reference: Reference, served: Served, resp: 
     "reading", [b"KEYS *", b"SORT list BY w_*", b"SCAN 0 COUNT 30000 MATCH w*"]
 )
 @pytest.mark.parametrize("way", ["MULTI", "EVAL"])
-def test_writes_behind_a_long_read_of_other_keys_are_as_random_on_every_replica(
+def test_random_writes_after_a_long_read_of_other_keys_replay_identically(
     tmp_path: Path, reading: bytes, way: str
 ) -> None:
-    """What they pick follows from the log alone: who replays it has the same members left."""
+    """Random picks depend on the log alone, so a replay leaves the same members."""
     with ServerProcess(tmp_path / "data") as server:
         client = redis.Redis(port=server.port)
         client.rpush("list", *NUMBERS)
         client.mset({b"w_" + number: number for number in NUMBERS})
         client.sadd("set", *range(1_000))
-        assert client.srandmember("set")  # reads are not in the log: their chance is another
+        assert client.srandmember("set")  # reads are not logged, and use a separate rng
         if way == "MULTI":
             with client.pipeline() as pipeline:
                 pipeline.execute_command(*reading.split()).execute_command("SPOP", "set", 500)

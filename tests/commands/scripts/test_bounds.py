@@ -1,7 +1,6 @@
-"""What a script may ask for, and still neither ends the process nor keeps others from going on.
+"""Resource limits of scripts: no script crashes the process or starves other clients.
 
-Scripts without end are told to end when they have looked at the time a few times; one that never
-looked would hang the test.
+Endless scripts are killed after a few time checks. A script that never checked would hang the test.
 """
 
 import logging
@@ -13,7 +12,7 @@ from respkv.commands.table import lookup
 from respkv.errors import TakesLong
 from tests.commands.reference import Ours
 
-LOOKS: Final = 30
+TIME_CHECKS: Final = 30
 KILLED: Final = b"-ERR Script killed by user with SCRIPT KILL..."
 
 ENDLESS: Final = (
@@ -28,7 +27,7 @@ ENDLESS: Final = (
     "load(function() while true do end end) return 'went on'",
     "table.sort({3, 2, 1}, function() while true do end end) return 'went on'",
     "return (('x'):gsub('x', function() while true do end end))",
-    # Much that one instruction would do.
+    # Single instructions that do a lot of work.
     "local t = {} for i = 1, 5e5 do t[i] = {} end while true do collectgarbage() end",
     "local t = {} for i = 1, 40 do t = {t, t} end return cjson.encode(t)",
     "local t = {} for i = 1, 40 do t = {t, t} end return cmsgpack.pack(t, t, t) .. cjson.encode(t)",
@@ -45,7 +44,7 @@ ENDLESS: Final = (
     "local text = 'return ' .. ('x'):rep(1e6) while true do loadstring(text) end",
 )  # fmt: skip
 
-ENDING: Final = {
+TERMINATING: Final = {
     "return unpack({1, 2, 3}, -2, 2147483647)": b"too many results to unpack",
     "return unpack({}, 1, 1e8)": b"too many results to unpack",
     "return #{unpack({}, 1, 7000)}": b":0\r\n",
@@ -66,43 +65,45 @@ ENDING: Final = {
 
 
 @pytest.mark.parametrize("script", ENDLESS)
-def test_a_script_without_end_ends_when_it_is_told_to(script: str, handlers: Ours) -> None:
-    reply = handlers.call_for([b"EVAL", script.encode(), b"1", b"key"], LOOKS)
+def test_endless_script_can_be_killed(script: str, handlers: Ours) -> None:
+    reply = handlers.call_for([b"EVAL", script.encode(), b"1", b"key"], TIME_CHECKS)
     assert reply.startswith(KILLED)
     assert reply.endswith(
         (b", on @user_script:1.\r\n", b"KILL...\r\n")
-    )  # or while its result is read
+    )  # the kill may also come while the result is converted
     assert handlers.call([b"EVAL", b"return 'fine'", b"0"]) == b"$4\r\nfine\r\n"
 
 
-@pytest.mark.parametrize("script", ENDING)
-def test_what_a_script_asks_for_is_bounded(script: str, handlers: Ours) -> None:
-    assert ENDING[script] in handlers.call([b"EVAL", script.encode(), b"1", b"key"])
+@pytest.mark.parametrize("script", TERMINATING)
+def test_script_resources_are_bounded(script: str, handlers: Ours) -> None:
+    assert TERMINATING[script] in handlers.call([b"EVAL", script.encode(), b"1", b"key"])
     assert handlers.call([b"EVAL", b"return 'fine'", b"0"]) == b"$4\r\nfine\r\n"
 
 
-def test_a_script_gets_what_is_large(handlers: Ours) -> None:
+def test_script_receives_large_replies_and_arguments(handlers: Ours) -> None:
     for first in range(0, 100_000, 5_000):
         handlers.call([b"RPUSH", b"list", *(b"%d" % n for n in range(first, first + 5_000))])
-    text = b"local t = redis.call('lrange', 'list', 0, -1) return {#t, t[1], t[77777], t[#t]}"
+    source = b"local t = redis.call('lrange', 'list', 0, -1) return {#t, t[1], t[77777], t[#t]}"
     reply = b"*4\r\n:100000\r\n$1\r\n0\r\n$5\r\n77776\r\n$5\r\n99999\r\n"
-    assert handlers.call([b"EVAL", text, b"0"]) == reply
-    text = b"return redis.call('lrange', 'list', 0, -1)"
-    assert handlers.call([b"EVAL", text, b"0"]) == handlers.call([b"LRANGE", b"list", b"0", b"-1"])
+    assert handlers.call([b"EVAL", source, b"0"]) == reply
+    source = b"return redis.call('lrange', 'list', 0, -1)"
+    assert handlers.call([b"EVAL", source, b"0"]) == handlers.call(
+        [b"LRANGE", b"list", b"0", b"-1"]
+    )
     assert handlers.call([b"EVAL", b"return #ARGV[1]", b"0", b"x" * 90_000_000]) == b":90000000\r\n"
     many = [b"%d" % number for number in range(20_000)]
-    text = b"return {#KEYS, #ARGV, KEYS[9999], ARGV[10001]}"
+    source = b"return {#KEYS, #ARGV, KEYS[9999], ARGV[10001]}"
     reply = b"*4\r\n:9999\r\n:10001\r\n$4\r\n9998\r\n$5\r\n19999\r\n"
-    assert handlers.call([b"EVAL", text, b"9999", *many]) == reply
+    assert handlers.call([b"EVAL", source, b"9999", *many]) == reply
 
 
 def test_many_large_scripts_run(handlers: Ours) -> None:
     for number in range(120):
-        text = f"local id = {number} local t = {{{'1.5,' * 40_000}}} return #t"
-        assert handlers.call([b"EVAL", text.encode(), b"0"]) == b":40000\r\n"
+        source = f"local id = {number} local t = {{{'1.5,' * 40_000}}} return #t"
+        assert handlers.call([b"EVAL", source.encode(), b"0"]) == b":40000\r\n"
 
 
-def test_a_line_in_the_log_is_bounded(handlers: Ours, caplog: pytest.LogCaptureFixture) -> None:
+def test_script_log_line_is_truncated(handlers: Ours, caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.WARNING):
         handlers.call([b"EVAL", b"redis.log(3, 'begin', ('x'):rep(1e6), 'end')", b"0"])
     (line,) = caplog.messages
@@ -110,7 +111,7 @@ def test_a_line_in_the_log_is_bounded(handlers: Ours, caplog: pytest.LogCaptureF
     assert len(line) <= 8_192
 
 
-def test_a_read_that_takes_long_is_begun_again_where_it_may_pause(handlers: Ours) -> None:
+def test_slow_read_only_script_restarts_where_it_can_yield(handlers: Ours) -> None:
     command = lookup(b"EVAL_RO")
     assert command is not None
     argv = [b"EVAL_RO", b"for i = 1, 1e6 do end return 'done'", b"0"]
@@ -119,8 +120,8 @@ def test_a_read_that_takes_long_is_begun_again_where_it_may_pause(handlers: Ours
     assert handlers.call(argv) == b"$4\r\ndone\r\n"
 
 
-def test_scripts_run_while_others_stand_still(handlers: Ours) -> None:
-    """Each is in a state of Lua of its own."""
+def test_scripts_run_while_another_script_is_paused(handlers: Ours) -> None:
+    """Each script has its own Lua state."""
     other = Ours()
     replies = []
 
@@ -128,6 +129,6 @@ def test_scripts_run_while_others_stand_still(handlers: Ours) -> None:
         replies.append(other.call([b"EVAL", b"return KEYS[1]", b"1", b"other"]))
         return False
 
-    text = b"for i = 1, 1e5 do end return KEYS[1]"
-    assert handlers.call_while([b"EVAL", text, b"1", b"own"], is_time_up) == b"$3\r\nown\r\n"
+    source = b"for i = 1, 1e5 do end return KEYS[1]"
+    assert handlers.call_while([b"EVAL", source, b"1", b"own"], is_time_up) == b"$3\r\nown\r\n"
     assert set(replies) == {b"$5\r\nother\r\n"}

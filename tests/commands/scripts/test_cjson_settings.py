@@ -1,4 +1,4 @@
-"""What scripts may change about cjson: each case on a redis-server and on ours."""
+"""cjson settings that scripts can change, compared with redis-server."""
 
 from typing import Final
 
@@ -18,7 +18,7 @@ JSON_RESET: Final = (
 
 
 def _with_settings(settings: str, *calls: str) -> str:
-    """A script that changes settings, and shows what the calls return with them."""
+    """Return a script that changes the settings, then returns the results of the calls."""
     results = " ".join(
         f"results[#results+1]=shown(pcall(function() return cjson.{call} end))" for call in calls
     )
@@ -86,8 +86,10 @@ JSON_SETTINGS: Final = {
 test_json_settings_of_redis = replies_test(JSON_SETTINGS)
 
 
-def test_settings_of_cjson_last(reference: Reference, handlers: Ours, served: Served) -> None:
-    """Until a script changes them again; an error after the change takes nothing back."""
+def test_cjson_settings_persist_across_scripts(
+    reference: Reference, handlers: Ours, served: Served
+) -> None:
+    """Settings last until a script changes them again; a later error does not undo the change."""
     lines = _evals(
         "cjson.encode_max_depth(1)",
         "return cjson.encode({{}})",

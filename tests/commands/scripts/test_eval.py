@@ -1,4 +1,4 @@
-"""EVAL and what scripts can do, each case on a redis-server and on ours."""
+"""EVAL and the Lua API, compared with redis-server."""
 
 import hashlib
 import json
@@ -7,7 +7,7 @@ from typing import Final
 import pytest
 from hypothesis import strategies as st
 
-import respkv.node.commands  # noqa: F401 - declares them
+import respkv.node.commands  # noqa: F401 - importing it declares the commands
 from tests.commands.comparison import replies_test, run, sequences_test
 from tests.commands.reference import Ours, Reference, Served
 
@@ -266,13 +266,13 @@ BY_NAME: Final = """
 
 
 @pytest.mark.parametrize("mode", ["server 2", "server 3"])
-def test_scripts_by_name(mode: str, reference: Reference, handlers: Ours, served: Served) -> None:
+def test_evalsha_matches_redis(
+    mode: str, reference: Reference, handlers: Ours, served: Served
+) -> None:
     run(BY_NAME, mode, reference, handlers, served)
 
 
-def test_a_transaction_with_scripts_by_name(
-    reference: Reference, handlers: Ours, served: Served
-) -> None:
+def test_evalsha_in_a_transaction(reference: Reference, handlers: Ours, served: Served) -> None:
     text = b"return redis.call('incr', KEYS[1])"
     name = hashlib.sha1(text).hexdigest()
     for server in (reference, served):
@@ -281,8 +281,8 @@ def test_a_transaction_with_scripts_by_name(
     run(lines, "transaction 2", reference, handlers, served)
 
 
-ONE: Final = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"  # of 'return 1'
-TWO: Final = "7f923f79fe76194c868d7e1d0820de36700eb649"  # of 'return 2'
+ONE: Final = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"  # SHA-1 of 'return 1'
+TWO: Final = "7f923f79fe76194c868d7e1d0820de36700eb649"  # SHA-1 of 'return 2'
 QUEUED: Final = {
     "loaded there": f"SCRIPT LOAD 'return 1'\nEVALSHA {ONE} 0\nSCRIPT EXISTS {ONE}\nEVALSHA_RO {ONE} 0",
     "sent there": f"EVALSHA {ONE} 0\nEVAL 'return 1' 0\nEVALSHA {ONE.upper()} 0\nSCRIPT EXISTS {ONE} {TWO}",
@@ -309,7 +309,7 @@ QUEUED: Final = {
 
 @pytest.mark.parametrize("known", [True, False])
 @pytest.mark.parametrize("name", QUEUED)
-def test_which_scripts_a_transaction_knows_is_told_by_what_ran_before(
+def test_scripts_known_to_a_transaction_depend_on_the_earlier_commands(
     name: str, known: bool, reference: Reference, handlers: Ours, served: Served
 ) -> None:
     lines = f"SCRIPT FLUSH\nSET key 1\n{'EVAL_RO' if known else 'ECHO'} 'return 1' 0"
@@ -337,7 +337,7 @@ def test_a_script_loaded_after_it_was_queued_is_known(
 
 
 def test_long_commands_in_scripts(reference: Reference, handlers: Ours, served: Served) -> None:
-    """What others are served beside is done in one go here, and its errors end the script."""
+    """Incremental commands run without yielding in a script, and their errors abort it."""
     items = b" ".join([b"%d" % (number * 7 % 30_011) for number in range(30_000)]).decode()
     lines = f"""
         RPUSH list {items}
@@ -362,7 +362,7 @@ def test_long_commands_in_scripts(reference: Reference, handlers: Ours, served: 
         "SORT ints BY none* ALPHA STORE r",
     ],
 )
-def test_what_is_stored_does_not_follow_from_the_options_of_a_node(
+def test_stored_data_does_not_depend_on_node_options(
     line: str, reference: Reference, handlers: Ours, served: Served
 ) -> None:
     lines = f"SADD ints 3 1 2\nZADD z 1e17 a\nHSET h a 1 b 2\n{line}\nTYPE r"
@@ -370,8 +370,8 @@ def test_what_is_stored_does_not_follow_from_the_options_of_a_node(
 
 
 @pytest.mark.parametrize("call", ["OBJECT IDLETIME", "OBJECT FREQ", "MEMORY USAGE"])
-def test_scripts_may_store_what_each_node_knows_for_itself(call: str, handlers: Ours) -> None:
-    """Only the leader's answer is stored: others run no script."""
+def test_scripts_may_store_node_local_information(call: str, handlers: Ours) -> None:
+    """Only the leader's result is stored, because followers do not run scripts."""
     words = ",".join(f"'{word}'" for word in [*call.split(), "k"]).encode()
     handlers.call([b"SET", b"k", b"v"])
     text = b"local a = redis.pcall(%b) return redis.call('set', 'r', cjson.encode(a))" % words
@@ -379,7 +379,7 @@ def test_scripts_may_store_what_each_node_knows_for_itself(call: str, handlers: 
     handlers.check_replicas()
 
 
-SHORT_OF_MEMORY: Final = """
+OUT_OF_MEMORY: Final = """
     EVAL 'return redis.call("set", KEYS[1], "v")' 1 a
     EVAL 'return redis.pcall("set", KEYS[1], "v")' 1 a
     EVAL 'return redis.call("get", KEYS[1])' 1 a
@@ -393,16 +393,16 @@ SHORT_OF_MEMORY: Final = """
 """
 
 
-def test_scripts_when_memory_is_short(reference: Reference, handlers: Ours, served: Served) -> None:
+def test_scripts_when_out_of_memory(reference: Reference, handlers: Ours, served: Served) -> None:
     try:
         run("CONFIG SET maxmemory 1", "server 2", reference, handlers, served)
-        run(SHORT_OF_MEMORY, "server 2", reference, handlers, served)
+        run(OUT_OF_MEMORY, "server 2", reference, handlers, served)
     finally:
         for server in (reference, served):
             server.call([b"CONFIG", b"SET", b"maxmemory", b"0"])
 
 
-# Without -0.0, whose sign is lost between Lua and Python: cjson makes 0 of it, Redis -0.
+# -0.0 is excluded, as its sign is lost between Lua and Python: cjson gives 0, Redis -0.
 NUMBERS: Final = st.integers(-(10**20), 10**20) | st.floats().map(lambda number: number or 0.0)
 JSON_VALUES: Final = st.recursive(
     st.none() | st.booleans() | NUMBERS | st.text(max_size=8),
@@ -418,7 +418,7 @@ def _eval(text: str, *arguments: bytes) -> list[bytes]:
     return [b"EVAL", text.encode(), b"0", *arguments]
 
 
-test_json_that_hypothesis_makes_up = sequences_test(
+test_generated_json = sequences_test(
     st.lists(
         st.builds(
             lambda value: _eval(
@@ -447,7 +447,7 @@ def _script_fields(server: Reference | Served) -> dict[bytes, bytes]:
     return {key: fields[key] for key in fields if any(name in key for name in names)}
 
 
-def test_info_tells_what_scripts_take(reference: Reference, served: Served) -> None:
+def test_info_reports_script_memory(reference: Reference, served: Served) -> None:
     fields = []
     for server in (reference, served):
         server.call([b"SCRIPT", b"FLUSH"])

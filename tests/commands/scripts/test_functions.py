@@ -1,11 +1,11 @@
-"""FUNCTION and FCALL, each case on a redis-server and on ours."""
+"""FUNCTION and FCALL, compared with redis-server."""
 
 from typing import Final
 
 import pytest
 from hypothesis import strategies as st
 
-import respkv.node.commands  # noqa: F401 - declares them
+import respkv.node.commands  # noqa: F401 - importing it declares the commands
 from respkv.keyspace.rdb.payload import seal
 from respkv.keyspace.rdb.primitives import pack_string
 from tests.commands.comparison import call, parse, replies_test, sequences_test
@@ -21,7 +21,7 @@ def _load(body: str, first_line: str = "#!lua name=l\\n", *options: str) -> str:
 
 
 def _loads(*bodies: str) -> str:
-    """Return a case that loads each library in place of the one before."""
+    """Return a case that loads each library, replacing the previous one."""
     lines = [_load(body, "#!lua name=l\\n", "REPLACE") for body in bodies]
     return "\n".join(["FUNCTION FLUSH", *lines, "FUNCTION FLUSH"])
 
@@ -43,7 +43,7 @@ def _registers(arguments: str) -> str:
 
 
 def _restores(*steps: tuple[str, bytes]) -> str:
-    """Return a case that restores payloads with these bodies; an option may follow."""
+    """Return a case that restores one payload for each (option, body) step."""
     lines = ["FUNCTION FLUSH"]
     for option, body in steps:
         payload = "".join(f"\\x{byte:02x}" for byte in seal(body))
@@ -222,7 +222,7 @@ LIBRARY: Final = b"#!lua name=%b\n" + b"-- a comment that can be packed\n" * 20
 COUNTS: Final = b"redis.register_function('%b', function(k) return redis.call('INCR', k[1]) end)"
 
 
-def test_dumps_go_both_ways(reference: Reference, ours: Ours | Served) -> None:
+def test_dumps_load_in_both_directions(reference: Reference, ours: Ours | Served) -> None:
     for source, target in ((reference, ours), (ours, reference)):
         for server in (source, target):
             server.call([b"FUNCTION", b"FLUSH"])
@@ -238,7 +238,7 @@ def test_dumps_go_both_ways(reference: Reference, ours: Ours | Served) -> None:
 
 
 @pytest.mark.parametrize("name", [pytest.param("reference", marks=pytest.mark.reference), "served"])
-def test_a_library_that_does_not_end_is_not_loaded(
+def test_library_with_an_endless_loop_is_not_loaded(
     name: str, request: pytest.FixtureRequest
 ) -> None:
     server: Reference | Served = request.getfixturevalue(name)

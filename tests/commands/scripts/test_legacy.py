@@ -1,8 +1,8 @@
-"""Entries that hold a script itself give the state that the version which wrote them gave them.
+"""Legacy entries, which contain a script's source, replay as in the release that wrote them.
 
-`released_scripts.json` was recorded by that version: each entry's script, in the order of the log, and
-the digest of the keyspace after it. The scripts are those of the other tests here, and some that fail
-half-way, or reach a limit.
+That release recorded `released_scripts.json`: each entry's script in log order, and the keyspace
+digest after it. The scripts come from the other tests here, plus some that fail midway or reach a
+limit.
 """
 
 import json
@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-import respkv.node.commands  # noqa: F401 - that scripts may ask for
+import respkv.node.commands  # noqa: F401 - importing it declares the commands
 from respkv.commands.table import lookup
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
@@ -19,26 +19,26 @@ from respkv.replica.apply.replay import apply_entry
 from respkv.wire.run import encode_command
 
 
-def _command(how: str, text: bytes, keeps: bytes) -> list[bytes]:
-    if how.startswith("result"):  # the script is an argument, and what it returns is stored
-        return [b"EVAL", keeps, b"1", b"result", text]
+def _command(how: str, source: bytes, wrapper: bytes) -> list[bytes]:
+    if how.startswith("result"):  # the script is an argument, and its result is stored
+        return [b"EVAL", wrapper, b"1", b"result", source]
     name = [b"EVAL"] if how == "EVAL" else [b"RESPKV.EVAL", how.encode()]
-    return [*name, text, b"1", b"key", b"one", b"two"]
+    return [*name, source, b"1", b"key", b"one", b"two"]
 
 
 def _digest_of(keyspace: Keyspace) -> str:
-    """Return the beginning of the digest as that version made it, of the dump's chunks."""
+    """Return a prefix of the digest as that release computed it, over the dump's chunks."""
     digest = Digest()
     for chunk in keyspace.dump():
         digest.add(chunk)
     return digest.value().hex()[:12]
 
 
-def test_entries_with_scripts_do_what_they_did() -> None:
+def test_legacy_script_entries_replay_to_the_recorded_digests() -> None:
     recorded = json.loads(Path(__file__).with_name("released_scripts.json").read_text())
     keyspace = Keyspace()
-    for index, (how, text, digest) in enumerate(recorded["entries"], 1):
-        argv = _command(how, text.encode("latin-1"), recorded["keeps"].encode())
+    for index, (how, source, digest) in enumerate(recorded["entries"], 1):
+        argv = _command(how, source.encode("latin-1"), recorded["keeps"].encode())
         semantics = 2 if how == "result 2" else 3
         payload = encode_command(argv)
         apply_entry(keyspace, Entry(1, index, 1_700_000_000_000 + index, payload, 0, semantics))
@@ -62,7 +62,7 @@ def test_entries_with_scripts_do_what_they_did() -> None:
         ),
     ],
 )
-def test_by_semantics_2_scripts_are_refused_what_they_may_do_now(
+def test_semantics_2_refuses_script_features_that_were_added_later(
     script: str, refusal: bytes
 ) -> None:
     keyspace = Keyspace(1)

@@ -1,4 +1,4 @@
-"""Patterns in scripts, by Lua's own matcher and by ours, each on a redis-server and on ours."""
+"""Lua patterns, on Lua's built-in matcher and on respkv's, compared with redis-server."""
 
 from typing import Final
 
@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from tests.commands.comparison import replies_test, sequences_test
 from tests.commands.reference import Argv, Ours
 
-# Matches nothing in these texts, and looks like too much work for Lua's own matcher.
+# Matches nothing in these strings, and is estimated as too costly for Lua's built-in matcher.
 COSTLY: Final = b"[" + b"\x01" * 1001 + b"]?"
 
 ALL: Final = """
@@ -71,7 +71,7 @@ replacements: Final = st.sampled_from(
     (b"", b"x", b"<%0>", b"%1%1", b"%2", b"%", b"%%", b"a%", b"%x")
 )
 
-test_patterns_that_hypothesis_makes_up = sequences_test(
+test_generated_patterns = sequences_test(
     st.lists(
         st.builds(
             lambda use, text, pattern, other, number: [
@@ -141,9 +141,9 @@ HOSTILE: Final = (
 
 
 @pytest.mark.parametrize("script", HOSTILE)
-def test_a_pattern_ends_with_its_script(script: str, handlers: Ours) -> None:
+def test_killing_a_script_interrupts_a_pattern_match(script: str, handlers: Ours) -> None:
     argv: Argv = [b"EVAL", script.encode(), b"0"]
-    assert b"killed by user with SCRIPT KILL" in handlers.call_for(argv, looks=20)
+    assert b"killed by user with SCRIPT KILL" in handlers.call_for(argv, time_checks=20)
     assert b"pattern too complex" in handlers.call(
         [b"EVAL", b'return ("a"):find(("a?"):rep(1e5))', b"0"]
     )

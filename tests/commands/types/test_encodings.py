@@ -1,4 +1,4 @@
-"""OBJECT ENCODING through random changes and thresholds: what redis-server would say."""
+"""OBJECT ENCODING under random writes and thresholds, compared with redis-server."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -63,7 +63,7 @@ changes = st.one_of(
 
 @pytest.fixture
 def with_limits(reference: Reference, served: Served) -> Iterator[list[Reference | Served]]:
-    """Both servers, whose thresholds are the default ones again afterwards."""
+    """Both servers; their encoding thresholds are reset to the defaults afterwards."""
     yield [reference, served]
     for server in (reference, served):
         limit(server, DEFAULTS)
@@ -87,7 +87,7 @@ def test_encodings_are_those_of_redis(
         server.clear()
         limit(server, sizes)
     for number, argv in enumerate(sequence):
-        if number == at:  # payloads go the other way, too
+        if number == at:  # also covers DUMP and RESTORE between the servers
             exchange(with_limits)
         for server in with_limits:
             server.call(argv)
@@ -98,7 +98,7 @@ def test_encodings_are_those_of_redis(
 
 
 def exchange(servers: list[Reference | Served]) -> None:
-    """Restore on both what either has dumped."""
+    """Restore each server's dumps on both servers."""
     for server, key in zip(servers, (b"h1", b"z1"), strict=True):
         dump = server.call([b"DUMP", key])
         if dump != b"$-1\r\n":

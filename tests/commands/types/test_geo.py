@@ -1,4 +1,4 @@
-"""Places against redis-server: each command's replies, and searches that nobody thought of."""
+"""Geo commands compared with redis-server: fixed cases and random searches."""
 
 from hypothesis import strategies as st
 
@@ -272,7 +272,7 @@ test_replies_are_those_of_redis = replies_test(CASES)
 
 
 def degrees(limit: float) -> st.SearchStrategy[bytes]:
-    """Return angles up to `limit`, many of them near each other."""
+    """Return a strategy for angles up to `limit`, many of them close together."""
     anywhere = st.floats(-limit, limit)
     nearby = st.floats(-0.01, 0.01)
     edges = st.sampled_from([-limit, limit, 0.0, limit / 2, limit * 0.99, -limit * 0.8])
@@ -307,7 +307,7 @@ centers = st.one_of(
 )  # fmt: skip
 shapes = st.one_of(clause("BYRADIUS", sizes, units), clause("BYBOX", sizes, sizes, units))
 parts = st.lists(st.sampled_from([b"WITHDIST", b"WITHHASH", b"WITHCOORD"]), max_size=3)
-# Which of those at the same distance a COUNT leaves out is nobody's promise, without ANY.
+# Without ANY, it is unspecified which members at equal distance COUNT omits.
 limits = st.sampled_from(
     [[], [b"ASC"], [b"DESC"], [b"COUNT", b"3", b"ANY"], [b"COUNT", b"8", b"ANY"]]
 )
@@ -334,8 +334,8 @@ commands = st.one_of(
 test_sequences = sequences_test(st.lists(commands, max_size=40))
 
 
-def test_many_places(reference: Reference, served: Served) -> None:
-    """Beyond the compact encoding, on a grid over the whole earth, from all over it."""
+def test_many_members(reference: Reference, served: Served) -> None:
+    """A worldwide grid, too large for the compact encoding, searched from many centers."""
     sequence: list[Argv] = []
     for number in range(1_000):
         longitude, latitude = number * 7919 % 3600 / 10 - 180, number * 104_729 % 1700 / 10 - 85

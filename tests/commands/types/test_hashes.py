@@ -1,4 +1,4 @@
-"""Hashes against redis-server: each command's replies, and sequences that nobody thought of."""
+"""Hash commands compared with redis-server: fixed cases and random sequences."""
 
 from hypothesis import strategies as st
 
@@ -208,7 +208,7 @@ commands = st.one_of(
 test_sequences = sequences_test(st.lists(commands, max_size=40))
 
 
-def test_random_fields_are_there_and_distinct(served: Served) -> None:
+def test_random_fields_exist_and_are_distinct(served: Served) -> None:
     everything = {b"%d" % number for number in range(200)}
     for number in everything:
         served.call([b"HSET", b"h", number, b"v"])
@@ -220,7 +220,7 @@ def test_random_fields_are_there_and_distinct(served: Served) -> None:
     assert 150 < len(set(repeated)) <= 200
 
 
-def test_a_scan_meets_every_field_that_stays(served: Served) -> None:
+def test_scan_returns_every_field_that_is_present_throughout(served: Served) -> None:
     for number in range(500):
         served.call([b"HSET", b"h", b"%d" % number, b"v"])
     cursor, met, removed = b"0", set(), 0

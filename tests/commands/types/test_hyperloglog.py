@@ -1,4 +1,4 @@
-"""HyperLogLogs against redis-server: replies, and the very bytes of the values."""
+"""HyperLogLog compared with redis-server: the replies, and the exact bytes of the values."""
 
 import pytest
 from hypothesis import given
@@ -191,7 +191,7 @@ def test_growing_from_sparse_to_dense(prefix: bytes, reference: Reference, handl
 
 def test_counts_up_to_a_million(reference: Reference, handlers: Ours) -> None:
     for start in range(0, 1_000_000, 50_000):
-        # Hashing a million elements is not what this is about: the registers are Redis' own.
+        # Redis computes the registers, as this test is about counting and not hashing.
         reference.call([b"PFADD", b"h", *[b"%d" % n for n in range(start, start + 50_000)]])
         value = reference.call([b"GET", b"h"]).partition(b"\r\n")[2][:-2]
         check([[b"SET", b"h", value], [b"PFCOUNT", b"h"], [b"GET", b"h"]], 2, reference, handlers)

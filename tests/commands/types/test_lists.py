@@ -1,4 +1,4 @@
-"""Lists against redis-server: each command's replies, and sequences that nobody thought of."""
+"""List commands compared with redis-server: fixed cases and random sequences."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -404,7 +404,7 @@ CASES = {
 test_replies_are_those_of_redis = replies_test(CASES)
 
 
-WAITS = """
+BLOCKING_CALLS = """
     BLPOP none 0
     BRPOP none also 0
     BLMOVE none l LEFT LEFT 0
@@ -416,10 +416,10 @@ WAITS = """
     """
 
 
-def test_nothing_waits_inside_a_transaction(
+def test_nothing_blocks_inside_a_transaction(
     reference: Reference, handlers: Ours, served: Served
 ) -> None:
-    run(WAITS, "transaction 2", reference, handlers, served)
+    run(BLOCKING_CALLS, "transaction 2", reference, handlers, served)
 
 
 keys = st.sampled_from([b"l", b"m", b"n"])
@@ -480,7 +480,7 @@ def test_long_lists(reference: Reference, sequence: list[Argv]) -> None:
 
 
 def test_the_bytes_of_a_list_are_counted_through_every_change(handlers: Ours) -> None:
-    """What MEMORY USAGE shows is kept as the list changes, and must not drift."""
+    """The byte count behind MEMORY USAGE is updated incrementally, and must not drift."""
     lines = """
         RPUSH l a bb ccc dddd bb bb bb bb bb bb bb bb bb bb bb
         LPUSH l eeeee

@@ -1,4 +1,4 @@
-"""Strings above 1 MiB that are changed in place, against redis-server."""
+"""In-place changes to strings above 1 MiB, compared with redis-server."""
 
 import pytest
 from hypothesis import given, settings
@@ -85,7 +85,7 @@ CASES = {
 }
 test_replies_are_those_of_redis = replies_test(CASES)
 
-# Where blocks begin and end, and a little before and behind.
+# Offsets at and around block boundaries.
 places = st.tuples(
     st.sampled_from(
         [0, BLOCK_BYTES, LONG_BYTES - BLOCK_BYTES, LONG_BYTES, LONG_BYTES + BLOCK_BYTES]
@@ -158,8 +158,8 @@ def test_a_dump_is_read_by_redis_and_its_digest_is_the_same(
     assert served.call([b"GET", b"t"]) == reference.call([b"GET", b"t"])
 
 
-def test_memory_counts_the_length_and_what_is_held_twice(handlers: Ours) -> None:
-    """A sparse string counts as Redis has it: a restart may have all of it in memory."""
+def test_memory_usage_counts_the_length_and_duplicated_blocks(handlers: Ours) -> None:
+    """A sparse string counts at full length, as in Redis: a restart may load all of it."""
     keyspace = handlers.keyspace
     empty = keyspace.used_bytes()
     handlers.call([b"SETBIT", b"s", b"%d" % (64 * LONG_BYTES), b"1"])

@@ -1,4 +1,4 @@
-"""Sets against redis-server: each command's replies, and sequences that nobody thought of."""
+"""Set commands compared with redis-server: fixed cases and random sequences."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -364,7 +364,7 @@ def test_popped_members_are_gone_and_distinct(handlers: Ours) -> None:
     handlers.check_replicas()
 
 
-def test_random_members_are_there_and_distinct(handlers: Ours) -> None:
+def test_random_members_exist_and_are_distinct(handlers: Ours) -> None:
     handlers.call([b"SADD", b"s", *[b"%d" % number for number in range(200)]])
     distinct = _elements(handlers, [b"SRANDMEMBER", b"s", b"150"])
     assert len(distinct) == len(set(map(repr, distinct))) == 150
@@ -373,7 +373,7 @@ def test_random_members_are_there_and_distinct(handlers: Ours) -> None:
     assert 150 < len(set(map(repr, repeated))) <= 200
 
 
-def test_a_scan_meets_every_member_that_stays(served: Served) -> None:
+def test_scan_returns_every_member_that_is_present_throughout(served: Served) -> None:
     for number in range(500):
         served.call([b"SADD", b"s", b"%d" % number])
     cursor, met, removed = b"0", set(), 0

@@ -1,4 +1,4 @@
-"""Consumer groups of streams against redis-server: replies, counters, and sequences."""
+"""Consumer groups compared with redis-server: replies, counters and random sequences."""
 
 import re
 
@@ -348,7 +348,7 @@ CASES = {
         XGROUP HELP x
         """,
 }
-# What the time of the call shows in: idle times, delivery times, when a consumer was seen.
+# Replies that depend on the time of the call: idle times, delivery times and seen times.
 TIMES = """
     XADD s 1-1 a 1
     XADD s 2-1 a 2
@@ -388,7 +388,7 @@ test_replies_are_those_of_redis = replies_test(CASES)
 
 
 def without_times(reply: bytes) -> bytes:
-    """Return a reply with its times rounded: some are points in time, some small differences."""
+    """Return a reply with its timestamps and short durations rounded."""
     reply = re.sub(rb":1[0-9]{12}\r\n", b":TIME\r\n", reply)
     reply = re.sub(rb":10[0-9]{5}\r\n", b":1000000\r\n", reply)
     reply = re.sub(rb"(idle\r\n):[0-9]+\r\n", rb"\1:IDLE\r\n", reply)
@@ -408,7 +408,7 @@ def test_times(
     handlers.check_replicas()
 
 
-def test_idle_times_follow_the_time_of_the_log(handlers: Ours) -> None:
+def test_idle_times_follow_log_time(handlers: Ours) -> None:
     handlers.turn_to(1_000)
     handlers.call([b"XADD", b"s", b"*", b"a", b"1"])
     handlers.call([b"XGROUP", b"CREATE", b"s", b"g", b"0"])
@@ -463,7 +463,7 @@ def test_many_pending_entries_are_freed_in_slices(line: str, handlers: Ours) -> 
     assert slices >= 20  # the group's and the consumer's references
 
 
-def test_a_consumer_with_much_pending_is_deleted(handlers: Ours) -> None:
+def test_consumer_with_many_pending_entries_is_deleted(handlers: Ours) -> None:
     for number in range(1, 3_001):
         handlers.call([b"XADD", b"s", b"%d-1" % number, b"a", b"b"])
     handlers.call([b"XGROUP", b"CREATE", b"s", b"g", b"0"])

@@ -1,4 +1,4 @@
-"""Streams as logs against redis-server: each command's replies, and sequences nobody thought of."""
+"""Stream commands without groups, compared with redis-server: fixed cases and random sequences."""
 
 import pytest
 from hypothesis import given
@@ -444,8 +444,8 @@ test_sequences = sequences_test(st.lists(commands, max_size=60))
 
 @shared
 @given(st.lists(st.tuples(st.integers(0, 5), st.integers(0, 3)), max_size=30))
-def test_ids_never_go_back(steps: list[tuple[int, int]]) -> None:
-    """Whatever is deleted, and however time moves, an id is above all those given before."""
+def test_ids_never_decrease(steps: list[tuple[int, int]]) -> None:
+    """A new ID exceeds all earlier ones, regardless of deletions and clock changes."""
     ours = Ours()
     largest = (0, 0)
     for now_ms, kind in steps:
@@ -461,13 +461,13 @@ def test_ids_never_go_back(steps: list[tuple[int, int]]) -> None:
     ours.check_replicas()
 
 
-def test_no_access_walks_through_the_stream() -> None:
-    """A range from anywhere looks at the nodes that it returns entries of, and no others."""
+def test_range_reads_do_not_scan_the_stream() -> None:
+    """A range read touches only the nodes whose entries it returns."""
     stream = Stream()
     for number in range(1, 50_001):
         stream.append(number << 64, [b"a", b"b"])
     for node in stream.nodes[:200] + stream.nodes[202:]:
-        node.text.clear()  # reading an entry of these would fail
+        node.text.clear()  # reading an entry of this node would fail
     found = stream.range(20_051 << 64, (1 << 128) - 1, 100)
     assert [entry_id >> 64 for entry_id, _ in found] == list(range(20_051, 20_151))
     found = stream.reverse_range(0, 20_150 << 64, 100)

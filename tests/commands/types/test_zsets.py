@@ -1,4 +1,4 @@
-"""Sorted sets against redis-server: each command's replies, and sequences that nobody thought of."""
+"""Sorted set commands compared with redis-server: fixed cases and random sequences."""
 
 import pytest
 from hypothesis import given
@@ -795,7 +795,7 @@ def joined(*parts: st.SearchStrategy[list[bytes]]) -> st.SearchStrategy[list[byt
 
 options = joined(orders, limits, with_scores)
 by_score = joined(st.just([b"BYSCORE"]), options)
-by_text = joined(st.just([b"BYLEX"]), orders, limits)
+by_lex = joined(st.just([b"BYLEX"]), orders, limits)
 inputs = st.lists(keys, min_size=1, max_size=3).flatmap(
     lambda chosen: joined(
         st.just([b"%d" % len(chosen), *chosen]),
@@ -845,14 +845,14 @@ commands = st.one_of(
     *[call(name, keys) for name in ("ZCARD", "DEL", "TYPE", "ZPOPMIN", "ZPOPMAX")],
     *[call(name, keys, members) for name in ("ZSCORE", "ZRANK", "ZREVRANK")],
 )
-# Where scores differ, Redis promises an outcome of small sets of short members only.
+# With differing scores, lex ranges in Redis are predictable only for small sets of short members.
 few_scores = st.sampled_from([b"0", b"0", b"1", b"2"])
 short_members = st.sampled_from([b"a", b"b", b"c", b"d", b"e", b"", b"\xff"])
-text_commands = st.one_of(
+lex_commands = st.one_of(
     call_with("ZADD", keys, rest=joined(st.tuples(few_scores, short_members).map(list))),
     call_with("ZREM", keys, rest=st.lists(short_members, min_size=1, max_size=4)),
-    call_with("ZRANGE", keys, texts, texts, rest=by_text),
-    call_with("ZRANGESTORE", keys, keys, texts, texts, rest=by_text),
+    call_with("ZRANGE", keys, texts, texts, rest=by_lex),
+    call_with("ZRANGESTORE", keys, keys, texts, texts, rest=by_lex),
     *[
         call_with(name, keys, texts, texts, rest=limits)
         for name in ("ZRANGEBYLEX", "ZREVRANGEBYLEX")
@@ -862,14 +862,14 @@ text_commands = st.one_of(
 
 
 test_sequences = sequences_test(
-    st.one_of(st.lists(commands, max_size=40), st.lists(text_commands, max_size=40))
+    st.one_of(st.lists(commands, max_size=40), st.lists(lex_commands, max_size=40))
 )
 
 
 @pytest.mark.parametrize("through", ["handlers", "server"])
 @shared
 @given(st.text(alphabet="0123456789.eExXpPaAinf+-_ ()\t", max_size=8), st.sampled_from([2, 3]))
-def test_any_text_as_a_score(
+def test_any_string_as_a_score(
     reference: Reference, served: Served, through: str, text: str, resp: int
 ) -> None:
     reference.clear()
@@ -885,8 +885,8 @@ def test_any_text_as_a_score(
     check(sequence, resp, reference, Ours() if through == "handlers" else served)
 
 
-def test_large_ones_are_the_same(reference: Reference, served: Served) -> None:
-    """Beyond the compact encoding, with many ties, while members come, move and go."""
+def test_large_sorted_sets_match_redis(reference: Reference, served: Served) -> None:
+    """Beyond the compact encoding, with many ties, as members are added, rescored and removed."""
     sequence: list[Argv] = []
     for number in range(2_000):
         member = b"m%d" % (number * 7919 % 3_001)
@@ -913,7 +913,7 @@ def test_large_ones_are_the_same(reference: Reference, served: Served) -> None:
     check(sequence, 2, reference, served)
 
 
-def test_random_members_are_there_and_distinct(served: Served) -> None:
+def test_random_members_exist_and_are_distinct(served: Served) -> None:
     everything = {b"%d" % number for number in range(200)}
     for number in everything:
         served.call([b"ZADD", b"z", number, number])
@@ -927,8 +927,8 @@ def test_random_members_are_there_and_distinct(served: Served) -> None:
     assert 150 < len(set(repeated)) <= 200
 
 
-def test_a_scan_meets_every_member_that_stays(served: Served) -> None:
-    """Also those whose scores change meanwhile."""
+def test_scan_returns_every_member_that_is_present_throughout(served: Served) -> None:
+    """This includes members whose scores change during the scan."""
     for number in range(500):
         served.call([b"ZADD", b"z", b"%d" % number, b"%d" % number])
     cursor, met, removed = b"0", set(), 0

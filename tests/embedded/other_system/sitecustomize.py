@@ -1,4 +1,4 @@
-"""On PYTHONPATH, it takes from Python on Linux what the system in LIKE_SYSTEM lacks."""
+"""Imitates the system in LIKE_SYSTEM by removing what it lacks from Python; put on PYTHONPATH."""
 
 import os
 import signal
@@ -16,7 +16,7 @@ NOT_ON_MACOS = {
     socket: "TCP_KEEPIDLE TCP_USER_TIMEOUT SOCK_SEQPACKET",
     time: "CLOCK_BOOTTIME",
 }
-NOR_ON_WINDOWS = {
+ALSO_NOT_ON_WINDOWS = {
     os: "fork register_at_fork pread preadv pwrite nice setsid sysconf fchmod O_CLOEXEC",
     signal: "SIGHUP SIGPROF SIGSTOP SIGCHLD setitimer",
     socket: "send_fds",
@@ -25,7 +25,7 @@ NOR_ON_WINDOWS = {
 
 
 class LikeWindows(System):
-    """Windows has calls of its own for these two."""
+    """Borrows two POSIX implementations, as the Windows calls are unavailable here."""
 
     try_lock = Posix.try_lock
     is_alive = Posix.is_alive
@@ -40,9 +40,9 @@ def remove(lacking):
 remove(NOT_ON_MACOS)
 respkv.system.system = MacOs()
 if os.environ["LIKE_SYSTEM"] == "windows":
-    import asyncio  # noqa: F401 - that of Linux needs them to load
+    import asyncio  # noqa: F401 - on Linux, importing these needs the removed names
     import concurrent.futures.thread  # noqa: F401
 
-    remove(NOR_ON_WINDOWS)
+    remove(ALSO_NOT_ON_WINDOWS)
     sys.modules.update(uvloop=None, resource=None, fcntl=None)
     respkv.system.system = LikeWindows()
