@@ -48,10 +48,7 @@ def test_every_node_computes_the_same_placement() -> None:
     first = place(nodes, 64, REPLICATION_FACTOR)
     second = place(nodes[::-1], 64, REPLICATION_FACTOR)
     assert (first.voters, first.leaders) == (second.voters, second.leaders)
-    assert (
-        first.leaders[:4] == [node.node_id for node in (nodes[0], nodes[0], nodes[0], nodes[0])]
-        or len(set(first.leaders)) == 9
-    )  # depends only on the hash, not on a per-process seed
+    assert len(set(first.leaders)) == 9
 
 
 @settings(max_examples=20, deadline=None)
