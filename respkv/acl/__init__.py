@@ -1,4 +1,4 @@
-"""Who may do what: users, as Redis 7.0 has them."""
+"""Access control lists (ACL): users, rules and permission checks, as in Redis 7.0."""
 
 from respkv.acl import commands
 

@@ -1,4 +1,4 @@
-"""Changes of users: only the leader works them out, and the log has what has become of each user."""
+"""Internal commands that change the ACL: the leader evaluates rules and logs the result."""
 
 from typing import Final
 
@@ -12,12 +12,12 @@ from respkv.keyspace.cluster_wide.versioned import ALL, DROP, PUT
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import OK
 
-SEMANTICS: Final = 4  # older releases know no users
+SEMANTICS: Final = 4  # older releases have no ACL users
 NEED_UPGRADE: Final = (
-    b"ERR nodes of the release before know no users: run 'respkv cluster upgrade' once all nodes have "
-    b"this one"
+    b"ERR ACL users are not supported by the previous release: upgrade all nodes, then run "
+    b"'respkv cluster upgrade'"
 )
-# Why a file is to be loaded: ACL LOAD, a start with another file than the node had, any other start.
+# Reasons to load an ACL file: ACL LOAD, startup with a changed file, any other startup.
 ORDERED: Final = b"ORDERED"
 EDITED: Final = b"EDITED"
 STARTED: Final = b"STARTED"
@@ -35,7 +35,7 @@ def _change(keyspace: Keyspace, action: bytes, items: list[bytes]) -> str:
 
 @command(name="RESPKV.SETUSER", arity=-3, flags=_FLAGS, group="internal")
 def set_user(keyspace: Keyspace, argv: Argv) -> str:
-    """Apply rules to a user; argv[2] has those that hold until somebody changes the user."""
+    """Apply rules to a user; argv[2] holds the initial rules if the user is not stored yet."""
     name = argv[1]
     user = User(keyspace.users.rules.get(name, argv[2]))
     apply_rules(user, argv[3:])
@@ -44,28 +44,28 @@ def set_user(keyspace: Keyspace, argv: Argv) -> str:
 
 @command(name="RESPKV.DELUSER", arity=-2, flags=_FLAGS, group="internal")
 def delete_users(keyspace: Keyspace, argv: Argv) -> str:
-    """Delete users, as far as there are any."""
+    """Delete the named users, ignoring those that do not exist."""
     return _change(keyspace, DROP, [name for name in argv[1:] if name in keyspace.users.rules])
 
 
-def loading(file: Declared, why: bytes) -> Argv:
-    """Return the command that loads a file."""
+def loading(file: Declared, reason: bytes) -> Argv:
+    """Return the RESPKV.LOADUSERS command for an ACL file."""
     items = [name + b" " + rules for name, rules in file.rules.items()]
-    return [b"RESPKV.LOADUSERS", why, file.digest, *items]
+    return [b"RESPKV.LOADUSERS", reason, file.digest, *items]
 
 
 @command(name="RESPKV.LOADUSERS", arity=-3, flags=_FLAGS, group="internal")
 def load_users(keyspace: Keyspace, argv: Argv) -> str:
-    """Replace all users by those of a file; see `loading`."""
-    why, digest = argv[1:3]
-    if why != ORDERED and keyspace.users.has_had(digest, why == EDITED):
+    """Replace all users with those of an ACL file; see `load_command`."""
+    reason, digest = argv[1:3]
+    if reason != ORDERED and keyspace.users.has_had(digest, reason == EDITED):
         return OK
     return _change(keyspace, ALL, [*argv[3:], keyspace.users.files_with(digest, is_loaded=True)])
 
 
 @command(name="RESPKV.SAVEUSERS", arity=2, flags=_FLAGS, group="internal")
 def save_users(keyspace: Keyspace, argv: Argv) -> str:
-    """Note the digest of a file that is about to be written, so that no start takes it for an edit."""
+    """Record the digest of a file about to be saved, so that startup does not see an edit."""
     return _change(keyspace, PUT, [keyspace.users.files_with(argv[1], is_loaded=False)])
 
 
@@ -73,15 +73,15 @@ def apply_rules(user: User, rules: list[bytes]) -> None:
     """Apply the rules of one ACL SETUSER.
 
     Raises:
-        CommandError: one of them is none.
+        CommandError: a rule is invalid.
     """
     rule = b""
     try:
         for rule in joined_selectors(rules):
             user.apply(rule)
     except BadRule as bad:
-        text = b"ERR Error in ACL SETUSER modifier '%b': %b"
-        raise CommandError(text % (quoted(rule), bad.reason)) from None
-    except Unmatched as open_one:
-        text = b"ERR Unmatched parenthesis in acl selector starting at '%b'."
-        raise CommandError(text % quoted(open_one.begins)) from None
+        message = b"ERR Error in ACL SETUSER modifier '%b': %b"
+        raise CommandError(message % (quoted(rule), bad.reason)) from None
+    except Unmatched as unmatched:
+        message = b"ERR Unmatched parenthesis in acl selector starting at '%b'."
+        raise CommandError(message % quoted(unmatched.begins)) from None

@@ -1,12 +1,12 @@
-"""What a user may not do."""
+"""ACL denials and their NOPERM errors."""
 
 from typing import Final, NamedTuple
 
-# By weight: of several selectors' refusals, the heaviest is told.
+# In order of precedence: if several selectors deny a call, the highest kind is reported.
 COMMAND: Final = 1
 KEY: Final = 2
 CHANNEL: Final = 4
-_TEXTS: Final = {
+_ERRORS: Final = {
     COMMAND: b"NOPERM this user has no permissions to run the '%b' command",
     KEY: b"NOPERM this user has no permissions to access one of the keys used as arguments",
     CHANNEL: b"NOPERM this user has no permissions to access one of the channels used as arguments",
@@ -14,13 +14,13 @@ _TEXTS: Final = {
 
 
 class Refusal(NamedTuple):
-    """`thing` is refused: a command's name, or the key or channel at this place of its arguments."""
+    """A denied command name, key or channel (`target`), with its position in the arguments."""
 
     kind: int
     position: int
     thing: bytes
 
     def text(self) -> bytes:
-        """Return the error for a client whose command is refused."""
-        text = _TEXTS[self.kind]
-        return text % self.thing if self.kind == COMMAND else text
+        """Return the NOPERM error for the client."""
+        message = _ERRORS[self.kind]
+        return message % self.thing if self.kind == COMMAND else message

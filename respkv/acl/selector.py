@@ -1,4 +1,4 @@
-"""A selector: commands, and the keys and channels that they may touch."""
+"""An ACL selector: a set of allowed commands, key patterns and channel patterns."""
 
 from collections.abc import Callable
 from functools import cache
@@ -32,7 +32,7 @@ _MANY_CHANNELS: Final = frozenset((b"SUBSCRIBE", b"SSUBSCRIBE"))
 
 
 class BadRule(Exception):
-    """A rule that says nothing; `reason` says why."""
+    """An invalid ACL rule; `reason` is the error message."""
 
     def __init__(self, reason: bytes) -> None:
         super().__init__(reason)
@@ -50,30 +50,30 @@ def _with_subcommands(command: Command) -> list[bytes]:
 
 
 class Category:
-    """A category of commands: those that are in it, and those that a rule with it concerns.
+    """An ACL category: its `members`, and the commands that a rule naming it affects.
 
-    A command that is in it takes all its subcommands along.
+    A rule that affects a command also affects all its subcommands.
     """
 
     def __init__(self, name: str) -> None:
         self.name = name.encode()
         self.members: set[bytes] = set()
-        self.concerned: set[bytes] = set()
+        self.affected: set[bytes] = set()
         for command in commands():
             if name in command.categories:
                 self.members.add(command.name)
-                self.concerned.update(_with_subcommands(command))
+                self.affected.update(_with_subcommands(command))
             for each in command.subcommands.values():
                 if name in each.categories:
                     self.members.add(each.name)
-                    self.concerned.add(each.name)
+                    self.affected.add(each.name)
 
-    def stands_for(self, names: set[bytes]) -> bool:
-        """Return whether most of its commands are among these names."""
+    def mostly_in(self, names: set[bytes]) -> bool:
+        """Return whether more than half of the category's members are in `names`."""
         return 2 * len(self.members & names) > len(self.members)
 
     def misfit(self, names: set[bytes]) -> tuple[int, int]:
-        """Return what is lower the better it stands for these names."""
+        """Return a sort key that is lower the better the category matches `names`."""
         return len(self.members - names), -len(self.members & names)
 
 
@@ -84,13 +84,14 @@ def categories() -> dict[bytes, Category]:
 
 
 class Selector:
-    """What its rules allow; nothing at first."""
+    """The permissions that a sequence of rules grants; initially none."""
 
     def __init__(self) -> None:
         self.commands: set[bytes] = set()  # names
-        self.later_commands = False  # those of later releases are allowed as well
-        self.first_arguments: dict[bytes, list[bytes]] = {}  # with which a command is allowed
-        self.keys: dict[bytes, int] = {}  # patterns, and what is allowed with the keys
+        self.later_commands = False  # also allow commands added by later releases
+        # Commands allowed only with these first arguments
+        self.first_arguments: dict[bytes, list[bytes]] = {}
+        self.keys: dict[bytes, int] = {}  # pattern -> READ and WRITE bits
         self.all_keys = False
         self.channels: list[bytes] = []  # patterns
         self.all_channels = False
@@ -98,10 +99,10 @@ class Selector:
     # --- rules -------------------------------------------------------------------------------
 
     def apply(self, rule: bytes) -> None:
-        """Take over a rule.
+        """Apply one ACL rule.
 
         Raises:
-            BadRule: it is none.
+            BadRule: the rule is invalid.
         """
         word = rule.lower()
         if word in (b"allkeys", b"~*"):
@@ -126,7 +127,7 @@ class Selector:
             category = categories().get(word[2:])
             if category is None:
                 raise BadRule(UNKNOWN)
-            self._change(category.concerned, word[:1] == b"+")
+            self._change(category.affected, word[:1] == b"+")
         elif word[:1] == b"-":
             self._change(_with_subcommands(_command(word[1:])), allowed=False)
         elif word[:1] == b"+":
@@ -181,29 +182,29 @@ class Selector:
         if pattern not in self.channels:
             self.channels.append(pattern)
 
-    # --- what it allows ----------------------------------------------------------------------
+    # --- permission checks -------------------------------------------------------------------
 
     def refusal(self, command: Command, argv: Argv) -> Refusal | None:
-        """Return what this call may not do, None if it may do all."""
+        """Return why this selector denies the call, or None if it allows it."""
         name = command.name
-        if command.flags & INTERNAL:  # what the tools send: no rule can name it
+        if command.flags & INTERNAL:  # sent by the admin tools; no rule can name these
             name = b"CLUSTER|MEET" if command.flags & ADMIN else b"CLUSTER|NODES"
         if name not in self.commands and not command.flags & NO_AUTH:
             first = self.first_arguments.get(name, ())
             if len(argv) < 2 or argv[1].lower() not in first:
                 return Refusal(COMMAND, 0, command.display_name.encode())
-        if name == b"DEBUG" and not self.all_keys:  # it reads and writes keys, and declares none
+        if name == b"DEBUG" and not self.all_keys:  # DEBUG accesses keys but declares none
             return Refusal(KEY, 0, b"*")
         if not self.all_keys and command.specs:
             for position, access in used_keys(command, argv):
                 if access != "not_key" and not self.allows_key(argv[position], access):
                     return Refusal(KEY, position, argv[position])
         if not self.all_channels:
-            return self._refused_channel(name, argv)
+            return self._denied_channel(name, argv)
         return None
 
     def allows_key(self, key: bytes, access: str) -> bool:
-        """Return whether a pattern allows this, in the words of key specifications."""
+        """Return whether a key pattern grants `access`, given as key specification flags."""
         words = access.split()
         needed = READ if "access" in words else 0
         if {"insert", "update", "delete"}.intersection(words):
@@ -215,9 +216,9 @@ class Selector:
             ]
         )
 
-    def _refused_channel(self, name: bytes, argv: Argv) -> Refusal | None:
+    def _denied_channel(self, name: bytes, argv: Argv) -> Refusal | None:
         allowed: Callable[[bytes], bool]
-        if name == b"PSUBSCRIBE":  # a pattern is allowed if it stands in a rule as it is
+        if name == b"PSUBSCRIBE":  # a pattern must appear literally in a rule
             allowed = self.channels.__contains__
         elif name in _ONE_CHANNEL or name in _MANY_CHANNELS:
             allowed = self.allows_channel
@@ -229,7 +230,7 @@ class Selector:
         return None
 
     def allows_channel(self, channel: bytes) -> bool:
-        """Return whether messages may be sent to a channel, and heard there."""
+        """Return whether publishing and subscribing to a channel are allowed."""
         return self.all_channels or any([matcher(each)(channel) for each in self.channels])
 
     def allows_all_commands(self) -> bool:
@@ -240,7 +241,7 @@ class Selector:
         """Return whether every key may be read."""
         return self.all_keys or self.keys.get(b"*", 0) & READ != 0
 
-    # --- its text ----------------------------------------------------------------------------
+    # --- formatting as rules -----------------------------------------------------------------
 
     def keys_text(self) -> bytes:
         """Return the rules about keys."""
@@ -254,33 +255,33 @@ class Selector:
         return b"&*" if self.all_channels else b" ".join([b"&" + each for each in self.channels])
 
     def commands_text(self) -> bytes:
-        """Return rules that allow the same commands: categories first, then what differs."""
+        """Return rules that allow the same commands: categories first, then the exceptions."""
         everything = all_names()
-        said = set(everything) if self.later_commands else set()
-        # What a rule does with a command, and the commands for which that has still to be said.
-        sign = b"-" if said else b"+"
-        unsaid = set(everything - self.commands if said else self.commands)
-        words = [b"+@all" if said else b"-@all"]
+        granted = set(everything) if self.later_commands else set()
+        # The sign of the category rules, and the commands that no rule covers yet.
+        sign = b"-" if granted else b"+"
+        uncovered = set(everything - self.commands if granted else self.commands)
+        words = [b"+@all" if granted else b"-@all"]
         unused = list(categories().values())
-        while fitting := [each for each in unused if each.stands_for(unsaid)]:
-            chosen = min(fitting, key=lambda each: each.misfit(unsaid))
+        while fitting := [each for each in unused if each.mostly_in(uncovered)]:
+            chosen = min(fitting, key=lambda each: each.misfit(uncovered))
             unused.remove(chosen)
-            unsaid -= chosen.concerned
-            said = said - chosen.concerned if sign == b"-" else said | chosen.concerned
+            uncovered -= chosen.affected
+            granted = granted - chosen.affected if sign == b"-" else granted | chosen.affected
             words.append(sign + b"@" + chosen.name)
         for command in commands():
             for each in (command, *command.subcommands.values()):
                 is_allowed = each.name in self.commands
-                if is_allowed != (each.name in said):
+                if is_allowed != (each.name in granted):
                     words.append((b"+" if is_allowed else b"-") + each.display_name.encode())
                     names = _with_subcommands(each)
-                    said = said.union(names) if is_allowed else said.difference(names)
+                    granted = granted.union(names) if is_allowed else granted.difference(names)
         for name, arguments in self.first_arguments.items():
             words += [b"+" + name.lower() + b"|" + argument for argument in arguments]
         return b" ".join(words)
 
     def text(self) -> bytes:
-        """Return rules that make such a selector."""
+        """Return rules that recreate this selector."""
         channels = self.channels_text()
         if not self.all_channels:
             channels = b" ".join([b"resetchannels", *filter(None, [channels])])
@@ -294,13 +295,13 @@ def _command(name: bytes) -> Command:
     return command
 
 
-def has_blanks(text: bytes) -> bool:
-    """Return whether a text has spaces or null characters, and so cannot stand among rules."""
-    return b"\0" in text or len(b"".join(text.split())) < len(text)
+def has_blanks(word: bytes) -> bool:
+    """Return whether `word` has whitespace or NUL bytes, which a rule cannot contain."""
+    return b"\0" in word or len(b"".join(word.split())) < len(word)
 
 
 def check_pattern(pattern: bytes) -> None:
-    """Raise a BadRule if a pattern cannot stand in a text of rules, or is too long."""
+    """Raise BadRule if a pattern contains whitespace or NUL bytes, or is too long."""
     if has_blanks(pattern):
         raise BadRule(SYNTAX)
     try:

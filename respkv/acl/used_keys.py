@@ -1,7 +1,7 @@
-"""The keys that a call really uses.
+"""Finds the keys that a call actually uses, for ACL checks.
 
-Key specifications find some keys by a word before them, as in Redis. An argument that reads like the
-word, or the word twice, leads them to other keys than the command takes.
+As in Redis, key specifications locate some keys by a preceding keyword. An argument that equals the
+keyword, or a repeated keyword, makes them find other keys than the command uses.
 """
 
 from typing import Final
@@ -20,7 +20,7 @@ _OPTIONS: Final = {
 
 
 def used_keys(command: Command, argv: Argv) -> list[tuple[int, str]]:
-    """Return what `accesses` does, and the keys that it misses."""
+    """Return the result of `accesses`, plus the keys that the key specifications miss."""
     found = accesses(command, argv)
     if command.name not in _OPTIONS:
         return found

@@ -1,4 +1,4 @@
-"""A user: passwords, and what the user may do."""
+"""An ACL user: passwords and permissions."""
 
 import hmac
 from functools import lru_cache
@@ -24,12 +24,12 @@ _RESET: Final = (
 
 
 class User:
-    """What `rules` make of a new user, who may do nothing."""
+    """The user that results from applying `rules` to a new user without permissions."""
 
     def __init__(self, rules: bytes = b"") -> None:
         self.is_on = False
-        self.without_password = False  # any will do
-        self.sanitizing = b""  # the last rule about it, which does nothing here
+        self.without_password = False  # `nopass`: any password is accepted
+        self.sanitizing = b""  # the last sanitize-payload rule; stored but ignored
         self.passwords: list[bytes] = []  # as SHA-256 in hexadecimal digits
         self.root = Selector()
         self.selectors: list[Selector] = []
@@ -37,10 +37,10 @@ class User:
             self.apply(rule)
 
     def apply(self, rule: bytes) -> None:
-        """Take over a rule.
+        """Apply one ACL rule.
 
         Raises:
-            BadRule: it is none, or changes nothing that is there.
+            BadRule: the rule is invalid, or removes a password that the user does not have.
         """
         word = rule.lower()
         if word in (b"on", b"off"):
@@ -62,7 +62,7 @@ class User:
         elif rule[:1] == b"(" and rule[-1:] == b")":
             selector = Selector()
             for each in rule[1:-1].split():
-                if each[-1:] == b")":  # the text of the rules would end the selector there
+                if each[-1:] == b")":  # when formatted, this would close the selector early
                     raise BadRule(SYNTAX)
                 selector.apply(each)
             self.selectors.append(selector)
@@ -76,29 +76,29 @@ class User:
 
     @property
     def is_open(self) -> bool:
-        """Whether anybody may be this user."""
+        """Whether the user is enabled and needs no password."""
         return self.is_on and self.without_password
 
     def accepts(self, hashed: bytes) -> bool:
-        """Return whether somebody may be this user with the password that has this `hash_of`."""
+        """Return whether a password, given as its `hash_of`, authenticates this user."""
         known = any([hmac.compare_digest(each, hashed) for each in self.passwords])
         return self.is_on and (known or self.without_password)
 
     def refusal(self, command: Command, argv: Argv) -> Refusal | None:
-        """Return what this call may not do, None if the user may make it."""
-        heaviest = self.root.refusal(command, argv)
-        if heaviest is None:
+        """Return the highest-precedence denial of this call, or None if any selector allows it."""
+        highest = self.root.refusal(command, argv)
+        if highest is None:
             return None
         for selector in self.selectors:
             refusal = selector.refusal(command, argv)
             if refusal is None:
                 return None
-            if refusal[:2] > heaviest[:2] and refusal.kind != COMMAND:
-                heaviest = refusal
-        return heaviest
+            if refusal[:2] > highest[:2] and refusal.kind != COMMAND:
+                highest = refusal
+        return highest
 
     def reads_all_keys(self, command: Command) -> bool:
-        """Return whether this command may read every key: SORT names its patterns only."""
+        """Return whether this command may read every key, as SORT's patterns require."""
         return any(
             [
                 selector.reads_all_keys() and command.name in selector.commands
@@ -107,7 +107,7 @@ class User:
         )
 
     def hears(self, channel: bytes, is_pattern: bool) -> bool:
-        """Return whether the user may go on listening to a channel, or to all of a pattern."""
+        """Return whether the user may be subscribed to a channel or a pattern."""
         return any(
             [
                 selector.all_channels
@@ -120,19 +120,19 @@ class User:
 
     @property
     def may_do_all(self) -> bool:
-        """Whether every command is allowed with every key and channel, so nothing is to check."""
+        """Whether all commands, keys and channels are allowed, so that checks can be skipped."""
         root = self.root
         return root.all_keys and root.all_channels and root.allows_all_commands()
 
     def flags(self) -> list[bytes]:
-        """Return the rules that have one word: on or off, nopass, and so on."""
+        """Return the user's flags: on or off, nopass, and the sanitize-payload setting."""
         flags = [b"on" if self.is_on else b"off"]
         if self.without_password:
             flags.append(b"nopass")
         return [*flags, *filter(None, [self.sanitizing])]
 
     def text(self) -> bytes:
-        """Return rules that make such a user, as ACL LIST shows them."""
+        """Return rules that recreate this user, as ACL LIST shows them."""
         return b" ".join(
             [
                 *self.flags(),
@@ -145,9 +145,9 @@ class User:
 
 @lru_cache(maxsize=10_000)
 def user_of(rules: bytes) -> User:
-    """Return the user that the rules in a keyspace describe; it must not be changed.
+    """Return the cached user for stored rules; the caller must not modify it.
 
-    With rules that this release does not know the user may do nothing.
+    Rules that this release cannot parse yield a user without permissions.
     """
     try:
         return User(rules)
@@ -156,7 +156,7 @@ def user_of(rules: bytes) -> User:
 
 
 def joined_selectors(words: list[bytes]) -> list[bytes]:
-    """Return rules in which the words of each selector in parentheses are one.
+    """Return the rules with each parenthesized selector joined into one.
 
     Raises:
         Unmatched: a parenthesis is not closed.
@@ -177,7 +177,7 @@ def joined_selectors(words: list[bytes]) -> list[bytes]:
 
 
 class Unmatched(Exception):
-    """A selector whose first word is `begins`, without an end."""
+    """A selector without a closing parenthesis; `begins` is its first word."""
 
     def __init__(self, begins: bytes) -> None:
         super().__init__(begins)
@@ -185,7 +185,7 @@ class Unmatched(Exception):
 
 
 def hash_of(password: bytes) -> bytes:
-    """Return a password as rules keep it."""
+    """Return a password's SHA-256 in hexadecimal, as rules store it."""
     return sha256(password).hexdigest().encode()
 
 

@@ -1,4 +1,4 @@
-"""What MONITOR, SLOWLOG and FUNCTION STATS show a user of other clients' commands."""
+"""Redacts other clients' commands in MONITOR, SLOWLOG and FUNCTION STATS according to the ACL."""
 
 from typing import Final
 
@@ -12,7 +12,7 @@ REDACTED: Final = b"(redacted)"
 
 
 def shown_to(user: User | None, argv: Argv, is_whole: bool = True) -> Argv:
-    """Return a command, or only its name if its arguments may hold what the user may not read."""
+    """Return a command, redacted to its name if its arguments may reveal unreadable data."""
     if user is None or len(argv) == 1 or _may_see(user, argv, is_whole):
         return argv
     return [argv[0], REDACTED]
@@ -28,7 +28,7 @@ def _may_see(user: User, argv: Argv, is_whole: bool) -> bool:
         command = resolve(argv)
     except CommandError:
         return False
-    if command.flags & SCRIPT or not is_whole:  # nobody can tell which keys it is about
+    if command.flags & SCRIPT or not is_whole:  # the keys cannot be determined
         return False
     return all(
         any([selector.allows_key(argv[at], "access") for selector in selectors])
@@ -37,7 +37,7 @@ def _may_see(user: User, argv: Argv, is_whole: bool) -> bool:
 
 
 def stats_shown_to(user: User | None, stats: Reply) -> Reply:
-    """Return the reply to FUNCTION STATS, changed so that the user may see it."""
+    """Return the FUNCTION STATS reply with the running command redacted for this user."""
     if isinstance(stats, dict) and (running := stats[b"running_script"]):
         running[b"command"] = shown_to(user, running[b"command"])
     return stats

@@ -1,6 +1,6 @@
-"""What a node answers although no leader has confirmed the users: nothing that shows or changes data.
+"""Commands that a node serves without confirming its ACL with a leader.
 
-Operators need these most when a node has no majority.
+They neither reveal nor change data, and operators need them most when quorum is lost.
 """
 
 from itertools import pairwise
@@ -24,12 +24,12 @@ _NAMES: Final = frozenset(
 
 
 def is_harmless(command: Command, argv: Argv) -> bool:
-    """Return whether the rights that a node knew last are enough for a call."""
+    """Return whether the node's last known ACL is sufficient to authorize this call."""
     return command.name in _NAMES or (command.name == b"RESPKV.MEMBERS" and len(argv) == 1)
 
 
 def asks_for_users(command: Command, argv: Argv) -> bool:
-    """Return whether a command is about users, so that it has to know all changes of them."""
+    """Return whether a command concerns ACL users, and so needs the latest committed ACL."""
     names: list[bytes] = []
     if command.name == b"AUTH" and len(argv) > 2:
         names = argv[1:2]

@@ -1,9 +1,9 @@
-"""Calls that wait until a key gets elements (BLPOP and its relatives). They are part of the state.
+"""Calls blocked on keys (BLPOP, XREAD BLOCK, ...), as part of the replicated state.
 
-An entry of the log parks a call, and a later one ends the wait: a push that serves the oldest
-waiter for a key, a timeout, or the end of the client's connection. So all replicas agree on which
-client got which element. When the term changes, calls of earlier terms are dropped: their clients
-were connected to another leader.
+One log entry blocks a call and a later one unblocks it: a push that serves the oldest call blocked
+on the key, a timeout, or the client's disconnect. All replicas therefore agree on which client got
+which element. A term change drops the calls of earlier terms, because their clients were connected
+to another leader.
 """
 
 from collections import OrderedDict
@@ -14,19 +14,19 @@ from typing import Final
 from respkv.errors import Unblocked
 from respkv.keyspace.strings.packed import pack_items, unpack_items
 
-WaiterId = tuple[int, int]  # index of the entry that parked the call, position of the command
+WaiterId = tuple[int, int]  # index of the blocking log entry, position of the command in it
 
 _HEADER: Final = Struct("<sQI")
-_WAITER: Final = Struct("<QIIII?")
-_CALLER: Final = Struct("<QB")  # deadline, bytes of the token
+_CALL: Final = Struct("<QIIII?")
+_CALLER: Final = Struct("<QB")  # deadline, token length
 
-CALLER_SEMANTICS: Final = 5  # from here on, waiters have a deadline and a token
+CALLER_SEMANTICS: Final = 5  # from this version on, blocked calls have a deadline and a token
 
 
 class Waiter:
-    """A parked call: `argv` is run when one of `keys` in database `db` is ready.
+    """A blocked call: `argv` runs when one of `keys` in database `db` is ready.
 
-    A `bound` call depends on its keys: it ends when one of them is gone or holds another type.
+    A `bound` call depends on its keys: it is unblocked when one is deleted or changes type.
     """
 
     def __init__(
@@ -44,16 +44,16 @@ class Waiter:
         self.keys = keys
         self.argv = argv
         self.bound = bound
-        self.deadline_ms = 0  # log time after which it gets nothing; 0: none
-        self.token = b""  # the name by which its client's node cancels it
-        self.node: int = 0  # that the client is connected to, if not to the leader; only it knows
+        self.deadline_ms = 0  # log time at which the call times out; 0: never
+        self.token = b""  # handle by which the client's node cancels the call
+        self.node: int = 0  # the client's node if not the leader; known to the leader only
 
 
 class Waiters:
-    """All parked calls, in log order overall and for each (database, key).
+    """All blocked calls in log order, indexed by id, token and (database, key).
 
-    `ready` holds keys that changed and still have to be checked. `answered` holds replies still to
-    be sent to clients, which only the leader can do.
+    `ready` holds changed keys that still have to be checked. `answered` holds replies that still
+    have to be sent to clients, which only the leader can do.
     """
 
     def __init__(self) -> None:
@@ -66,122 +66,122 @@ class Waiters:
         self.ready: OrderedDict[tuple[int, bytes], None] = OrderedDict()
         self.answered: list[tuple[WaiterId, object]] = []
 
-    def add(self, term: int, waiter: Waiter) -> None:
-        """Park a call in this term."""
+    def add(self, term: int, call: Waiter) -> None:
+        """Register a call that blocked in `term`."""
         self.term = term
-        waiter_id = (waiter.index, waiter.position)
-        self.by_id[waiter_id] = waiter
-        for key in waiter.keys:
-            self.by_key.setdefault((waiter.db, key), {})[waiter_id] = waiter
-            if waiter.bound:
-                self.bound_by_key.setdefault((waiter.db, key), {})[waiter_id] = waiter
+        call_id = (call.index, call.position)
+        self.by_id[call_id] = call
+        for key in call.keys:
+            self.by_key.setdefault((call.db, key), {})[call_id] = call
+            if call.bound:
+                self.bound_by_key.setdefault((call.db, key), {})[call_id] = call
 
-    def name(self, waiter: Waiter, token: bytes) -> None:
-        """Give a waiter its token."""
-        waiter.token = token
-        self.by_token[token] = waiter
+    def name(self, call: Waiter, token: bytes) -> None:
+        """Assign a blocked call its cancellation token."""
+        call.token = token
+        self.by_token[token] = call
 
     def parked_by(self, index: int) -> list[Waiter]:
-        """Return the calls that an entry has parked and that still wait."""
-        return [waiter for waiter in self.by_id.values() if waiter.index == index]
+        """Return the calls that log entry `index` blocked and that are still blocked."""
+        return [call for call in self.by_id.values() if call.index == index]
 
     def note_node(self, index: int, node: int) -> None:
-        """The calls that an entry has parked are those of another node's clients."""
-        for waiter in reversed(self.by_id.values()):
-            if waiter.index != index:
+        """Set the client's node on the calls that the latest entry, `index`, blocked."""
+        for call in reversed(self.by_id.values()):
+            if call.index != index:
                 return
-            waiter.node = node
+            call.node = node
 
     def mark_ready(self, db: int, key: bytes) -> None:
-        """Let the key's waiters be checked when the command is done."""
+        """Queue the key's blocked calls for a check after the current command."""
         if (db, key) in self.by_key:
             self.ready[(db, key)] = None
 
     def mark_gone(self, db: int, key: bytes) -> None:
-        """Let the `bound` waiters of a deleted key be checked."""
+        """Queue a deleted key for a check if `bound` calls are blocked on it."""
         if (db, key) in self.bound_by_key:
             self.ready[(db, key)] = None
 
-    def bound_to(self, place: tuple[int, bytes]) -> list[Waiter]:
-        """Return the waiters that depend on a (database, key), oldest first."""
-        bound = self.bound_by_key.get(place)
+    def bound_to(self, db_key: tuple[int, bytes]) -> list[Waiter]:
+        """Return the `bound` calls blocked on a (database, key), oldest first."""
+        bound = self.bound_by_key.get(db_key)
         return [] if bound is None else list(bound.values())
 
     def mark_database(self, db: int) -> None:
-        """Let all waiters of a database be checked: its keys have been replaced."""
+        """Queue every awaited key of a database for a check, after FLUSHDB or SWAPDB."""
         for waited_db, key in self.by_key:
             if waited_db == db:
                 self.ready[(db, key)] = None
 
-    def next_of(self, place: tuple[int, bytes], skip: int, count: int) -> list[Waiter]:
-        """Return at most `count` waiters for a (database, key), oldest first, after `skip`."""
-        waiting = self.by_key.get(place)
+    def next_of(self, db_key: tuple[int, bytes], skip: int, count: int) -> list[Waiter]:
+        """Return at most `count` calls blocked on a (database, key), oldest first, after `skip`."""
+        waiting = self.by_key.get(db_key)
         return [] if waiting is None else list(islice(waiting.values(), skip, skip + count))
 
-    def answer(self, waiter: Waiter, reply: object) -> None:
-        """End a wait with a reply."""
-        self.remove((waiter.index, waiter.position))
-        self.answered.append(((waiter.index, waiter.position), reply))
+    def answer(self, call: Waiter, reply: object) -> None:
+        """Unblock a call with a reply."""
+        self.remove((call.index, call.position))
+        self.answered.append(((call.index, call.position), reply))
 
-    def remove(self, waiter_id: WaiterId) -> bool:
-        """End a wait without a reply; return whether the call was waiting."""
-        waiter = self.by_id.pop(waiter_id, None)
-        if waiter is None:
+    def remove(self, call_id: WaiterId) -> bool:
+        """Unblock a call without a reply; return whether it was blocked."""
+        call = self.by_id.pop(call_id, None)
+        if call is None:
             return False
-        if waiter.token:
-            del self.by_token[waiter.token]
-        for key in waiter.keys:
-            _remove_from(self.by_key, (waiter.db, key), waiter_id)
-            if waiter.bound:
-                _remove_from(self.bound_by_key, (waiter.db, key), waiter_id)
+        if call.token:
+            del self.by_token[call.token]
+        for key in call.keys:
+            _remove_from(self.by_key, (call.db, key), call_id)
+            if call.bound:
+                _remove_from(self.bound_by_key, (call.db, key), call_id)
         return True
 
     def begin_entry(self, term: int) -> None:
-        """Start an entry of this term: drop calls that have waited since an earlier term."""
+        """Start a log entry of `term`: drop the calls that blocked in an earlier term."""
         self.answered.clear()
         if self.by_id and term != self.term:
-            for waiter in list(self.by_id.values()):
-                self.answer(waiter, Unblocked())
+            for call in list(self.by_id.values()):
+                self.answer(call, Unblocked())
 
     def dump(self) -> bytes:
-        """Return all waiters as one chunk of a dump."""
+        """Return all blocked calls as one snapshot chunk."""
         parts = [_HEADER.pack(b"W", self.term, len(self.by_id))]
-        for waiter in self.by_id.values():
-            items = waiter.keys + waiter.argv
-            numbers = (waiter.index, waiter.position, waiter.db, len(waiter.keys), len(items))
+        for call in self.by_id.values():
+            items = call.keys + call.argv
+            numbers = (call.index, call.position, call.db, len(call.keys), len(items))
             packed = pack_items(items)
-            parts += (_WAITER.pack(*numbers, waiter.bound), pack("<I", len(packed)), packed)
-        # Before `CALLER_SEMANTICS` no waiter has either, and the chunk ends here.
-        if any([waiter.deadline_ms or waiter.token for waiter in self.by_id.values()]):
-            for waiter in self.by_id.values():
-                parts += (_CALLER.pack(waiter.deadline_ms, len(waiter.token)), waiter.token)
+            parts += (_CALL.pack(*numbers, call.bound), pack("<I", len(packed)), packed)
+        # Before `CALLER_SEMANTICS` no call has a deadline or a token, and the chunk ends here.
+        if any([call.deadline_ms or call.token for call in self.by_id.values()]):
+            for call in self.by_id.values():
+                parts += (_CALLER.pack(call.deadline_ms, len(call.token)), call.token)
         return b"".join(parts)
 
     def load(self, chunk: bytes) -> None:
-        """Add the waiters of a chunk that `dump` returned."""
+        """Restore the blocked calls from a chunk that `dump` returned."""
         _, term, count = _HEADER.unpack_from(chunk)
         at = _HEADER.size
         for _ in range(count):
-            index, position, db, keys, items, bound = _WAITER.unpack_from(chunk, at)
-            at += _WAITER.size
+            index, position, db, keys, items, bound = _CALL.unpack_from(chunk, at)
+            at += _CALL.size
             size = int.from_bytes(chunk[at : at + 4], "little")
-            texts = unpack_items(chunk, at + 4, items)
+            strings = unpack_items(chunk, at + 4, items)
             at += 4 + size
-            self.add(term, Waiter(index, position, db, texts[:keys], texts[keys:], bound))
-        for waiter in self.by_id.values() if at < len(chunk) else ():
-            waiter.deadline_ms, size = _CALLER.unpack_from(chunk, at)
+            self.add(term, Waiter(index, position, db, strings[:keys], strings[keys:], bound))
+        for call in self.by_id.values() if at < len(chunk) else ():
+            call.deadline_ms, size = _CALLER.unpack_from(chunk, at)
             at += _CALLER.size + size
             if size:
-                self.name(waiter, chunk[at - size : at])
+                self.name(call, chunk[at - size : at])
 
 
 def _remove_from(
     by_key: dict[tuple[int, bytes], dict[WaiterId, Waiter]],
-    place: tuple[int, bytes],
-    waiter_id: WaiterId,
+    db_key: tuple[int, bytes],
+    call_id: WaiterId,
 ) -> None:
-    waiting = by_key.get(place)
+    waiting = by_key.get(db_key)
     if waiting is not None:
-        waiting.pop(waiter_id, None)
+        waiting.pop(call_id, None)
         if not waiting:
-            del by_key[place]
+            del by_key[db_key]

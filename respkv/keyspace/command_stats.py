@@ -1,45 +1,45 @@
-"""How often each command was called on this node, how many calls failed, and how long they took."""
+"""Per-node command statistics: call counts, failures and latency histograms."""
 
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
-STEPS: Final = 32  # of durations between a power of two and the next
+STEPS: Final = 32  # histogram buckets per power of two
 MICROSECOND: Final = 1_000
-SECOND: Final = 1_000_000_000  # the longest duration that is told apart
+SECOND: Final = 1_000_000_000  # longer durations share the last bucket
 SLOW_NEVER: Final = 1e9
 
 
 class Spent:
-    """The time spent in calls of one command; a script's time includes the commands it calls."""
+    """Call count, total time and latency histogram; a script's time includes its commands."""
 
     def __init__(self) -> None:
         self.calls: int = 0
         self.seconds: float = 0.0
-        self.by_step: list[int] = []  # calls by `step_of` how long each took
+        self.by_step: list[int] = []  # calls per histogram bucket, indexed by `bucket_of`
 
     def durations(self) -> dict[int, int]:
-        """Return how many calls each step has that has any, the shortest first."""
-        return {step: calls for step, calls in enumerate(self.by_step) if calls}
+        """Return the call count of each non-empty bucket, in ascending order of duration."""
+        return {bucket: calls for bucket, calls in enumerate(self.by_step) if calls}
 
 
 def step_of(nanoseconds: int) -> int:
-    """Return the number of the step that a duration lies in; each is 3 % wide at most."""
+    """Return the histogram bucket of a duration; a bucket is at most 3 % wide."""
     shift = (nanoseconds >> 6).bit_length()
     return shift * STEPS + (nanoseconds >> shift)
 
 
-def longest_of(step: int) -> int:
-    """Return the longest duration in a step, in nanoseconds."""
-    shift = max(0, step // STEPS - 1)
-    return ((step - shift * STEPS + 1) << shift) - 1
+def longest_of(bucket: int) -> int:
+    """Return a bucket's upper bound, in nanoseconds."""
+    shift = max(0, bucket // STEPS - 1)
+    return ((bucket - shift * STEPS + 1) << shift) - 1
 
 
 class Usage:
-    """The data of INFO commandstats, by the names shown there.
+    """The data behind INFO commandstats, keyed by the command names shown there.
 
-    `names` maps handlers to names of commands. A function that replaces a handler is named by the
+    `names` maps handlers to command names. A wrapper that replaces a handler is counted under the
     command that was called. `clock` returns seconds; without a clock all times are 0. Calls of
-    `quick` handlers take about the same time each, so those that run together are timed together.
+    `quick` handlers take about equally long, so a run of them is timed as a whole.
     """
 
     def __init__(
@@ -50,12 +50,12 @@ class Usage:
     ) -> None:
         self.clock = clock
         self.counts_durations = False
-        self.slow_seconds = SLOW_NEVER  # a call that takes as long is told to `tell_slow`
+        self.slow_seconds = SLOW_NEVER  # calls this slow are reported to `on_slow_call`
         self.tell_slow: Callable[[Any, list[bytes], float, object], None] = lambda *_: None
-        # Told of each call that a script makes; None: nobody listens.
+        # Receives each command that a script calls; None if there is no MONITOR.
         self.tell_script_call: Callable[[int, list[bytes]], None] | None = None
         self.users_changed: Callable[[], None] = lambda: None
-        # Told of what a script may not do: its user, the kind of refusal, and what was refused.
+        # Receives a script's ACL denial: the user, the kind of denial and the denied object.
         self.tell_refused: Callable[[bytes, int, bytes], None] = lambda *_: None
         self._names = {} if names is None else names
         self._quick = quick
@@ -67,10 +67,10 @@ class Usage:
         self.waits = {
             "read": Spent(),
             "write": Spent(),
-        }  # from arrival, for the disk or other nodes
+        }  # time since arrival, spent waiting for the disk or other nodes
 
     def call(self, name: str, calls: int = 1) -> None:
-        """Count calls; a negative number takes back calls that will be made again."""
+        """Count calls; a negative number retracts calls that will be retried."""
         self.calls[name] = self.calls.get(name, 0) + calls
 
     def reject(self, name: str) -> None:
@@ -83,7 +83,7 @@ class Usage:
         self.failed[name] = self.failed.get(name, 0) + 1
 
     def ends_of(self, handler: Any, argvs: list[list[bytes]]) -> list[float] | None:
-        """Return where to put what the clock reads after each of these calls; None: nowhere."""
+        """Return a list for each call's end time, or None if the run is timed as a whole."""
         return None if len(argvs) == 1 or handler in self._quick else []
 
     def took(
@@ -95,9 +95,9 @@ class Usage:
         client: object = None,
         ends: list[float] | None = None,
     ) -> float:
-        """Add some calls, and the time since the clock read `began`; return what it reads now.
+        """Record `calls` calls that started at clock time `began`; return the current time.
 
-        `ends` is what `ends_of` has returned, filled.
+        `ends` is the list from `ends_of`, filled with each call's end time.
         """
         now = self.clock()
         spent = self._by_handler.get(handler)
@@ -107,13 +107,13 @@ class Usage:
         spent.seconds += now - began
         if ends:
             for argv, end in zip(argvs, ends, strict=False):
-                self._took_each(spent, handler, [argv], 1, end - began, client)
+                self._record_each(spent, handler, [argv], 1, end - began, client)
                 began = end
         else:
-            self._took_each(spent, handler, argvs, calls, (now - began) / calls, client)
+            self._record_each(spent, handler, argvs, calls, (now - began) / calls, client)
         return now
 
-    def _took_each(
+    def _record_each(
         self,
         spent: Spent,
         handler: Any,
@@ -123,17 +123,17 @@ class Usage:
         client: object,
     ) -> None:
         if self.counts_durations:
-            step = step_of(int(seconds * 1e9) if seconds < 1.0 else SECOND)
+            bucket = step_of(int(seconds * 1e9) if seconds < 1.0 else SECOND)
             by_step = spent.by_step
-            while len(by_step) <= step:
+            while len(by_step) <= bucket:
                 by_step.append(0)
-            by_step[step] += calls
+            by_step[bucket] += calls
         if seconds >= self.slow_seconds:
             for argv in argvs[:calls]:
                 self.tell_slow(handler, argv, seconds, client)
 
     def waited(self, kind: str, calls: int, since: float) -> None:
-        """Add calls that waited together until now; `clock` read `since` when the first one came."""
+        """Record calls that waited together from `since`, the arrival of the first, until now."""
         waits = self.waits[kind]
         waits.calls += calls
         waits.seconds += calls * (self.clock() - since)
@@ -143,7 +143,7 @@ class Usage:
         return self._names.get(handler) or argv[0].decode(errors="replace").lower()
 
     def reset(self) -> None:
-        """Forget all counts and times."""
+        """Reset all counts and times (CONFIG RESETSTAT)."""
         for counted in (self.calls, self.rejected, self.failed, self.spent, self._by_handler):
             counted.clear()
         self.waits = {"read": Spent(), "write": Spent()}

@@ -6,12 +6,12 @@ from respkv.keyspace.types.values import Container, Value
 
 
 class Database:
-    """`positions` knows each key's place in the dense list `keys`, and changes that list.
+    """Values by key, plus the dense list `keys`, which `positions` indexes and maintains.
 
-    When a key is removed, the last key takes its position. The order is part of the state. It
-    follows from the log alone, and SCAN cursors are positions, so a scan survives a change of
-    leader. Only inserting and removing use positions. With 100,000 keys in random order a GET is
-    bound by cache misses, and finding a value by its position would cost two more of them.
+    When a key is removed, the last key takes its position. This order is replicated state: it
+    follows from the log alone, and SCAN cursors are positions, so a scan survives a leader change.
+    Only inserts and removals use positions. With 100,000 keys in random order a GET is bound by
+    cache misses, and finding a value through its position would cost two more.
     """
 
     def __init__(self) -> None:
@@ -19,10 +19,10 @@ class Database:
         self.positions = Positions()
         self.keys: list[bytes] = self.positions.keys
         self.deadlines = Deadlines()
-        # Estimates of this node, not part of the state: see `memory.py` and `accesses.py`.
+        # Node-local estimates, not replicated: see `memory_estimate.py` and `lru_lfu.py`.
         self.used_bytes: int = 0
         self.grown_bytes: dict[bytes, int] = {}  # of strings changed in place
-        self.uncounted: dict[bytes, None] = {}  # keys with values to estimate again
+        self.uncounted: dict[bytes, None] = {}  # keys whose memory estimate is stale
         self.accesses: dict[bytes, int] = {}
 
     def count(self, key: bytes, value: Value) -> None:

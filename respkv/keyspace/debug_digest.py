@@ -85,5 +85,5 @@ def dataset_digest(
 
 
 def shown(digest: int) -> str:
-    """Return a digest as clients see it."""
+    """Return a digest as 40 hexadecimal digits, as DEBUG DIGEST replies."""
     return f"{digest:040x}"

@@ -1,4 +1,4 @@
-"""The changes that a script makes, as the log will hold them: the commands it called, in order."""
+"""Effects replication: the log records the write commands that a script called, in order."""
 
 from typing import Protocol
 
@@ -12,6 +12,6 @@ class Effects(Protocol):
         """Record a command that is about to run in database `db`.
 
         Raises:
-            CommandError: the log entry has no room for the command, so it must not run.
+            CommandError: the command does not fit in the log entry, so it must not run.
         """
         ...

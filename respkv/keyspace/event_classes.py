@@ -1,4 +1,4 @@
-"""The classes of keyspace notifications: each event belongs to one, and a letter stands for it."""
+"""Event classes of keyspace notifications, and their letters in `notify-keyspace-events`."""
 
 from typing import Final
 
@@ -22,7 +22,7 @@ _OF_LETTERS: Final = {
 
 
 def classes_of(letters: str) -> int:
-    """Return the classes that notify-keyspace-events names."""
+    """Return the bit mask of event classes for a `notify-keyspace-events` value."""
     classes = 0
     for letter in letters:
         classes |= _OF_LETTERS.get(letter, 0)

@@ -1,6 +1,6 @@
-"""Chooses the keys to evict when memory is short: from samples, as Redis does.
+"""`maxmemory` eviction: chooses victim keys by sampling, as Redis does.
 
-Only the leader chooses, by what it knows of accesses. The log then names the keys (RESPKV.EVICT).
+Only the leader chooses, from its own LRU/LFU data. It then logs the keys in RESPKV.EVICT.
 """
 
 from typing import Final
@@ -10,8 +10,8 @@ from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.memory_estimate import memory_of
 
-SAMPLED_MAX: Final = 5_000  # keys sampled for one choice, which takes some milliseconds
-IN_A_BUCKET: Final = 16  # keys taken from one bucket of deadlines, if few keys have one
+SAMPLED_MAX: Final = 5_000  # keys sampled per round, which takes a few milliseconds
+SAMPLES_PER_BUCKET: Final = 16  # keys sampled per expiry bucket when few keys have a deadline
 
 # Rank (the lowest is evicted first), number of the database, key.
 Candidate = tuple[int, int, bytes]
@@ -25,7 +25,7 @@ def has_victims(keyspace: Keyspace, policy: str) -> bool:
 
 
 def choose_victims(
-    keyspace: Keyspace, policy: str, samples: int, wanted_bytes: int, keys_max: int, chance: Chance
+    keyspace: Keyspace, policy: str, samples: int, wanted_bytes: int, keys_max: int, rng: Chance
 ) -> list[tuple[int, bytes]]:
     """Return (database, key) of keys that together free `wanted_bytes`, at most `keys_max`."""
     volatile = policy.startswith("volatile")
@@ -43,7 +43,7 @@ def choose_victims(
         size = len(database.deadlines.by_key) if volatile else len(database.keys)
         if size:
             share = max(1, sampled * size // count)
-            candidates += _candidates(keyspace, db, database, policy, share, chance)
+            candidates += _candidates(keyspace, db, database, policy, share, rng)
     if not policy.endswith("random"):
         candidates.sort()
     chosen: list[tuple[int, bytes]] = []
@@ -61,17 +61,17 @@ def sum_keys(keyspace: Keyspace) -> int:
 
 
 def _candidates(
-    keyspace: Keyspace, db: int, database: Database, policy: str, count: int, chance: Chance
+    keyspace: Keyspace, db: int, database: Database, policy: str, count: int, rng: Chance
 ) -> list[Candidate]:
     deadlines = database.deadlines
     if policy == "volatile-ttl":
         return [(deadlines.by_key[key], db, key) for key in deadlines.earliest(count)]
     keys = database.keys
-    sampled = {keys[chance.below(len(keys))]: None for _ in range(count)}
+    sampled = {keys[rng.below(len(keys))]: None for _ in range(count)}
     if policy.startswith("volatile"):
         sampled = {key: None for key in sampled if key in deadlines.by_key}
         if len(sampled) < count:
-            for key in deadlines.some(count - len(sampled), IN_A_BUCKET, chance):
+            for key in deadlines.some(count - len(sampled), SAMPLES_PER_BUCKET, rng):
                 sampled[key] = None
     accesses = keyspace.accesses
     if accesses is None or policy.endswith("random"):

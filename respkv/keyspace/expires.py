@@ -1,9 +1,9 @@
-"""When the keys of one database expire: deadlines by key, and buckets for sweeping expired keys.
+"""Key expiration for one database: deadlines by key, and time buckets for the active sweep.
 
-A bucket holds the keys whose deadlines fall into one window of 1,024 ms. It is swept once the whole
-window has passed, newest entry first. So a sweep costs the same for each key, however often
-deadlines were moved. A heap of (deadline, key) would keep each moved deadline until its old time
-came, and one sweep could meet all of them.
+A bucket holds the keys whose deadlines fall into one window of 1,024 ms. It is swept once the
+entire window has passed, newest entry first. A sweep therefore costs the same per key, however
+often deadlines were moved. A heap of (deadline, key) would retain each superseded deadline until
+its old time came, and one sweep could meet all of them.
 """
 
 from heapq import heapify, heappop, heappush
@@ -22,13 +22,13 @@ class Deadlines:
     def __init__(self) -> None:
         self.by_key: dict[bytes, int] = {}
         self._buckets: dict[int, dict[bytes, None]] = {}
-        self._windows: list[int] = []  # heap of bucket numbers, some of emptied buckets
+        self._windows: list[int] = []  # heap of bucket numbers; may include emptied buckets
 
     def set(self, key: bytes, deadline_ms: int) -> None:
         """Give `key` a deadline, or move the one it has."""
         old_ms = self.by_key.get(key)
         if old_ms is not None:
-            self._leave(key, old_ms)
+            self._unlink(key, old_ms)
         self.by_key[key] = deadline_ms
         window = deadline_ms >> WINDOW_BITS
         bucket = self._buckets.get(window)
@@ -59,7 +59,7 @@ class Deadlines:
         deadline_ms = self.by_key.pop(key, -1)
         if deadline_ms < 0:
             return False
-        self._leave(key, deadline_ms)
+        self._unlink(key, deadline_ms)
         return True
 
     def first_window(self) -> int:
@@ -76,7 +76,7 @@ class Deadlines:
         return window in self._buckets
 
     def take_buckets(self) -> dict[int, dict[bytes, None]]:
-        """Return the buckets of a dropped database, to be freed in slices."""
+        """Return the buckets of a dropped database, for lazy freeing."""
         return self._buckets
 
     def pop_last(self, window: int) -> bytes:
@@ -100,7 +100,7 @@ class Deadlines:
         """Return `count` keys of the earliest buckets, or all keys if there are fewer."""
         found: list[bytes] = []
         windows = self._windows
-        # Find a heap's smallest numbers without taking it apart: a child is never below its parent.
+        # Read the heap's smallest numbers without popping: a child is never below its parent.
         frontier = [(windows[0], 0)] if windows else []
         seen = -1
         while frontier and len(found) < count:
@@ -113,14 +113,14 @@ class Deadlines:
             seen = window
         return found
 
-    def some(self, count: int, from_each: int, chance: Chance) -> list[bytes]:
+    def some(self, count: int, from_each: int, rng: Chance) -> list[bytes]:
         """Return about `count` keys from random buckets, at most `from_each` of one bucket."""
         found: list[bytes] = []
         windows = self._windows
         for _ in range(count):
             if not windows or len(found) >= count:
                 break
-            bucket = self._buckets.get(windows[chance.below(len(windows))])
+            bucket = self._buckets.get(windows[rng.below(len(windows))])
             if bucket is not None:
                 found += islice(bucket, from_each)
         return found
@@ -129,7 +129,7 @@ class Deadlines:
         """Return the keys in an order that rebuilds equal buckets when deadlines are set again."""
         return [key for window in sorted(self._buckets) for key in self._buckets[window]]
 
-    def _leave(self, key: bytes, deadline_ms: int) -> None:
+    def _unlink(self, key: bytes, deadline_ms: int) -> None:
         window = deadline_ms >> WINDOW_BITS
         bucket = self._buckets[window]
         del bucket[key]

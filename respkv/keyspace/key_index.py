@@ -1,8 +1,8 @@
-"""Keys at dense positions, and where each one is, in 10 bytes a key; a dict would take 75.
+"""A dense key list with a key-to-position index in 10 bytes per key; a dict would take 75.
 
-The first positions are in a dict. Behind them lie *tiers* of positions, each four times as far as the
-one before. A tier has a fixed number of *buckets*, so nothing is ever moved because the keys grow.
-A key's hash names its bucket and a *tag*, and the bucket has a record of that tag and the position.
+The first positions are indexed by a dict. Later ones fall into *tiers*, each ending at four times
+its first position. A tier has a fixed number of hash *buckets*, so growth never causes a rehash. A
+key's hash selects its bucket and a *tag*; the bucket stores a record of tag and position.
 """
 
 from typing import TYPE_CHECKING, Final
@@ -17,7 +17,7 @@ TAG_BYTES: Final = 3
 TAG_BITS: Final = 8 * TAG_BYTES
 TAG_MASK: Final = (1 << TAG_BITS) - 1
 RECORD_BYTES: Final = TAG_BYTES + 4
-HASH_MASK: Final = (1 << 60) - 1  # compiled, a larger number is an object
+HASH_MASK: Final = (1 << 60) - 1  # compiled, a larger integer would be boxed
 
 
 class Tier:
@@ -28,7 +28,7 @@ class Tier:
         self.end = TIER_GROWTH * first
         self.buckets: list[bytearray | None] = [None] * ((self.end - first) // BUCKET_RECORDS)
 
-    def note(self, hashed: int, position: int) -> None:
+    def insert(self, hashed: int, position: int) -> None:
         """Add the record of a key with this hash."""
         number = (hashed >> TAG_BITS) % len(self.buckets)
         record = (hashed & TAG_MASK | position << TAG_BITS).to_bytes(RECORD_BYTES, "little")
@@ -38,8 +38,8 @@ class Tier:
         else:
             bucket += record
 
-    def find(self, hashed: int, key: bytes, keys: list[bytes], forgets: bool) -> int:
-        """Return the position of a key, -1 if it is not in this tier; `forgets` drops its record."""
+    def find(self, hashed: int, key: bytes, keys: list[bytes], removes: bool) -> int:
+        """Return a key's position, -1 if it is not in this tier; `removes` deletes its record."""
         number = (hashed >> TAG_BITS) % len(self.buckets)
         bucket = self.buckets[number]
         if bucket is None:
@@ -50,9 +50,9 @@ class Tier:
             if at % RECORD_BYTES == 0:
                 position = _position_at(bucket, at + TAG_BYTES)
                 if keys[position] == key:
-                    if forgets and len(bucket) == RECORD_BYTES:
+                    if removes and len(bucket) == RECORD_BYTES:
                         self.buckets[number] = None
-                    elif forgets:
+                    elif removes:
                         del bucket[at : at + RECORD_BYTES]
                     return position
             at = bucket.rfind(tag, 0, at + TAG_BYTES - 1)
@@ -69,7 +69,7 @@ def _position_at(bucket: bytearray, at: int) -> int:
 
 
 class Positions:
-    """`keys` is dense: when a key is removed, the last key takes its position."""
+    """The dense list `keys` and its index; the last key fills the gap of a removed one."""
 
     def __init__(self) -> None:
         self.keys: list[bytes] = []
@@ -77,34 +77,34 @@ class Positions:
         self._tiers: list[Tier] = []
 
     def append(self, key: bytes) -> None:
-        """Add a key that is not there, at the end."""
-        self._note(key, len(self.keys))
+        """Append a new key."""
+        self._insert(key, len(self.keys))
         self.keys.append(key)
 
     def extend(self, keys: list[bytes]) -> None:
-        """Add keys at the end, all distinct and none of them there."""
+        """Append keys, all distinct and new."""
         for key in keys:
             self.append(key)
 
     def position(self, key: bytes) -> int:
-        """Return the position of a key that is there."""
+        """Return the position of an existing key."""
         return self._find(key, False)
 
     def remove(self, key: bytes) -> None:
-        """Remove a key that is there."""
+        """Remove an existing key."""
         keys = self.keys
         position = self._find(key, True)
         if position != len(keys) - 1:
             last = keys[-1]
             self._find(last, True)
-            self._note(last, position)
+            self._insert(last, position)
             keys[position] = last
         keys.pop()
         if self._tiers and 2 * len(keys) < self._tiers[-1].first:
             self._tiers.pop()
 
     def free_some(self, count: int) -> int:
-        """Drop about `count` references and return how many; after this nothing is found."""
+        """Drop about `count` references and return how many; the index is unusable afterwards."""
         while self._tiers:
             buckets = self._tiers[-1].buckets
             if buckets:
@@ -116,7 +116,7 @@ class Positions:
         del self.keys[-count:]
         return freed
 
-    def _note(self, key: bytes, position: int) -> None:
+    def _insert(self, key: bytes, position: int) -> None:
         if position < IN_DICT:
             self._first[key] = position
             return
@@ -127,14 +127,14 @@ class Positions:
         at = len(tiers) - 1
         while position < tiers[at].first:
             at -= 1
-        tiers[at].note(_hash_of(key), position)
+        tiers[at].insert(_hash_of(key), position)
 
-    def _find(self, key: bytes, forgets: bool) -> int:
+    def _find(self, key: bytes, removes: bool) -> int:
         at = len(self._tiers) - 1
         hashed = _hash_of(key) if at >= 0 else 0
         while at >= 0:
-            position = self._tiers[at].find(hashed, key, self.keys, forgets)
+            position = self._tiers[at].find(hashed, key, self.keys, removes)
             if position >= 0:
                 return position
             at -= 1
-        return self._first.pop(key) if forgets else self._first[key]
+        return self._first.pop(key) if removes else self._first[key]

@@ -1,7 +1,7 @@
-"""The state of one partition: databases, log time, modification counters.
+"""The replicated state of one partition: databases, log time and modification counters.
 
-Commands read it, and change it while `applying`, between calls of `begin_entry`. Everything here
-follows from the log: equal logs give an equal `digest()` on every machine.
+Commands read it at any time, and change it only while `applying` a log entry (see `begin_entry`).
+The state is deterministic: equal logs give an equal `digest()` on every machine.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -36,32 +36,39 @@ from respkv.keyspace.types.memory_estimate import (
 from respkv.keyspace.types.values import Container, Value
 from respkv.steps import Steps, finish
 
+# From this version on, a flush or swap bumps only the affected keys' counters, not all counters.
+FLUSH_PER_KEY_SEMANTICS: Final = 2
+# From this version on, WATCH compares deadlines, and removing an expired key is not a change.
+WATCH_EXPIRY_SEMANTICS: Final = 4
+SHARED_STRINGS_SEMANTICS: Final = 4  # from this version on, snapshots may have T and L chunks
+
 COUNTERS: Final = 4_096  # WATCH buckets: a collision costs a spurious nil, never a lost update
 COUNTER_MASK: Final = COUNTERS - 1
 COUNTED_SINGLY: Final = 2 * COUNTERS  # keys; with more, six in seven counters would change anyway
-# What WATCH remembers of a key: database, key, modification counter, and the deadline that was
-# still to come, or -1. A deadline passes without any change, so the counter does not show it.
+# WATCH state of a key: database, key, modification counter, and its future deadline or -1. The
+# deadline is needed because it passes without a change to the counter.
 Watched = tuple[int, bytes, int, int]
-# A changed key; None for whole databases; or a function to call at this point of the changes.
+# A changed key; None for entire databases; or a callback to run at this point in the sequence.
 Change = bytes | None | Callable[[], None]
-# So many changed values may wait until their memory is estimated again. A list that is pushed to
-# all the time is then estimated once in a thousand pushes, not after each (300 ns of 720).
+# Changed values that may accumulate before their memory is re-estimated. A list under constant
+# pushes is then estimated once per thousand pushes, not after each (300 ns of 720).
 UNCOUNTED_MAX: Final = 1_000
 _crc32: Final = crc32  # compiled code would look it up for each key
 
 
-def tell_nobody(db: int, event: bytes, key: bytes) -> None:
-    """Nobody listens to events."""
+def ignore_event(db: int, event: bytes, key: bytes) -> None:
+    """Discard a keyspace event; the default until a listener is installed."""
 
 
 class Keyspace:
-    """See the module's text.
+    """One partition's databases, with the key operations that command handlers use.
 
     `now_ms` is log time; `leader_ms` is the leader's clock while it serves a read, else log time.
     Deadlines and all other stored times are in log time. Clients send and see Unix time, which is
-    log time plus `clock_offset_ms`: that is 0 until a clock has been corrected.
+    log time plus `clock_offset_ms`; the offset is 0 until a clock has been corrected.
+
     A key has expired when now > deadline, strictly, as in Redis. While `applying`, a lookup that
-    meets an expired key deletes it; otherwise nothing changes and the key is merely absent.
+    meets an expired key deletes it; otherwise the key merely reads as absent.
     """
 
     def __init__(self, databases: int = 16) -> None:
@@ -72,24 +79,24 @@ class Keyspace:
         self.leader_ms: int = 0
         self.clock_offset_ms: int = 0
         self.applying: bool = False
-        self.may_park: bool = False  # False in transactions and scripts: no command may wait
+        self.may_park: bool = False  # False in transactions and scripts: no command may block
         self.position: int = 0
-        # The changes that entries make, if somebody wants to know them.
+        # Collects the changes that entries make; None while they have no consumer.
         self.changed: list[Change] | None = None
-        # The classes of events that somebody listens to, and who tells them; see `notify`.
+        # The enabled event classes, and the callback that publishes events; see `notify`.
         self.events: int = 0
-        self.tell_event: Callable[[int, bytes, bytes], None] = tell_nobody
+        self.tell_event: Callable[[int, bytes, bytes], None] = ignore_event
         self.on_script_read: Callable[[], None] | None = None  # called when a script reads
-        # Publishes the messages of scripts (True: to a shard channel), while they run for this
-        # node's own clients.
+        # Publishes a script's message (True: to a shard channel). Set only while scripts run for
+        # this node's own clients.
         self.publish: Callable[[bytes, bytes, bool], None] | None = None
-        self.in_script: bool = False  # a script called the command
-        # Set while a leader runs a batch before it is logged, so that scripts may write.
+        self.in_script: bool = False  # the current command was called by a script
+        # Set during speculative execution (before the batch is logged), so that scripts may write.
         self.effects: Effects | None = None
-        self.limits: Limits = Limits()  # options of this node; no part of the state
-        self.accesses: Accesses | None = None  # so are the times of accesses
-        self.usage: Usage = Usage()  # calls of commands by this node's clients
-        self.hits: int = 0  # of reads; this and the next four are statistics, not part of the state
+        self.limits: Limits = Limits()  # node-local options, not replicated
+        self.accesses: Accesses | None = None  # node-local LRU/LFU tracking
+        self.usage: Usage = Usage()  # calls by this node's clients
+        self.hits: int = 0  # this and the next four are node-local statistics
         self.misses: int = 0
         self.expired: int = 0
         self.evicted: int = 0
@@ -98,12 +105,12 @@ class Keyspace:
         self._term: int = 0
         self.index: int = 0
         self._read_picks: int = 0
-        self._garbage: Garbage = Garbage()
+        self._lazy_free: Garbage = Garbage()
         self.waiters: Waiters = Waiters()
-        self.libraries: Libraries = Libraries()  # of functions
+        self.libraries: Libraries = Libraries()  # function libraries
         self.users: Users = Users()
-        self.user: bytes = b""  # with whose rights a script begins; empty: with all
-        self._waited: dict[tuple[int, bytes], dict[WaiterId, Waiter]] = self.waiters.by_key
+        self.user: bytes = b""  # ACL user that a script runs as; empty: unrestricted
+        self._blocked_keys: dict[tuple[int, bytes], dict[WaiterId, Waiter]] = self.waiters.by_key
         self._use(0)
 
     # --- entries -----------------------------------------------------------------------------
@@ -131,7 +138,7 @@ class Keyspace:
     def _use(self, db: int) -> None:
         database = self.databases[db]
         self.db_index: int = db
-        # The current database's containers as attributes of their own: saves 20 ns a command.
+        # Cache the selected database's containers as attributes: saves 20 ns per command.
         self._database: Database = database
         self._values: dict[bytes, Value] = database.values
         self._keys: list[bytes] = database.keys
@@ -140,10 +147,10 @@ class Keyspace:
         self._counter_seed: Any = crc32(b"%d" % db)  # compiled, an int is boxed for each call
 
     def chance(self) -> SeededChance:
-        """Return a source of random numbers for this command; ask for it once in a command.
+        """Return a random number generator for the current command; call it once per command.
 
-        While applying, it follows from (term, index, position). A read is not replayed, so each
-        read gets a new source.
+        While applying, the seed is (term, index, position), so all replicas draw the same numbers.
+        Reads are not replayed, so each read gets a fresh seed.
         """
         if self.applying:
             return SeededChance(seed_of(self._term, self.index, self.position))
@@ -171,7 +178,7 @@ class Keyspace:
         return value
 
     def peek(self, key: bytes) -> Value | None:
-        """Return what `lookup` does, but do not count an access to the key."""
+        """Like `lookup`, but without updating the key's LRU/LFU data."""
         accesses, self.accesses = self.accesses, None
         try:
             return self.lookup(key)
@@ -179,7 +186,7 @@ class Keyspace:
             self.accesses = accesses
 
     def contains(self, key: bytes) -> bool:
-        """Return whether `key` exists; raises what `lookup` raises, but counts no access."""
+        """Return whether `key` exists; raises like `lookup`, but updates no LRU/LFU data."""
         if key not in self._values or (key in self._deadlines and self._expired(key)):
             if not self.applying:
                 self.misses += 1
@@ -202,13 +209,13 @@ class Keyspace:
                 growth -= len(old)
             elif old is not value:
                 self._database.discount(key, old)
-                self._garbage.add_value(old)
+                self._lazy_free.add_value(old)
             if self._deadlines and not keeps_deadline:
                 self._database.deadlines.remove(key)
         if growth:
             self._database.used_bytes += growth
             if growth < -HUGE_BYTES and type(old) is bytes:
-                self._garbage.add_value(old)
+                self._lazy_free.add_value(old)
         if type(value) is not bytes:
             self._database.count(key, value)
         self._values[key] = value
@@ -217,29 +224,29 @@ class Keyspace:
             self.accesses.touch(self._database.accesses, key, self.leader_ms)
         if self.changed is not None:
             self.changed.append(key)
-        if self._waited:
+        if self._blocked_keys:
             self.waiters.mark_ready(self.db_index, key)
 
     def notify(self, kind: int, event: bytes, key: bytes, db: int = -1) -> None:
-        """Tell those who listen what has happened to a key, once the change is committed.
+        """Queue a keyspace notification, to be published once the change is committed.
 
-        `db`: the key's database, if it is not the selected one.
+        `db` is the key's database, if it is not the selected one.
         """
         if self.events & kind and self.changed is not None:
             number = self.db_index if db < 0 else db
             self.changed.append(partial(self.tell_event, number, event, key))
 
     def modified(self, key: bytes) -> None:
-        """Count a change made inside the value of `key`."""
+        """Record an in-place change to the value of `key`."""
         self._uncounted[key] = None
         self._count_change(key)
         if self.changed is not None:
             self.changed.append(key)
-        if self._waited:
+        if self._blocked_keys:
             self.waiters.mark_ready(self.db_index, key)
 
     def shrunk(self, key: bytes, container: Container, kind: int, event: bytes) -> None:
-        """Count a change that removed elements from the container at `key`; delete it if empty."""
+        """Record that elements were removed from the container at `key`; delete it if empty."""
         self.notify(kind, event, key)
         if len(container):
             self.modified(key)
@@ -251,7 +258,7 @@ class Keyspace:
         """Remove `key`, expired or not; return whether it was there."""
         if key not in self._values:
             return False
-        self._garbage.add_value(self._take(key))
+        self._lazy_free.add_value(self._unlink(key))
         return True
 
     def store(self, db: int, key: bytes, value: Value, deadline_ms: int | None) -> None:
@@ -275,10 +282,10 @@ class Keyspace:
         """Move an existing key and its deadline to `new_key` of `db`, replacing what is there."""
         deadline_ms = self._deadlines.get(key)
         if new_key in self.databases[db].values:
-            self.notify(NEW, b"new", new_key, db)  # else `set` tells it
-        self.store(db, new_key, self._take(key), deadline_ms)
+            self.notify(NEW, b"new", new_key, db)  # otherwise `set` emits the event
+        self.store(db, new_key, self._unlink(key), deadline_ms)
 
-    def _take(self, key: bytes, has_expired: bool = False) -> Value:
+    def _unlink(self, key: bytes, has_expired: bool = False) -> Value:
         value = self._values.pop(key)
         database = self._database
         database.used_bytes -= KEY_BYTES + len(key)
@@ -291,11 +298,11 @@ class Keyspace:
         database.positions.remove(key)
         if self._deadlines:
             database.deadlines.remove(key)
-        if not has_expired or self.semantics < 4:
+        if not has_expired or self.semantics < WATCH_EXPIRY_SEMANTICS:
             self._count_change(key)
         if self.changed is not None:
             self.changed.append(key)
-        if self._waited:
+        if self._blocked_keys:
             self.waiters.mark_gone(self.db_index, key)
         return value
 
@@ -330,7 +337,7 @@ class Keyspace:
         return True
 
     def next_deadline_ms(self) -> int | None:
-        """Return when a sweep will have something to do, up to 1 s after the first deadline."""
+        """Return when the next sweep is due, up to 1 s after the earliest deadline."""
         window = -1
         for database in self.databases:
             if database.deadlines.by_key:
@@ -362,7 +369,7 @@ class Keyspace:
         removed = 0
         while removed < keys_max and deadlines.holds(window):
             key = deadlines.pop_last(window)
-            self._garbage.add_value(self._take(key, has_expired=True))
+            self._lazy_free.add_value(self._unlink(key, has_expired=True))
             self.notify(EXPIRED, b"expired", key)
             removed += 1
         self.expired += removed
@@ -372,7 +379,7 @@ class Keyspace:
         deadline_ms = self._deadlines[key]
         if deadline_ms < self.now_ms:
             if self.applying:
-                self._garbage.add_value(self._take(key, has_expired=True))
+                self._lazy_free.add_value(self._unlink(key, has_expired=True))
                 self.notify(EXPIRED, b"expired", key)
                 self.expired += 1
             return True
@@ -388,11 +395,11 @@ class Keyspace:
 
     def random_key(self) -> bytes | None:
         """Return any key, None when there is none that has not expired."""
-        chance = self.chance()
+        rng = self.chance()
         for _ in range(100):
             if not self._keys:
                 return None
-            key = self._keys[chance.below(len(self._keys))]
+            key = self._keys[rng.below(len(self._keys))]
             if self.contains(key):
                 return key
         return next((key for key in list(self._keys) if self.contains(key)), None)
@@ -412,7 +419,7 @@ class Keyspace:
         return start, found
 
     def scan_copied(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """Do the same for a large `count`; about expired keys, see `copy_keys`.
+        """Like `scan` for a large `count`; expired keys are included, see `copy_keys`.
 
         Raises:
             LogTimeBehind: as `copy_keys`.
@@ -449,7 +456,7 @@ class Keyspace:
         return self._keys[start:end]
 
     def live(self, keys: list[bytes]) -> list[bytes]:
-        """Return the keys that have not expired by log time; all of them were keys a moment ago."""
+        """Filter a result of `copy_keys` down to the keys that have not expired by log time."""
         deadlines = self._deadlines
         if not deadlines:
             return keys
@@ -465,8 +472,8 @@ class Keyspace:
         if removed:
             self._count_keys_of(db)
             self.databases[db] = Database()
-            self._garbage.add_database(database)
-            if self._waited:
+            self._lazy_free.add_database(database)
+            if self._blocked_keys:
                 self.waiters.mark_database(db)
             self.select(self.db_index)
         return removed
@@ -476,7 +483,7 @@ class Keyspace:
         return sum([self.flush(db) for db in range(len(self.databases))])
 
     def keep_databases(self, count: int) -> None:
-        """Keep `count` databases, or more if the last ones still hold keys."""
+        """Resize to `count` databases, or more if the last ones still hold keys."""
         databases = self.databases
         while len(databases) > count and not databases[-1].keys:
             databases.pop()
@@ -490,19 +497,19 @@ class Keyspace:
             self.changed.append(None)
         self._count_keys_of(first_db, second_db)
         databases[first_db], databases[second_db] = databases[second_db], databases[first_db]
-        if self._waited:
+        if self._blocked_keys:
             self.waiters.mark_database(first_db)
             self.waiters.mark_database(second_db)
         self.select(self.db_index)
 
     def drop(self, container: Container) -> None:
-        """Let `free_some` free a container that was taken out of a value."""
-        self._garbage.add_value(container)
+        """Queue a container that was detached from a value for lazy freeing."""
+        self._lazy_free.add_value(container)
 
     def take_over(self, replaced: "Keyspace") -> None:
-        """Replace another keyspace: take over its node's options and its statistics.
+        """Inherit the node-local options and statistics of the keyspace that this one replaces.
 
-        `free_some` frees the other one's data: nobody uses it any more.
+        The replaced keyspace must no longer be in use: its data is queued for lazy freeing.
         """
         self.limits = replaced.limits
         self.usage = replaced.usage
@@ -511,18 +518,18 @@ class Keyspace:
         self.hits, self.misses = replaced.hits, replaced.misses
         self.expired, self.evicted = replaced.expired, replaced.evicted
         self.evicted_bytes = replaced.evicted_bytes
-        self._garbage = replaced._garbage
+        self._lazy_free = replaced._lazy_free
         for database in replaced.databases:
-            self._garbage.add_database(database)
+            self._lazy_free.add_database(database)
 
     def free_some(self, items: int) -> bool:
         """Free about `items` keys or elements of dropped containers; return whether any remain."""
-        return self._garbage.free_some(items)
+        return self._lazy_free.free_some(items)
 
-    # --- what this node knows of its memory ---------------------------------------------------
+    # --- node-local memory accounting and LRU/LFU --------------------------------------------
 
     def used_bytes(self) -> int:
-        """Return about how much memory the keys take; see `respkv.keyspace.types.memory_estimate`."""
+        """Return the estimated memory of the data; see `types/memory_estimate.py`."""
         total = KEYSPACE_BYTES + self.libraries.bytes
         for database in self.databases:
             if database.uncounted:
@@ -534,40 +541,40 @@ class Keyspace:
         return total
 
     def follow_accesses(self, accesses: Accesses | None) -> None:
-        """Start to record when keys are used, from nothing, or stop it."""
+        """Restart LRU/LFU tracking with empty history, or stop it if `accesses` is None."""
         self.accesses = accesses
         for database in self.databases:
             database.accesses = {}
 
     def idle_ms(self, key: bytes) -> int:
-        """Return how long `key` was not used; the first call starts the recording."""
-        return self._followed().idle_ms(self._database.accesses, key, self.leader_ms)
+        """Return the idle time of `key`; the first call starts LRU tracking."""
+        return self._tracker().idle_ms(self._database.accesses, key, self.leader_ms)
 
     def set_idle(self, key: bytes, idle_ms: int) -> None:
-        """Make `key` count as unused for this long, and start the recording for all keys."""
-        self._followed().set_idle(self._database.accesses, key, idle_ms, self.leader_ms)
+        """Set the idle time of `key`, and start LRU tracking for all keys."""
+        self._tracker().set_idle(self._database.accesses, key, idle_ms, self.leader_ms)
 
     def set_frequency(self, key: bytes, counter: int) -> None:
-        """Make `key` count as used this often, on the scale of LFU; ignored without LFU."""
+        """Set the LFU counter of `key`; ignored without an LFU policy."""
         if self.accesses is not None:
             self.accesses.set_frequency(self._database.accesses, key, counter, self.leader_ms)
 
-    def _followed(self) -> Accesses:
+    def _tracker(self) -> Accesses:
         if self.accesses is None:
             self.accesses = Accesses(False, 0, 0, self.leader_ms)
         return self.accesses
 
     def frequency(self, key: bytes) -> int:
-        """Return how often `key` is used, on the scale of LFU; -1 when it is not counted."""
+        """Return the LFU counter of `key`; -1 without an LFU policy."""
         if self.accesses is None or not self.accesses.counts:
             return -1
         return self.accesses.frequency(self._database.accesses, key, self.leader_ms)
 
     def evict(self, db: int, keys: list[bytes], counters: list[int]) -> int:
-        """Remove those of the keys of `db` that have not changed since; return how many.
+        """Evict the keys of `db` whose modification counters still match; return how many.
 
-        A change of another key with the same counter spares a key as well; the next round then
-        takes other keys.
+        A change to another key that shares the counter also spares a key; the next eviction round
+        then picks other keys.
         """
         selected_db = self.db_index
         self.select(db)
@@ -585,18 +592,18 @@ class Keyspace:
         self.select(selected_db)
         return len(unchanged)
 
-    # --- calls that wait ---------------------------------------------------------------------
+    # --- blocking commands -------------------------------------------------------------------
 
     def park(self, keys: list[bytes], argv: list[bytes], bound: bool = False) -> bool:
-        """Make the current command wait for `keys`; return False if it may not wait.
+        """Block the current command on `keys`; return False if blocking is not allowed here.
 
-        `argv` is run later, when a key is ready; it may differ from what the client sent (XREAD's
-        `$`). A `bound` command is also run again when one of its keys is gone.
+        `argv` runs later, when a key is ready; it may differ from what the client sent (XREAD's
+        `$`). A `bound` command also runs again when one of its keys is deleted.
         """
         if not (self.applying and self.may_park):
             return False
-        waiter = Waiter(self.index, self.position, self.db_index, keys, argv, bound)
-        self.waiters.add(self._term, waiter)
+        call = Waiter(self.index, self.position, self.db_index, keys, argv, bound)
+        self.waiters.add(self._term, call)
         return True
 
     # --- modification counters ---------------------------------------------------------------
@@ -606,11 +613,11 @@ class Keyspace:
         return self.counters[crc32(key, crc32(b"%d" % db)) & COUNTER_MASK]
 
     def watched(self, db: int, key: bytes) -> Watched:
-        """Return what `has_changed` needs to know later."""
+        """Return the WATCH state of a key, for a later `has_changed`."""
         deadline_ms = self.databases[db].deadlines.by_key.get(key, -1)
-        # It may have expired, whether or not a sweep has removed it. By semantics 3 only the removal
-        # counts as a change.
-        if deadline_ms < self.now_ms or self.semantics < 4:
+        # The key may already have expired, swept or not. Under semantics 3 only the removal counts
+        # as a change.
+        if deadline_ms < self.now_ms or self.semantics < WATCH_EXPIRY_SEMANTICS:
             deadline_ms = -1
         return db, key, self.counter(db, key), deadline_ms
 
@@ -635,12 +642,12 @@ class Keyspace:
         self.counters[number] = self.counters[number] + 1
 
     def _count_keys_of(self, *dbs: int) -> None:
-        """Count a change of all keys of these databases, in each of the databases."""
+        """Bump the counters of all keys of these databases, under each of the database numbers."""
         keys = [self.databases[db].keys for db in dbs]
-        if self.semantics < 2 or sum(map(len, keys)) > COUNTED_SINGLY:
+        if self.semantics < FLUSH_PER_KEY_SEMANTICS or sum(map(len, keys)) > COUNTED_SINGLY:
             self.counters = [counter + 1 for counter in self.counters]
             return
-        if self.semantics >= 4:
+        if self.semantics >= WATCH_EXPIRY_SEMANTICS:
             keys = [self._live_keys(db) for db in dbs]
         for db in dbs:
             seed = crc32(b"%d" % db)
@@ -652,7 +659,7 @@ class Keyspace:
         deadlines, now_ms = database.deadlines.by_key, self.now_ms
         return [key for key in database.keys if deadlines.get(key, now_ms) >= now_ms]
 
-    # --- copies ------------------------------------------------------------------------------
+    # --- snapshots and digests ---------------------------------------------------------------
 
     def digest(self) -> bytes:
         """Return a hash that is equal exactly if the states are equal (encodings aside)."""
@@ -675,9 +682,9 @@ class Keyspace:
         Nothing may change the keyspace while the iterator is in use.
         """
         yield from self._first_chunks()
-        texts = SharedTexts() if self.semantics >= 4 else None
+        shared = SharedTexts() if self.semantics >= SHARED_STRINGS_SEMANTICS else None
         for db, database in enumerate(self.databases):
-            yield from snapshot_format.database_chunks(db, database, texts)
+            yield from snapshot_format.database_chunks(db, database, shared)
 
     def _first_chunks(self) -> Iterator[bytes]:
         yield snapshot_format.header(self.now_ms, len(self.databases), self.counters)
@@ -685,22 +692,22 @@ class Keyspace:
             yield snapshot_format.clock_offset(self.clock_offset_ms)
         if self.waiters.by_id:
             yield self.waiters.dump()
-        for everywhere in (self.libraries, self.users):
-            if everywhere.version:
-                yield from snapshot_format.in_parts(everywhere.dump(), snapshot_format.PART_BYTES)
+        for state in (self.libraries, self.users):
+            if state.version:
+                yield from snapshot_format.in_parts(state.dump(), snapshot_format.PART_BYTES)
 
     @staticmethod
     def load(chunks: Iterable[bytes]) -> "Keyspace":
-        """Return the keyspace that `dump` described, from the very same chunks.
+        """Rebuild a keyspace from exactly the chunks that `dump` returned.
 
         Raises:
-            InvariantViolation: the chunks are not those of a dump, or their format is unknown.
+            InvariantViolation: the chunks are not a snapshot, or their format is unknown.
         """
         return finish(Keyspace.loading(chunks))
 
     @staticmethod
     def loading(chunks: Iterable[bytes]) -> "Steps[Keyspace]":
-        """Do what `load` does, one chunk in each step."""
+        """Like `load`, but incrementally: one chunk per step."""
         keyspace: Keyspace | None = None
         reader = snapshot_format.Reader([])
         for chunk in chunks:
@@ -710,18 +717,18 @@ class Keyspace:
                 keyspace.now_ms = keyspace.leader_ms = now_ms
                 keyspace.counters = counters
                 reader = snapshot_format.Reader(keyspace.databases)
-            elif whole := reader.join(chunk):
-                if whole[:1] == b"W":
-                    keyspace.waiters.load(whole)
-                elif whole[:1] == b"O":
-                    keyspace.clock_offset_ms = snapshot_format.read_clock_offset(whole)
-                elif whole[:1] == b"F":
-                    keyspace.libraries.load(whole)
-                elif whole[:1] == b"U":
-                    keyspace.users.load(whole)
+            elif joined := reader.join(chunk):
+                if joined[:1] == b"W":
+                    keyspace.waiters.load(joined)
+                elif joined[:1] == b"O":
+                    keyspace.clock_offset_ms = snapshot_format.read_clock_offset(joined)
+                elif joined[:1] == b"F":
+                    keyspace.libraries.load(joined)
+                elif joined[:1] == b"U":
+                    keyspace.users.load(joined)
                 else:
-                    reader.read(whole)
+                    reader.read(joined)
             yield len(chunk)
         if keyspace is None:
-            raise InvariantViolation("an empty dump")
+            raise InvariantViolation("the snapshot is empty")
         return keyspace

@@ -1,6 +1,6 @@
-"""Frees what FLUSHALL and DEL dropped, in slices, so that the event loop never stops for long.
+"""Lazy free: releases what DEL and FLUSHALL dropped incrementally, so the event loop never stalls.
 
-Releasing the last reference of a million objects takes 100 ms and more.
+Releasing the last reference to a million objects takes 100 ms or more.
 """
 
 from ctypes import byref, c_int, c_ssize_t, c_void_p, py_object, pythonapi
@@ -11,12 +11,12 @@ from respkv.keyspace.key_index import Positions
 from respkv.keyspace.strings.long_string import Block, LongString
 from respkv.keyspace.types.values import Container, Value
 
-ELEMENTS_AT_ONCE: Final = 64  # smaller containers are freed at once
-BLOCK_ITEMS: Final = 40  # freeing a block of a long string takes as long as so many elements
+ELEMENTS_AT_ONCE: Final = 64  # smaller containers are freed immediately
+BLOCK_ITEMS: Final = 40  # freeing one block of a long string costs as much as this many elements
 
 
 class Garbage:
-    """Dropped values, emptied a little at each `free_some`."""
+    """Dropped values and databases; each `free_some` call releases a bounded amount."""
 
     def __init__(self) -> None:
         self._keys: list[Positions] = []
@@ -24,21 +24,21 @@ class Garbage:
         self._dicts: list[dict[bytes, int]] = []
         self._windows: list[dict[int, dict[bytes, None]]] = []
         self._containers: list[Container] = []
-        self._texts: list[HugeText] = []
+        self._strings: list[HugeString] = []
         self._blocks: list[dict[int, Block]] = []
 
     def add_value(self, value: Value) -> None:
-        """Take a value that no key holds any more."""
+        """Queue a value that no key refers to any more; small values are not retained."""
         if isinstance(value, Container) and value.references() > ELEMENTS_AT_ONCE:
             self._containers.append(value)
         elif isinstance(value, bytes) and len(value) > HUGE_BYTES:
-            self._texts.append(HugeText(value))
+            self._strings.append(HugeString(value))
         elif isinstance(value, LongString):
             self._blocks.append(value.blocks)
             self.add_value(value.base)
 
     def add_database(self, database: Database) -> None:
-        """Take a whole database that was replaced by an empty one."""
+        """Queue an entire database that was replaced by an empty one."""
         self._keys.append(database.positions)
         self._values.append(database.values)
         self._dicts.append(database.deadlines.by_key)
@@ -54,9 +54,9 @@ class Garbage:
                 if freed == 0:
                     self._containers.pop()
                 items -= freed + 1
-            elif self._texts:
-                if not self._texts[-1].free_some():
-                    self._texts.pop()
+            elif self._strings:
+                if not self._strings[-1].free_some():
+                    self._strings.pop()
                 items = 0
             elif self._blocks:
                 items -= self._free_blocks(items)
@@ -117,39 +117,39 @@ def _pop_some(dicts: list[dict[bytes, int]], items: int) -> int:
     return items
 
 
-# Gives the memory of a huge text back to the system in steps.
-#
-# Releasing 512 MiB takes 50 to 110 ms, and Python releases a bytes object only as a whole. But
-# CPython can shorten one, as long as nothing else refers to it.
+# Huge strings are returned to the operating system incrementally. Releasing 512 MiB takes 50 to 110
+# ms, and Python frees a bytes object only as a whole, but CPython can shrink one that has no other
+# references.
 
-HUGE_BYTES: Final = 16 << 20  # freeing a shorter text takes 3 ms at most
+HUGE_BYTES: Final = 16 << 20  # freeing a shorter string takes at most 3 ms
 
 _resize = pythonapi._PyBytes_Resize
 _resize.argtypes = [c_void_p, c_ssize_t]
 _resize.restype = c_int
-_keep = pythonapi.Py_IncRef
-_keep.argtypes = [py_object]
-_keep.restype = None
-_release = pythonapi.Py_DecRef
-_release.argtypes = [c_void_p]
-_release.restype = None
+_incref = pythonapi.Py_IncRef
+_incref.argtypes = [py_object]
+_incref.restype = None
+_decref = pythonapi.Py_DecRef
+_decref.argtypes = [c_void_p]
+_decref.restype = None
 
 
-class HugeText:
-    """A text that no key holds any more."""
+class HugeString:
+    """A huge dropped string, freed by shrinking it with `_PyBytes_Resize`."""
 
-    def __init__(self, text: bytes) -> None:
-        _keep(text)  # kept by its address: a Python reference would be one too many
-        self._address = c_void_p(id(text))
-        self._size: int = len(text)
+    def __init__(self, value: bytes) -> None:
+        _incref(value)  # held by address: a Python reference would prevent the resize
+        self._address = c_void_p(id(value))
+        self._size: int = len(value)
 
     def free_some(self) -> bool:
-        """Free the last 16 MiB; return whether any are left.
+        """Free the last 16 MiB; return whether any bytes are left.
 
-        If a reply or a long string still refers to the text, its last reference frees everything.
+        If a reply or a `LongString` still refers to the string, its last reference frees it at
+        once.
         """
         if self._size <= HUGE_BYTES:
-            _release(self._address)
+            _decref(self._address)
             return False
         self._size -= HUGE_BYTES
         try:

@@ -1,10 +1,10 @@
-"""Which of the 16384 slots a key belongs to (the rule of Redis Cluster's specification)."""
+"""Maps keys to the 16384 hash slots, by the rule of the Redis Cluster specification."""
 
 from binascii import crc_hqx
 from typing import Final
 
 SLOTS: Final = 16384
-_OPEN: Final = 0x7B  # "{"; a number is found faster than a text
+_OPEN: Final = 0x7B  # "{"; searching for an int is faster than for bytes
 _CLOSE: Final = 0x7D
 _crc16: Final = crc_hqx  # compiled code would look it up for each key
 

@@ -1,4 +1,4 @@
-"""How a keyspace is written: for snapshots, for transfers to a follower, and for the digest.
+"""The keyspace's serialization, used for snapshots, snapshot transfers and the digest.
 
 A chunk is one kind byte and a body, little endian throughout:
 
@@ -6,14 +6,14 @@ A chunk is one kind byte and a body, little endian throughout:
     strings    S  db u32, n u32, key length u32 each, value length u32 each, keys, values
     container  C  db u32, type code u8, key length u32, key, the type's own form
     deadlines  D  db u32, n u32, position u32 each, deadline u64 each
-    offset     O  Unix time minus log time, i64; missing when it is 0
-    waiters    W  see `respkv.keyspace.blocked`; missing when nobody waits
-    functions  F  see `respkv.keyspace.cluster_wide.functions`; missing where there has never been any
-    users      U  see `respkv.keyspace.cluster_wide.users`; missing where none was ever changed
-    text       T  the next text that stands in several places; see `respkv.keyspace.strings.packed`
-    long       L  db u32, key length u32, key, what `respkv.keyspace.strings.shared` writes of a string
-                  that was changed in place
-    part       +  what the next chunk begins with
+    offset     O  Unix time minus log time, i64; omitted when it is 0
+    blocked    W  see `blocked.py`; omitted when no call is blocked
+    functions  F  see `cluster_wide/functions.py`; omitted if no library was ever loaded
+    users      U  see `cluster_wide/users.py`; omitted if the ACL was never changed
+    shared     T  the next string that is referenced more than once; see `strings/packed.py`
+    long       L  db u32, key length u32, key, the blocks of a string that was changed in
+                  place; see `strings/shared.py`
+    part       +  a prefix of the next chunk
 
 The last three are written only where needed, so other dumps keep their old form. Chunks of a
 database follow the order of its keys; deadlines follow the order of their buckets.
@@ -53,7 +53,7 @@ class Digest:
         self._hash = blake2b(digest_size=32)
 
     def add(self, chunk: bytes) -> None:
-        """Take the next chunk."""
+        """Add the next chunk to the hash."""
         self._hash.update(b"%d\n" % len(chunk))
         self._hash.update(chunk)
 
@@ -71,10 +71,10 @@ def header(now_ms: int, databases: int, counters: list[int]) -> bytes:
 def read_header(chunk: bytes) -> tuple[int, int, list[int]]:
     """Return log time, the number of databases and the modification counters."""
     if chunk[:1] != b"H":
-        raise InvariantViolation("a dump that does not begin with its header")
+        raise InvariantViolation("the snapshot does not begin with a header chunk")
     _, version, now_ms, databases, count = _HEADER.unpack_from(chunk)
     if version != VERSION:
-        raise InvariantViolation(f"a dump of format {version}, which this version cannot read")
+        raise InvariantViolation(f"this release cannot read snapshot format {version}")
     return now_ms, databases, list(unpack_from(f"<{count}Q", chunk, _HEADER.size))
 
 
@@ -89,18 +89,18 @@ def read_clock_offset(chunk: bytes) -> int:
     return offset_ms
 
 
-def database_chunks(db: int, database: Database, texts: SharedTexts | None) -> Iterator[bytes]:
+def database_chunks(db: int, database: Database, shared: SharedTexts | None) -> Iterator[bytes]:
     """Return the chunks of one database; none when it is empty.
 
-    `texts` is None for semantics 3, whose nodes know neither shared texts nor parts of strings.
+    `shared` is None for semantics 3, whose nodes support neither T nor L chunks.
     """
-    if texts is None:
+    if shared is None:
         for chunk in _chunks(db, database, WHOLE):
             yield from in_parts(chunk, CHUNK_BYTES_MAX)
         return
-    for chunk in _chunks(db, database, texts):
-        for text in texts.take_new():
-            yield from in_parts(b"T" + text, PART_BYTES)
+    for chunk in _chunks(db, database, shared):
+        for string in shared.take_new():
+            yield from in_parts(b"T" + string, PART_BYTES)
         yield from in_parts(chunk, PART_BYTES)
 
 
@@ -149,15 +149,15 @@ def _chunks(db: int, database: Database, packer: Packer) -> Iterator[bytes]:
 
 
 class Reader:
-    """Adds the content of the chunks after the header, which must come in order."""
+    """Loads the chunks that follow the header into databases; chunks must come in order."""
 
     def __init__(self, databases: list[Database]) -> None:
         self._databases = databases
-        self._texts: list[bytes] = []
+        self._shared: list[bytes] = []
         self._parts: list[bytes] = []
 
     def join(self, chunk: bytes) -> bytes:
-        """Return a chunk joined with the parts before it; empty if this is one of those parts."""
+        """Return a chunk joined with its preceding parts; empty if `chunk` is itself a part."""
         if chunk[:1] == b"+":
             self._parts.append(chunk[1:])
             return b""
@@ -168,15 +168,15 @@ class Reader:
         return chunk
 
     def read(self, chunk: bytes) -> None:
-        """Add the content of a whole chunk."""
+        """Load a complete chunk."""
         kind = chunk[:1]
         databases = self._databases
         if kind == b"S":
-            _read_strings(chunk, databases, self._texts)
+            _read_strings(chunk, databases, self._shared)
         elif kind == b"C":
             _, db, type_code, key_size = _CONTAINER.unpack_from(chunk)
             start = _CONTAINER.size + key_size
-            value = LOADERS[type_code](chunk[start:], self._texts)
+            value = LOADERS[type_code](chunk[start:], self._shared)
             _append(databases[db], chunk[_CONTAINER.size : start], value)
         elif kind == b"D":
             _, db, count = _COUNTED.unpack_from(chunk)
@@ -186,24 +186,24 @@ class Reader:
             keys = database.keys
             database.deadlines.restore([keys[position] for position in positions], deadlines)
         elif kind == b"T":
-            self._texts.append(chunk[1:])
+            self._shared.append(chunk[1:])
         elif kind == b"L":
             _, db, key_size = _LONG.unpack_from(chunk)
             start = _LONG.size + key_size
-            long = unpack_long(chunk[start:], self._texts)
+            long = unpack_long(chunk[start:], self._shared)
             _append(databases[db], chunk[_LONG.size : start], long)
         else:
-            raise InvariantViolation(f"a dump with a chunk of unknown kind {kind!r}")
+            raise InvariantViolation(f"the snapshot has a chunk of unknown kind {kind!r}")
 
 
 def _strings(db: int, keys: list[bytes], values: list[bytes | bytearray], packer: Packer) -> bytes:
     return _COUNTED.pack(b"S", db, len(keys)) + packer.pack([*keys, *values])
 
 
-def _read_strings(chunk: bytes, databases: list[Database], texts: list[bytes]) -> None:
+def _read_strings(chunk: bytes, databases: list[Database], shared: list[bytes]) -> None:
     _, db, count = _COUNTED.unpack_from(chunk)
     database = databases[db]
-    parts = unpack_items(chunk, _COUNTED.size, 2 * count, texts)
+    parts = unpack_items(chunk, _COUNTED.size, 2 * count, shared)
     keys = parts[:count]
     database.positions.extend(keys)
     database.values.update(zip(keys, parts[count:], strict=True))

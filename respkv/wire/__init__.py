@@ -1,1 +1,1 @@
-"""Bytes to values and back: requests and replies in RESP2 and RESP3."""
+"""Parsing and encoding: RESP2 and RESP3 requests and replies, and frames between nodes."""

@@ -1,8 +1,8 @@
-"""Frames between nodes: bytes ↔ (type, flags, body), each checked before anything reads its body.
+"""Framing of the peer protocol: bytes ↔ (type, flags, body), verified before the body is used.
 
-A frame is magic, version, type, flags, body length and a CRC-32 over all of that and the body.
-Bodies are at most 256 KiB, so that a heartbeat never waits behind more than one of them: a larger
-message travels in chunks, MORE on all but the last, and other frames may pass between the chunks.
+A frame is magic, version, type, flags, body length and a CRC-32 over those fields and the body.
+Bodies are at most 256 KiB, so that a heartbeat never waits behind more than one of them. A larger
+message is sent in chunks, with MORE on all but the last, and other frames may be interleaved.
 """
 
 import struct
@@ -21,15 +21,15 @@ BODY_BYTES_MAX: Final = 256 << 10
 
 MORE: Final = 1  # the message continues in the next frame of this type
 
-# The largest message that may be joined from chunks: an entry with the largest query that a client
-# may send (client-query-buffer-limit, 1 GiB), and what surrounds it.
+# The largest message that may be reassembled from chunks: an entry with the largest query that a
+# client may send (client-query-buffer-limit, 1 GiB), plus its envelope.
 JOINED_BYTES_MAX: Final = (1 << 30) + (1 << 20)
 
 Frame = tuple[int, int, bytes]  # type, flags, body
 
 
 def u32_at(data: bytes, at: int) -> int:
-    """Return the number in four bytes, little-endian; compiled, this makes no object."""
+    """Return the little-endian u32 at offset `at`; compiled, this allocates nothing."""
     return data[at] | data[at + 1] << 8 | data[at + 2] << 16 | data[at + 3] << 24
 
 
@@ -37,7 +37,7 @@ def frame_parts(kind: int, flags: int, body: bytes) -> list[bytes]:
     """Return a frame's buffers, to be joined with those of other frames: the body is not copied."""
     size = len(body)
     if size > BODY_BYTES_MAX:
-        raise ValueError(f"a body of {size} bytes must travel in chunks")
+        raise ValueError(f"a frame body of {size} bytes must be sent in chunks")
     head: bytes = _pack_head(MAGIC, FRAME_VERSION, kind, flags, size)
     return [head + crc32(body, crc32(head)).to_bytes(4, "little"), body]
 
@@ -48,14 +48,14 @@ def pack_frame(kind: int, flags: int, body: bytes) -> bytes:
 
 
 class FrameSplitter:
-    """Takes a connection's bytes in any pieces and returns the whole frames among them.
+    """Splits a connection's byte stream into complete frames.
 
-    It holds less than one frame. `body_bytes_max` may be lower while the sender is not yet trusted.
+    Buffers less than one frame. `body_bytes_max` may be lower until the sender is authenticated.
     """
 
     def __init__(self, body_bytes_max: int = BODY_BYTES_MAX) -> None:
         self.body_bytes_max = body_bytes_max
-        self._pieces: list[bytes] = []  # joined once a frame is whole: no byte is read twice
+        self._pieces: list[bytes] = []  # joined once a frame is complete: no byte is read twice
         self._held = 0
         self._needed = HEADER_BYTES
         self._broken = False
@@ -67,7 +67,7 @@ class FrameSplitter:
             FrameError: the bytes are not a frame; every later call raises it as well.
         """
         if self._broken:
-            raise FrameError("there was no frame before this")
+            raise FrameError("the stream is unusable after an invalid frame")
         if self._held:
             self._pieces.append(data)
             self._held += len(data)
@@ -77,7 +77,7 @@ class FrameSplitter:
             self._pieces, self._held = [], 0
         frames: list[Frame] = []
         try:
-            at = self._take_frames(data, frames)
+            at = self._parse_frames(data, frames)
         except FrameError:
             self._broken = True
             raise
@@ -85,8 +85,8 @@ class FrameSplitter:
             self._pieces, self._held = [data[at:]], len(data) - at
         return frames
 
-    def _take_frames(self, data: bytes, frames: list[Frame]) -> int:
-        """Append the whole frames of `data`; return the offset of the rest."""
+    def _parse_frames(self, data: bytes, frames: list[Frame]) -> int:
+        """Append the complete frames of `data`; return the offset of the remainder."""
         at = 0
         while True:
             body_at = at + HEADER_BYTES
@@ -96,9 +96,11 @@ class FrameSplitter:
             head = data[at : at + _HEAD_BYTES]
             version, size = head[2], u32_at(head, 5)
             if not head.startswith(MAGIC):
-                raise FrameError("not a frame")
+                raise FrameError("not a frame: wrong magic bytes")
             if version != FRAME_VERSION:
-                raise WrongFrameVersion(f"frames of version {version}, not {FRAME_VERSION}")
+                raise WrongFrameVersion(
+                    f"the peer uses frame version {version}, not {FRAME_VERSION}"
+                )
             if size > self.body_bytes_max:
                 raise FrameError(f"a body of {size} bytes, more than {self.body_bytes_max}")
             end = body_at + size
@@ -107,13 +109,13 @@ class FrameSplitter:
                 return at
             body = data[body_at:end]
             if u32_at(data, at + _HEAD_BYTES) != crc32(body, crc32(head)):
-                raise WrongChecksum("a frame does not fit its checksum")
+                raise WrongChecksum("frame checksum mismatch")
             frames.append((head[3], head[4], body))
             at = end
 
 
 class ChunkJoiner:
-    """Joins the chunks of one message at a time, up to `bytes_max`."""
+    """Reassembles one message at a time from its chunks, up to `bytes_max`."""
 
     def __init__(self, bytes_max: int = JOINED_BYTES_MAX) -> None:
         self.bytes_max = bytes_max

@@ -1,8 +1,8 @@
-"""Reads pipelines of one command with one argument, such as GETs, with hiredis (interpreted build).
+"""Parses pipelines of one single-argument command, such as GET, with hiredis (interpreted build).
 
-hiredis also accepts input that is not a request, and reserves room for any array length it is told.
-So each command has to begin like the first, up to its argument's `$`. Any other chunk is left to
-the other parsers.
+hiredis also accepts input that is not a request, and allocates for any array length that the input
+claims. Each command must therefore start with the same bytes as the first, up to its argument's
+`$`. Any other chunk is left to the other parsers.
 """
 
 from typing import Any, Final
@@ -20,7 +20,7 @@ _idle: Final[list[Any]] = []
 
 
 def take_alike(data: bytes, runs: list[Run]) -> bool:
-    """Take the whole chunk as one run, or leave all of it."""
+    """Parse the entire chunk as one run; return False, having parsed nothing, if it is not one."""
     if not data.startswith(b"*2\r\n$"):
         return False
     head = data[: data[5] - 0x30 + 11]  # such as "*2", "$3", "GET", each with its CRLF, and "$"
@@ -32,8 +32,8 @@ def take_alike(data: bytes, runs: list[Run]) -> bool:
         or data.count(head) != count
     ):
         return False
-    for text in _DOUBTFUL:
-        if text in data:
+    for marker in _DOUBTFUL:
+        if marker in data:
             return False
     reader = _idle.pop() if _idle else hiredis.Reader(ValueError, notEnoughData=_UNFINISHED)
     reader.feed(data)

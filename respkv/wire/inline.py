@@ -11,8 +11,8 @@ _PLAIN: Final = bytes(set(range(0x20, 0x7F)) - set(b"\"'"))
 
 
 def take_inline(data: bytes, runs: list[Run]) -> int:
-    """Take lines of plain words up to the first other line; return how many bytes were taken."""
-    taken = 0
+    """Parse leading lines of unquoted words; return the number of bytes consumed."""
+    consumed = 0
     run: list[Argv] = []
     raws: list[bytes] = []
     last, raw = b"\n", b""  # no line equals this
@@ -31,10 +31,10 @@ def take_inline(data: bytes, runs: list[Run]) -> int:
             last, raw = line, encode_command(argv)
         run.append(argv.copy())
         raws.append(raw)
-        taken += len(line) + 1
+        consumed += len(line) + 1
     if run:
         runs.append((run, b"".join(raws)))
-    return taken
+    return consumed
 
 
 def split_inline(line: bytes) -> Argv:

@@ -36,7 +36,7 @@ Reply = Any
 
 OK: Final = "OK"
 OK_RESP: Final = b"+OK\r\n"
-_USUAL: Final = {OK: OK_RESP, "PONG": b"+PONG\r\n", "QUEUED": b"+QUEUED\r\n"}
+_COMMON_STATUSES: Final = {OK: OK_RESP, "PONG": b"+PONG\r\n", "QUEUED": b"+QUEUED\r\n"}
 NULL_RESP2: Final = b"$-1\r\n"
 NULL_RESP3: Final = b"_\r\n"
 
@@ -49,7 +49,7 @@ NULL_ARRAY: Final = NullArray()
 
 
 class DoubleText:
-    """A double that its command has formatted itself: coordinates have all their decimals."""
+    """A double that its command has already formatted, such as a coordinate with all decimals."""
 
     def __init__(self, text: bytes) -> None:
         self.text = text
@@ -86,11 +86,11 @@ class PairMap:
 
 
 class SteppedReply:
-    """A reply that is computed in steps, from a copy of the data as it was at one moment.
+    """A reply that is computed incrementally, from a point-in-time copy of the data.
 
     `held` has the longest lists that the steps work on; the steps may add to it, but not the lists
-    that they return. These lists are freed in steps too, even if the steps fail or nobody waits for
-    the reply any more. `looks_up`: the steps also read other keys, as they are by then.
+    that they return. These lists are also freed incrementally, even if the steps fail or the client
+    has disconnected. `looks_up` means that the steps also read other keys, in their current state.
     """
 
     def __init__(self, steps: Steps[Any], held: list[list[Any]], looks_up: bool = False) -> None:
@@ -99,7 +99,7 @@ class SteppedReply:
         self.looks_up = looks_up
 
     def finish(self) -> Reply:
-        """Take all steps at once."""
+        """Run all remaining steps without yielding, and return the reply."""
         try:
             return finish(self.steps)
         except CommandError as error:
@@ -107,7 +107,7 @@ class SteppedReply:
 
 
 class ArrayInParts(SteppedReply):
-    """An array of `count` items that are made while it is sent: `take` returns the next ones."""
+    """An array of `count` items produced while it is sent: `take` returns the next ones."""
 
     def __init__(self, count: int, take: Callable[[], list[Any]]) -> None:
         super().__init__(_all_taken(count, take), [])
@@ -127,11 +127,11 @@ LARGE_BYTES: Final = 4 << 20  # encoding this much takes a few milliseconds
 
 
 def stepped_if_large(reply: Reply, size: int) -> Reply:
-    """Return the reply, or, if it has very many bytes, one that is encoded a part at a time."""
-    return SteppedReply(_whole(reply), []) if size >= LARGE_BYTES else reply
+    """Return the reply, wrapped for incremental encoding if `size` reaches `LARGE_BYTES`."""
+    return SteppedReply(_as_steps(reply), []) if size >= LARGE_BYTES else reply
 
 
-def _whole(reply: Reply) -> Steps[Reply]:
+def _as_steps(reply: Reply) -> Steps[Reply]:
     yield 0
     return reply
 
@@ -185,7 +185,7 @@ SHORT_BULK_BYTES: Final = 1025
 BULK_HEADERS: Final = [b"$%d\r\n" % length for length in range(SHORT_BULK_BYTES)]
 SMALL_INTEGERS: Final = 1025
 INTEGERS: Final = [b":%d\r\n" % number for number in range(SMALL_INTEGERS)]
-ALIKE_ITEMS_MIN: Final = 8  # with fewer, items are written one by one
+JOINED_ITEMS_MIN: Final = 8  # with fewer, items are written one by one
 
 
 def bulk(value: bytes) -> bytes:
@@ -210,7 +210,7 @@ def _double(text: bytes, resp: int) -> bytes:
     return bulk(text) if resp == 2 else b",%b\r\n" % text
 
 
-_CHANGED: Final = frozenset((bytearray, list))  # changed in place, or may hold items that are
+_MUTABLE: Final = frozenset((bytearray, list))  # mutable, or may contain mutable items
 
 
 def frozen(reply: Reply) -> Reply:
@@ -219,7 +219,7 @@ def frozen(reply: Reply) -> Reply:
         return reply.finish() if reply.looks_up else reply
     if isinstance(reply, bytearray):
         return bytes(reply)
-    if isinstance(reply, list) and not _CHANGED.isdisjoint(map(type, reply)):
+    if isinstance(reply, list) and not _MUTABLE.isdisjoint(map(type, reply)):
         return [frozen(item) for item in reply]
     return reply
 
@@ -231,7 +231,7 @@ def encode(reply: Reply, resp: int) -> bytes:
     if reply is None:
         return NULL_RESP2 if resp == 2 else NULL_RESP3
     if type(reply) is str:
-        return _USUAL.get(reply) or b"+%b\r\n" % reply.encode("utf-8", "surrogateescape")
+        return _COMMON_STATUSES.get(reply) or b"+%b\r\n" % reply.encode("utf-8", "surrogateescape")
     if type(reply) is int:
         return INTEGERS[reply] if 0 <= reply < SMALL_INTEGERS else b":%d\r\n" % reply
     if type(reply) is list and not reply:
@@ -309,7 +309,7 @@ def _encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
 
 
 def in_turn(items: list[Any], values: Sequence[Any]) -> list[Any]:
-    """Return items and values in turn."""
+    """Return items and values interleaved."""
     both: list[Any] = [None] * (2 * len(items))
     both[::2] = items
     both[1::2] = values
@@ -324,15 +324,16 @@ def encode_pairs(items: list[Any], values: Sequence[Any], resp: int, parts: list
 
 
 def encode_items(items: list[Any] | tuple[Any, ...], resp: int, parts: list[bytes]) -> None:
-    """Append the items of an array, without its head."""
-    # Nearly all items are byte strings. Written right here, LRANGE of 100 takes 6 us, not 69.
+    """Append the items of an array, without its header."""
+    # Nearly all items are byte strings. With their encoding inlined, LRANGE of 100 takes 6 us, not
+    # 69.
     if (
-        len(items) >= ALIKE_ITEMS_MIN
+        len(items) >= JOINED_ITEMS_MIN
         and type(items) is list
         and type(items[0]) is bytes
         and type(items[-1]) is bytes
         and len(items[0]) == len(items[-1])
-        and _join_alike(items, parts)
+        and _join_equal_length(items, parts)
     ):
         return
     for item in items:
@@ -347,8 +348,8 @@ def encode_items(items: list[Any] | tuple[Any, ...], resp: int, parts: list[byte
             _encode_into(item, resp, parts)
 
 
-def _join_alike(items: list[bytes], parts: list[bytes]) -> bool:
-    """Append byte strings of equal length in one go; return False if they are few or differ."""
+def _join_equal_length(items: list[bytes], parts: list[bytes]) -> bool:
+    """Append equally long byte strings with one join; return False for any other items."""
     try:
         size = len(items[0])
         for item in items:

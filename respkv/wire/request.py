@@ -1,10 +1,10 @@
-"""Requests from bytes: RESP arrays of bulk strings, and inline commands, with Redis' limits.
+"""The request parser: RESP arrays of bulk strings and inline commands, with Redis' limits.
 
-A SET in a pipeline takes 122 ns in the compiled build. Interpreted, it takes 340 ns if the commands
-look alike, and 690 otherwise. hiredis takes 126 ns, but it returns no offsets, so packing each
-command again for the log would take 300 ns more. It also has no limits and accepts reply types as
-requests. So hiredis reads only what `alike.py` has checked. Texts and limits are those of
-redis-server 7.0 (networking.c).
+A pipelined SET takes 122 ns in the compiled build. Interpreted, it takes 340 ns if the commands
+have the same shape, and 690 otherwise. hiredis takes 126 ns, but it returns no offsets, so
+re-encoding each command for the log would take 300 ns more. It also has no limits and accepts reply
+types as requests, so it parses only input that `hiredis_fast_path.py` has checked. Error messages
+and limits are those of redis-server 7.0 (networking.c).
 """
 
 from typing import Final
@@ -19,16 +19,16 @@ from respkv.wire.split import take_by_splitting
 
 BULK_BYTES_MAX: Final = 512 << 20
 MANY_ARGUMENTS: Final = 64
-SPLIT_BYTES_MAX: Final = 512 << 10  # twice what one read of the socket brings
+SPLIT_BYTES_MAX: Final = 512 << 10  # twice the size of one socket read
 LARGE_BYTES: Final = 16 << 10  # above this size, copying twice takes longer than making a view
 
 
 class RequestParser:
-    """Turns a client's byte stream into runs of commands, however it is cut into chunks.
+    """Parses a client's byte stream, split into chunks at any point, into runs of commands.
 
-    A run is checked, looked up and logged as a whole, so a pipeline of one kind of command costs
-    little more than its handlers. `error` is set once the stream is broken, after the valid
-    commands before it.
+    A run is checked, looked up and logged as a unit, so a pipeline of one kind of command costs
+    little more than its handlers. On a protocol error `feed` returns the valid commands before it
+    and sets `error`.
     """
 
     def __init__(self, bulk_bytes_max: int = BULK_BYTES_MAX) -> None:
@@ -52,7 +52,7 @@ class RequestParser:
 
     @property
     def is_amid_long(self) -> bool:
-        """Whether a long argument is still incomplete: reading more of it costs little."""
+        """Whether a long argument is still incomplete; reading more of it is cheap."""
         return self._length > LARGE_BYTES and self._at + self._length > len(self._rest)
 
     def feed(self, data: bytes) -> list[Run]:
@@ -61,38 +61,38 @@ class RequestParser:
         if len(self._rest):
             if len(self._rest) > len(data):
                 self._rest += data
-                self._read_on(runs)
+                self._parse_buffer(runs)
                 return runs
-            # The rest of the last chunk is short. Reading it again costs less than reading all of
-            # this chunk in the way of `_read_on`.
+            # The remainder of the last chunk is short. Parsing it again is cheaper than sending
+            # this entire chunk through `_parse_buffer`.
             data = bytes(self._rest) + data
-            self._forget_rest()
+            self._reset()
         elif self.error is not None:
             return runs
-        taken = 0
+        consumed = 0
         if self.authenticated and (COMPILED or len(data) <= SPLIT_BYTES_MAX):
             if not data or data[0] != 0x2A:  # "*"
-                taken = take_inline(data, runs)
+                consumed = take_inline(data, runs)
             elif COMPILED:
-                taken = take_by_scanning(data, runs)
+                consumed = take_by_scanning(data, runs)
             elif len(data) >= PIPELINE_BYTES_MIN and take_alike(data, runs):
                 return runs
             else:
-                taken = take_by_splitting(data, runs)
-        if taken < len(data):
-            self._rest += data[taken:] if taken else data
-            self._read_on(runs)
+                consumed = take_by_splitting(data, runs)
+        if consumed < len(data):
+            self._rest += data[consumed:] if consumed else data
+            self._parse_buffer(runs)
         return runs
 
-    def _forget_rest(self) -> None:
+    def _reset(self) -> None:
         self.held = False
         self._rest.clear()
         self._at = self._searched = self._missing = 0
         self._length = -1
         self._argv = []
 
-    def _read_on(self, runs: list[Run]) -> None:
-        """Take whole commands from `_rest`, with every check; leave an incomplete one there."""
+    def _parse_buffer(self, runs: list[Run]) -> None:
+        """Parse complete commands from `_rest` with every check; leave an incomplete one there."""
         rest = self._rest
         start = 0
         self.held = False
@@ -121,7 +121,7 @@ class RequestParser:
                     start = newline + 1
         except ProtocolError as error:
             self.error = error
-            self._forget_rest()
+            self._reset()
             return
         if start:
             del rest[:start]
@@ -173,7 +173,7 @@ class RequestParser:
         return missing == 0
 
     def _split_arguments(self) -> None:
-        """Read all whole arguments at once if none has a line end in it: 0.4 us each, not 1."""
+        """Read all complete arguments with one split if none contains CRLF: 0.4 us each, not 1."""
         start = self._at
         if self._length >= 0:  # the line before the next argument has been read
             if start + self._length + 2 > len(self._rest):
@@ -225,7 +225,7 @@ def _copy(source: bytearray, start: int, end: int) -> bytes:
 
 
 def _strict_int(text: bytearray) -> int | None:
-    """Return a 64-bit decimal as Redis' string2ll reads it: no blanks, no "+", no leading zero."""
+    """Parse a 64-bit decimal like Redis' string2ll: no spaces, no "+", no leading zero."""
     digits = text[1:] if text[:1] == b"-" else text
     if not digits.isdigit() or len(digits) > 19 or (digits[0] == 0x30 and len(text) > 1):
         return None

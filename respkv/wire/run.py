@@ -1,4 +1,4 @@
-"""What a request parser returns: commands that came together and look alike."""
+"""Runs, the output of the request parsers: consecutive commands of the same shape."""
 
 Argv = list[bytes]
 # Consecutive commands with one name and argument count, and the RESP bytes of all of them.

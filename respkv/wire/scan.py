@@ -1,7 +1,7 @@
-"""Reads whole commands at the front of a chunk byte by byte: the way of the compiled build.
+"""The compiled build's fast path: parses complete commands by scanning byte by byte.
 
 Compiled, a byte costs about a nanosecond: a SET takes 115 ns, and 280 if split at line ends.
-Interpreted, a byte costs 50 times as much, so that build splits (see `request.py`).
+Interpreted, a byte costs 50 times as much, so that build uses `split.py`.
 """
 
 from typing import TYPE_CHECKING, Final
@@ -16,7 +16,7 @@ COMPARED_BYTES_MAX: Final = 32
 
 
 def take_by_scanning(data: bytes, runs: list[Run]) -> int:
-    """Take commands up to the first incomplete or unusual one; return how many bytes were taken."""
+    """Parse commands up to the first incomplete or unusual one; return the bytes consumed."""
     start: i64 = 0
     run_start: i64 = 0
     end: i64 = len(data)
@@ -55,8 +55,8 @@ def take_by_scanning(data: bytes, runs: list[Run]) -> int:
                 if data[stop + 1] != 0x0A or data[stop] != 0x0D:
                     break
                 known = key if argv else name
-                if len(argv) < 2 and length == len(known) and _stands_at(known, data, at):
-                    argv.append(known)  # no new object, and it knows its hash
+                if len(argv) < 2 and length == len(known) and _matches_at(known, data, at):
+                    argv.append(known)  # reuse the object, and its cached hash
                 else:
                     argv.append(data[at:stop])
                 at = stop + 2
@@ -80,13 +80,13 @@ def take_by_scanning(data: bytes, runs: list[Run]) -> int:
     return start
 
 
-def _stands_at(text: bytes, data: bytes, start: "i64") -> bool:
-    """Return whether a short text stands there; its end is compared first, where keys differ."""
-    at: i64 = len(text)
+def _matches_at(expected: bytes, data: bytes, start: "i64") -> bool:
+    """Return whether a short string occurs at `start`; compares from the end, where keys differ."""
+    at: i64 = len(expected)
     if at > COMPARED_BYTES_MAX:
         return False
     while at:
         at -= 1
-        if text[at] != data[start + at]:
+        if expected[at] != data[start + at]:
             return False
     return True

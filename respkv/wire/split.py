@@ -1,4 +1,4 @@
-"""Splits whole commands at the front of a chunk at its line ends: the way of the interpreted build.
+"""The interpreted build's fast path: parses complete commands by splitting a chunk at CRLF.
 
 One call does most of the work; reading byte by byte would take 50 times as long (see `scan.py`).
 """
@@ -15,13 +15,13 @@ _ARRAYS: Final = {b"*%d" % count: count for count in range(1, 65)}
 
 
 def take_by_splitting(data: bytes, runs: list[Run]) -> int:
-    """Take whole commands with short arguments from the front; return how many bytes were taken.
+    """Parse leading complete commands with short arguments; return the bytes consumed.
 
     A run's bytes are cut from `data` once: tracking the offset of each command would cost more.
     """
     parts = data.split(b"\r\n")
     count = len(parts) - 1  # the part after the last CRLF is incomplete
-    position = taken = run_position = stride = 0
+    position = consumed = run_position = stride = 0
     run: list[Argv] = []
     head = b""
     name = _NO_NAME
@@ -47,7 +47,7 @@ def take_by_splitting(data: bytes, runs: list[Run]) -> int:
             if run:
                 raw = b"\r\n".join(parts[run_position:position]) + b"\r\n"
                 runs.append((run, raw))
-                taken += len(raw)
+                consumed += len(raw)
                 run = []
                 run_position = position
         run.append(argv)
@@ -57,5 +57,5 @@ def take_by_splitting(data: bytes, runs: list[Run]) -> int:
         if run_position or position < count or parts[count]:
             raw = b"\r\n".join(parts[run_position:position]) + b"\r\n"
         runs.append((run, raw))
-        taken += len(raw)
-    return taken
+        consumed += len(raw)
+    return consumed

@@ -1,6 +1,6 @@
-"""Replies with very many items, encoded one part at a time; the node serves others in between.
+"""Streamed replies: very long ones are encoded incrementally, interleaved with other clients.
 
-Encoding a million items takes 0.3 s and more, too long for one turn of the event loop.
+Encoding a million items takes 0.3 s or more, too long for one turn of the event loop.
 """
 
 from collections.abc import Sequence
@@ -28,7 +28,7 @@ PART_BYTES: Final = 256 << 10
 
 
 class LongReply:
-    """The unsent rest of one reply; nothing else may refer to the lists of its items."""
+    """The unsent remainder of one reply; it owns the lists of its items and consumes them."""
 
     def __init__(self, reply: Reply, resp: int) -> None:
         self.looks_up = isinstance(reply, SteppedReply) and reply.looks_up
@@ -38,60 +38,60 @@ class LongReply:
         self._items: list[Any] = []  # in reverse order: sent items are dropped from the end
         self._values: Any = None  # one value for each item, or None
         self._in_pairs = False  # each item is sent with its value as an array
-        # Later arrays, in reverse order: head, items, whether an earlier one has the same items.
+        # Later arrays, in reverse order: header, items, whether another one shares the items.
         self._later: list[tuple[bytes, list[Any], bool]] = []
         self._replies: list[Encoded] = []  # a transaction's replies or an array's parts, reversed
-        self._begun = b""  # the head, or the whole reply if it is short
+        self._header = b""  # the header, or the entire reply if it is short
         self._sent_items = 0
         self._sent_bytes = 0
-        self._parts: ArrayInParts | None = None  # brings more items ...
-        self._untaken = 0  # ... so many
+        self._parts: ArrayInParts | None = None  # source of further items
+        self._unfetched = 0  # items still to fetch from `_parts`
         if isinstance(reply, ArrayInParts):
-            self._begun = b"*%d\r\n" % reply.count
-            self._parts, self._untaken = reply, reply.count
+            self._header = b"*%d\r\n" % reply.count
+            self._parts, self._unfetched = reply, reply.count
         elif isinstance(reply, SteppedReply):
             self._steps = reply.steps
             self._held = reply.held
         elif isinstance(reply, Replies):
-            self._begun = b"*%d\r\n" % len(reply.items)
+            self._header = b"*%d\r\n" % len(reply.items)
             self._replies = [encode_or_begin(item, resp) for item in reply.items[::-1]]
         else:
-            self._take(reply)
+            self._prepare(reply)
 
-    def _take(self, reply: Reply) -> None:
+    def _prepare(self, reply: Reply) -> None:
         count = 0
         if isinstance(reply, list) and _is_long_inside(reply):
-            self._begun = b"*%d\r\n" % len(reply)
+            self._header = b"*%d\r\n" % len(reply)
             self._replies = [encode_or_begin(item, self._resp) for item in reply[::-1]]
         elif isinstance(reply, list):
             self._items = reply
-            self._begun = b"*%d\r\n" % len(reply)
+            self._header = b"*%d\r\n" % len(reply)
         elif isinstance(reply, SetReply):
             self._items = reply.items
-            self._begun = (b"*%d\r\n" if self._resp == 2 else b"~%d\r\n") % len(reply.items)
+            self._header = (b"*%d\r\n" if self._resp == 2 else b"~%d\r\n") % len(reply.items)
         elif isinstance(reply, Pairs):
             count = len(reply.items)
-            self._take_both(reply.items, reply.values)
+            self._prepare_pairs(reply.items, reply.values)
             self._in_pairs = self._resp > 2
-            self._begun = b"*%d\r\n" % (count if self._in_pairs else 2 * count)
+            self._header = b"*%d\r\n" % (count if self._in_pairs else 2 * count)
         elif isinstance(reply, MapReply):
             count = len(reply.keys)
-            self._take_both(reply.keys, reply.values)
-            self._begun = b"*%d\r\n" % (2 * count) if self._resp == 2 else b"%%%d\r\n" % count
+            self._prepare_pairs(reply.keys, reply.values)
+            self._header = b"*%d\r\n" % (2 * count) if self._resp == 2 else b"%%%d\r\n" % count
         elif isinstance(reply, PairMap) and _items_in(reply):
-            self._take_lists(reply)
+            self._prepare_lists(reply)
         else:
-            self._begun = encode(reply, self._resp)
+            self._header = encode(reply, self._resp)
         self._items.reverse()
 
-    def _take_both(self, items: list[Any], values: Sequence[Any]) -> None:
+    def _prepare_pairs(self, items: list[Any], values: Sequence[Any]) -> None:
         self._items = items
         self._values = values
         self._values.reverse()
 
-    def _take_lists(self, reply: PairMap) -> None:
+    def _prepare_lists(self, reply: PairMap) -> None:
         before = b"*2\r\n" if self._resp == 2 else b""
-        self._begun = (b"*%d\r\n" if self._resp == 2 else b"%%%d\r\n") % len(reply.items)
+        self._header = (b"*%d\r\n" if self._resp == 2 else b"%%%d\r\n") % len(reply.items)
         known: set[int] = set()
         for entry in reply.items[::-1]:
             items: list[Any] = entry[1]
@@ -110,10 +110,10 @@ class LongReply:
                 failed.end_with(reply)
             return
         self._steps = None
-        self._take(reply)
+        self._prepare(reply)
 
     def giving_up(self) -> Steps[None]:
-        """Free the rest of a reply that nobody waits for any more, in steps."""
+        """Incrementally free the remainder of a reply that will not be sent."""
         if self._steps is not None:
             self._steps.close()
             self._steps = None
@@ -124,31 +124,33 @@ class LongReply:
             self._held.append(self._values)
         while free_some(self._held):
             yield 0
-        while self._take_part():
+        while self._fetch_part():
             yield 0
         while self._replies:
             each = self._replies.pop()
             if isinstance(each, LongReply):
                 yield from each.giving_up()
 
-    def _take_part(self) -> bool:
+    def _fetch_part(self) -> bool:
         """Replace the items by the next part of the array; return False if there is none."""
-        if self._parts is None or not self._untaken:
+        if self._parts is None or not self._unfetched:
             return False
         self._items = self._parts.take()
         self._items.reverse()
-        self._untaken -= len(self._items)
+        self._unfetched -= len(self._items)
         return True
 
     @property
     def is_made(self) -> bool:
-        """Whether only encoding is left, so that no step looks at the keyspace any more."""
+        """Whether only encoding is left, so that no step reads the keyspace any more."""
         return self._steps is None
 
     @property
     def bytes_left(self) -> int:
-        """About how many bytes are still to come, judging by those already sent; 0 at first."""
-        items = len(self._items) + self._untaken + sum([len(items) for _, items, _ in self._later])
+        """Estimated bytes still to send, extrapolated from those already sent; 0 at first."""
+        items = (
+            len(self._items) + self._unfetched + sum([len(items) for _, items, _ in self._later])
+        )
         behind = sum(
             [len(each) if isinstance(each, bytes) else each.bytes_left for each in self._replies]
         )
@@ -165,20 +167,20 @@ class LongReply:
                 next(self._steps)
             except StopIteration as end:
                 self._steps = None
-                self._take(end.value)
+                self._prepare(end.value)
             return b""
         if self._held and free_some(self._held):
             return b""
-        if self._begun:
-            begun, self._begun = self._begun, b""
-            return begun
-        if self._items or self._take_part():
+        if self._header:
+            header, self._header = self._header, b""
+            return header
+        if self._items or self._fetch_part():
             return self._encode_some()
         if self._later:
-            begun, self._items, is_shared = self._later.pop()
+            header, self._items, is_shared = self._later.pop()
             if is_shared:  # another array, sent later, uses the same list
                 self._items = self._items.copy()
-            return begun
+            return header
         return self._next_of_replies() if self._replies else None
 
     def _next_of_replies(self) -> bytes:
@@ -255,7 +257,7 @@ def encode_or_begin(reply: Reply, resp: int) -> Encoded:
 
 
 def is_long(reply: Reply) -> bool:
-    """Return whether a reply is made or encoded in steps."""
+    """Return whether a reply must be computed or encoded incrementally."""
     return type(reply) not in _SINGLE and _items_in(reply) >= LONG_ITEMS
 
 

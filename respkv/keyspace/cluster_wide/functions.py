@@ -1,10 +1,10 @@
-"""Libraries of functions (FUNCTION LOAD), as every replica keeps them.
+"""Function libraries (FUNCTION LOAD) as replicated state.
 
-What a library registers is known once its code has run, and only a leader runs code. So the log has
-the functions' names beside the code.
+A library's functions are known only after its code has run, and only a leader runs Lua. The log
+therefore stores the function names together with the code.
 
-A library is packed as the number of its texts, u32, and the texts behind their lengths: code, name,
-and for each function its name, its flags as a number, and `=` with its description, or nothing.
+A packed library is a u32 count followed by that many length-prefixed strings: code, name, and for
+each function its name, its flags as a number, and `=` plus its description (or an empty string).
 """
 
 from hashlib import sha1
@@ -15,21 +15,21 @@ from respkv.keyspace.cluster_wide.versioned import ALL, DROP, Everywhere
 from respkv.keyspace.strings.packed import pack_items, unpack_items
 
 _SIZE: Final = Struct("<I")
-_TEXTS_OF_FUNCTION: Final = 3
+_STRINGS_PER_FUNCTION: Final = 3
 
 
 class Code:
-    """A library's code, and its hash: comparing long texts would take longer than a call."""
+    """A library's source and its SHA-1: comparing long sources would cost more than a call."""
 
-    __slots__ = ("sha", "text")
+    __slots__ = ("sha", "source")
 
-    def __init__(self, text: bytes) -> None:
-        self.text = text
-        self.sha = sha1(text, usedforsecurity=False).digest()
+    def __init__(self, source: bytes) -> None:
+        self.source = source
+        self.sha = sha1(source, usedforsecurity=False).digest()
 
 
 class Function:
-    """A function by which clients call a library's code; `flags` are those of `scripts/shebang.py`."""
+    """A function that a library registered; `flags` are defined in `scripts/shebang.py`."""
 
     __slots__ = ("code", "description", "flags", "key", "name")
 
@@ -38,11 +38,11 @@ class Function:
         self.name = name
         self.flags = flags
         self.description = description
-        self.key = code.sha, name  # what tells it from all others
+        self.key = code.sha, name  # unique across libraries and their versions
 
 
 class Library:
-    """A library's code, and what that has registered."""
+    """A library's source and the functions that it registered."""
 
     __slots__ = ("code", "functions", "name")
 
@@ -52,38 +52,38 @@ class Library:
         self.functions = functions
 
     def pack(self) -> bytes:
-        """Return the library in bytes."""
-        texts = [self.code, self.name]
+        """Serialize the library for the log and for snapshots."""
+        strings = [self.code, self.name]
         for function in self.functions:
             description = function.description
             shown = b"" if description is None else b"=" + description
-            texts += (function.name, b"%d" % function.flags, shown)
-        return _SIZE.pack(len(texts)) + pack_items(texts)
+            strings += (function.name, b"%d" % function.flags, shown)
+        return _SIZE.pack(len(strings)) + pack_items(strings)
 
 
 def unpack(packed: bytes) -> Library:
     """Return the library that `Library.pack` wrote."""
     (count,) = _SIZE.unpack_from(packed)
-    text, name, *texts = unpack_items(packed, _SIZE.size, count)
-    code = Code(text)
+    source, name, *strings = unpack_items(packed, _SIZE.size, count)
+    code = Code(source)
     functions = []
-    for at in range(0, len(texts), _TEXTS_OF_FUNCTION):
-        known_as, flags, shown = texts[at : at + _TEXTS_OF_FUNCTION]
+    for at in range(0, len(strings), _STRINGS_PER_FUNCTION):
+        known_as, flags, shown = strings[at : at + _STRINGS_PER_FUNCTION]
         functions.append(Function(code, known_as, int(flags), shown[1:] if shown else None))
-    return Library(name, text, functions)
+    return Library(name, source, functions)
 
 
 class Libraries(Everywhere):
-    """All libraries by name, and all functions by name in lower case, as any case finds them."""
+    """All libraries by name, and all functions by lower-case name for case-insensitive lookup."""
 
     def __init__(self) -> None:
         super().__init__(b"F")
         self.by_name: dict[bytes, Library] = {}
         self.functions: dict[bytes, Function] = {}
-        self.bytes = 0  # of the code
+        self.bytes = 0  # total size of the sources
 
     def find(self, name: bytes) -> Function | None:
-        """Return the function of that name, in any case."""
+        """Return the function with that name, ignoring case."""
         return self.functions.get(name) or self.functions.get(name.lower())
 
     def copy(self) -> "Libraries":
@@ -93,7 +93,7 @@ class Libraries(Everywhere):
         copy.by_name, copy.functions = dict(self.by_name), dict(self.functions)
         return copy
 
-    def _take(self, action: bytes, items: list[bytes]) -> None:
+    def _apply(self, action: bytes, items: list[bytes]) -> None:
         libraries = self.by_name
         if action == DROP:
             for name in items:

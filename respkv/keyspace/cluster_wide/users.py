@@ -1,34 +1,35 @@
-"""Users and what they may do, as every replica keeps them.
+"""ACL users as replicated state.
 
-An item is a user's name, a space, and the user's rules as ACL LIST shows them. What the rules mean is
-known in `respkv/acl`. The item without a name tells of the files that users were in.
+An item is a user name, a space, and the user's rules as ACL LIST shows them; `respkv.acl`
+interprets the rules. The item with an empty name holds the history of ACL files.
 """
 
 from respkv.keyspace.cluster_wide.versioned import ALL, DROP, Everywhere
 
 
 class Users(Everywhere):
-    """The rules of each user by name; `default` is missing until somebody changes it."""
+    """Each user's rules by name; `default` is absent until it is first changed."""
 
     def __init__(self) -> None:
         super().__init__(b"U")
         self.rules: dict[bytes, bytes] = {}
-        self.loads = 0  # how often a file has replaced them
-        self.files: list[bytes] = []  # digests of those loaded or saved, the latest last
+        self.loads = 0  # number of times an ACL file replaced the users
+        self.files: list[bytes] = []  # digests of loaded or saved ACL files, newest last
 
     def has_had(self, digest: bytes, is_edited: bool) -> bool:
-        """Return whether a start with this file leaves the users as they are.
+        """Return whether startup should skip loading this ACL file because it is already known.
 
-        An edit that goes back to an earlier text is an edit too, unless another node was first.
+        An edit that reverts the file to earlier content must be loaded too, so an edited file is
+        skipped only if it is the latest one: another node has already loaded it.
         """
         return digest in (self.files[-1:] if is_edited else self.files)
 
     def files_with(self, digest: bytes, is_loaded: bool) -> bytes:
-        """Return the item that makes a file the latest."""
+        """Return the history item that records `digest` as the latest ACL file."""
         others = [each for each in self.files if each != digest]
         return _files_item(self.loads + is_loaded, [*others, digest])
 
-    def _take(self, action: bytes, items: list[bytes]) -> None:
+    def _apply(self, action: bytes, items: list[bytes]) -> None:
         if action == DROP:
             for name in items:
                 self.rules.pop(name, None)

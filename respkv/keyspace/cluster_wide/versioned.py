@@ -1,7 +1,8 @@
-"""What all partitions of a cluster have alike; in a single one it is state like any other.
+"""Versioned cluster-wide state: ACL users and function libraries.
 
-Each change has the next version. The first partition decides on changes, and the others take over
-what it has, as a whole (`respkv/node/routing/propagation.py`).
+Each change increments the version. The first partition orders the changes, and the others adopt its
+complete state (`respkv/node/routing/propagation.py`). With a single partition this is ordinary
+replicated state.
 """
 
 from struct import Struct
@@ -9,8 +10,7 @@ from typing import Final
 
 from respkv.keyspace.strings.packed import pack_items, unpack_items
 
-# What a change does: it replaces everything, puts items beside or in the place of others, or drops
-# some.
+# Actions of a change: replace all items, insert or overwrite some, delete some.
 ALL: Final = b"ALL"
 PUT: Final = b"PUT"
 DROP: Final = b"DROP"
@@ -19,36 +19,36 @@ _HEAD: Final = Struct("<sQI")  # kind of chunk, version, number of items
 
 
 class Everywhere:
-    """Items that have names; `kind` tells their chunk in a dump from others."""
+    """A versioned collection of named items; `kind` is the type byte of its snapshot chunk."""
 
     def __init__(self, kind: bytes) -> None:
         self.version = 0
         self._kind = kind
 
     def change(self, version: int, action: bytes, items: list[bytes]) -> bool:
-        """Make a change; return False if it is known already, as it is not newer than `version`.
+        """Apply a change; return False, and do nothing, if `version` is not newer than ours.
 
-        `items` are packed, or the names of those to DROP.
+        `items` are packed items, or for DROP their names.
         """
         if version <= self.version:
             return False
         self.version = version
-        self._take(action, items)
+        self._apply(action, items)
         return True
 
-    def _take(self, action: bytes, items: list[bytes]) -> None:
+    def _apply(self, action: bytes, items: list[bytes]) -> None:
         raise NotImplementedError
 
     def pack(self) -> list[bytes]:
-        """Return all items packed, as a change to ALL takes them."""
+        """Return all items packed, in the form that an ALL change takes."""
         raise NotImplementedError
 
     def dump(self) -> bytes:
-        """Return everything as one chunk of a dump."""
+        """Return the version and all items as one snapshot chunk."""
         packed = self.pack()
         return _HEAD.pack(self._kind, self.version, len(packed)) + pack_items(packed)
 
     def load(self, chunk: bytes) -> None:
-        """Take what a chunk has that `dump` returned."""
+        """Restore the state from a chunk that `dump` returned."""
         _, version, count = _HEAD.unpack_from(chunk)
         self.change(version, ALL, unpack_items(chunk, _HEAD.size, count))

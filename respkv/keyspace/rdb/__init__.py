@@ -1,6 +1,6 @@
-"""Redis' own format of values, as DUMP, RESTORE and RDB files hold them: version 10, of Redis 7.0.
+"""Redis' RDB serialization of values (version 10, Redis 7.0), for DUMP, RESTORE and RDB files.
 
-Pure functions between bytes and neutral values; `containers` turns those into ours and back.
-Every size in a payload is checked against the bytes that follow, so a payload cannot cause more
-work or memory than its own length allows (LZF: at most 264 bytes for 3).
+Pure functions convert between bytes and neutral values; `containers` converts those to respkv's
+types and back. Every size in a payload is checked against the remaining bytes, so work and memory
+are bounded by the payload's length (LZF expands 3 bytes to at most 264).
 """

@@ -1,4 +1,4 @@
-"""Neutral values of Redis' format, and ours: one row for each type."""
+"""Converts between neutral RDB values and respkv's value types."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -17,10 +17,10 @@ from respkv.keyspace.types.zset import ZSet, zset_of
 
 
 def value_of(neutral: Neutral) -> Value:
-    """Return the value to keep in the keyspace.
+    """Return the value to store in the keyspace.
 
     Raises:
-        BadDataFormat: a member or a field comes twice.
+        BadDataFormat: a member or a field is duplicated.
     """
     name, content = neutral
     return _VALUE_OF[name](content)
@@ -34,7 +34,7 @@ def neutral_of(value: Value) -> Neutral:
 
 
 def shift_times(neutral: Neutral, by_ms: int) -> Neutral:
-    """Move the times inside a value, in place: a payload has Unix time, and a keyspace log time."""
+    """Shift a value's timestamps in place: payloads use Unix time, the keyspace log time."""
     content = neutral[1]
     if by_ms and isinstance(content, NeutralStream):
         for group in content.groups:
@@ -44,8 +44,8 @@ def shift_times(neutral: Neutral, by_ms: int) -> Neutral:
     return neutral
 
 
-def _string(text: bytes) -> Value:
-    return text
+def _string(value: bytes) -> Value:
+    return value
 
 
 def _hash(items: list[bytes]) -> Hash:

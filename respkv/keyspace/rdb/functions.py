@@ -1,4 +1,4 @@
-"""What FUNCTION DUMP replies and FUNCTION RESTORE takes: the code of libraries."""
+"""The payload of FUNCTION DUMP and FUNCTION RESTORE: the source code of libraries."""
 
 from collections.abc import Iterable
 from typing import Final
@@ -17,10 +17,10 @@ def dump_libraries(codes: Iterable[bytes]) -> bytes:
 
 
 def load_libraries(payload: bytes) -> list[bytes]:
-    """Return the code of the libraries in a payload.
+    """Return the sources of the libraries in a payload.
 
     Raises:
-        CommandError: it is damaged, or holds something else.
+        CommandError: the payload is corrupt, or holds something other than libraries.
     """
     reader = Reader(payload, body_bytes(payload))
     codes = []

@@ -1,4 +1,4 @@
-"""Listpacks: how Redis 7.0 keeps small hashes, sorted sets, and the nodes of lists and streams."""
+"""Listpacks: Redis 7.0's encoding of small hashes, sorted sets, and list and stream nodes."""
 
 from typing import Final
 
@@ -51,7 +51,8 @@ def listpack_items(packed: bytes) -> list[bytes]:
             at += 1 + (first & 63)
             items.append(packed[start + 1 : at])
         elif first < 0xE0:
-            number = (first & 31) << 8 | packed[at + 1]  # the end mark at the least
+            # In bounds: at least the end marker follows
+            number = (first & 31) << 8 | packed[at + 1]
             items.append(b"%d" % (number if number < 4_096 else number - 8_192))
             at += 2
         elif first < 0xF0:
@@ -76,7 +77,7 @@ def listpack_items(packed: bytes) -> list[bytes]:
 
 
 def _back_length_bytes(size: int) -> int:
-    """Return how many bytes follow an element to say how long it is."""
+    """Return the size of the back-length field that follows an element of `size` bytes."""
     if size < 128:
         return 1
     if size < 16_383:  # Redis' bounds are one below what seven bits a byte could hold

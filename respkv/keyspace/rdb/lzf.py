@@ -1,4 +1,4 @@
-"""Decompresses LZF, which Redis uses for long strings in payloads; we write them uncompressed."""
+"""LZF decompression, for long strings in Redis' payloads; respkv writes them uncompressed."""
 
 from typing import Final
 
@@ -8,10 +8,10 @@ EXPANSION_MAX: Final = 88  # 264 bytes of output for 3 of input
 
 
 def decompress(packed: bytes, size: int) -> bytes:
-    """Return the `size` bytes that `packed` stands for.
+    """Decompress `packed` to exactly `size` bytes.
 
     Raises:
-        BadDataFormat: it stands for something else.
+        BadDataFormat: the input is malformed, or expands to another size.
     """
     end = len(packed)
     if size > end * EXPANSION_MAX:

@@ -1,4 +1,4 @@
-"""The compact forms of Redis before 7.0 (ziplists, zipmaps), and intsets."""
+"""Decoders for intsets, and for the compact encodings before Redis 7.0: ziplists and zipmaps."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""What DUMP replies and RESTORE takes: a value, the format's version, and a checksum of both."""
+"""The DUMP/RESTORE payload: a serialized value, the RDB version, and a CRC-64 of both."""
 
 from functools import cache
 from typing import Any, Final
@@ -16,10 +16,10 @@ def seal(body: bytes) -> bytes:
 
 
 def body_bytes(payload: bytes) -> int:
-    """Return where the body of a payload ends; it is checked without being copied.
+    """Verify a payload without copying it, and return the size of its body.
 
     Raises:
-        BadPayload: its version is not known here, or its checksum is wrong.
+        BadPayload: the RDB version is too new, or the checksum is wrong.
     """
     size = len(payload) - FOOTER_BYTES
     if (

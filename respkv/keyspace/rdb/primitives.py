@@ -1,4 +1,4 @@
-"""Lengths, strings and doubles of Redis' format."""
+"""RDB encodings of lengths, strings and doubles."""
 
 from struct import pack, unpack_from
 from typing import Final
@@ -8,15 +8,15 @@ from respkv.keyspace.rdb.lzf import decompress
 
 STRING_BYTES_MAX: Final = 512 << 20  # no string of Redis is longer by default
 
-_INTEGER_BYTES_MAX: Final = 11  # longer texts are never written as integers
+_INTEGER_BYTES_MAX: Final = 11  # longer strings are never written as integers
 _SHORT: Final = 64
 _MIDDLE: Final = 16_384
 
 
 class Reader:
-    """Walks through a payload; each call returns what is next.
+    """Reads RDB primitives sequentially from a payload.
 
-    All of them raise BadDataFormat if the payload ends too early or is malformed.
+    Every method raises BadDataFormat if the payload is truncated or malformed.
     """
 
     def __init__(self, data: bytes, size: int = -1) -> None:
@@ -82,7 +82,7 @@ class Reader:
         return decompress(self.take(packed_bytes), size)
 
     def skip_string(self) -> int:
-        """Go past a string; return how many bytes it has once unpacked."""
+        """Skip a string; return its decompressed size."""
         first = self.data[self.at] if self.at < self.size else 0
         if first < 0xC0:
             size = self.length()
@@ -98,7 +98,7 @@ class Reader:
         return _INTEGER_BYTES_MAX
 
     def strings(self, count: int) -> list[bytes]:
-        """Return so many strings; short ones and integers, as most are, take half the time here."""
+        """Return `count` strings; twice as fast as `string` for short strings and integers."""
         found: list[bytes] = []
         data, size = self.data, self.size
         at = self.at
@@ -151,13 +151,13 @@ def pack_length(length: int) -> bytes:
     return b"\x81" + length.to_bytes(8, "big")
 
 
-def pack_string(text: bytes) -> bytes:
+def pack_string(value: bytes) -> bytes:
     """Return a string as `Reader.string` reads it; decimal numbers as integers, as Redis does."""
-    if len(text) <= _INTEGER_BYTES_MAX and (text[:1].isdigit() or text[:1] == b"-"):
-        packed = _pack_integer(text)
+    if len(value) <= _INTEGER_BYTES_MAX and (value[:1].isdigit() or value[:1] == b"-"):
+        packed = _pack_integer(value)
         if packed:
             return packed
-    return pack_length(len(text)) + text
+    return pack_length(len(value)) + value
 
 
 def pack_double(number: float) -> bytes:
@@ -165,12 +165,12 @@ def pack_double(number: float) -> bytes:
     return pack("<d", number)
 
 
-def _pack_integer(text: bytes) -> bytes:
+def _pack_integer(value: bytes) -> bytes:
     try:
-        number = int(text)
+        number = int(value)
     except ValueError:
         return b""
-    if b"%d" % number != text:
+    if b"%d" % number != value:
         return b""
     if -128 <= number < 128:
         return b"\xc0" + number.to_bytes(1, "little", signed=True)

@@ -1,4 +1,4 @@
-"""Streams in Redis' format: entries in listpacks, then counters, groups and what is pending."""
+"""RDB encoding of streams: entries in listpacks, then counters, groups and pending entries."""
 
 from typing import Final
 
@@ -13,7 +13,7 @@ _SAME_FIELDS: Final = 2
 _U64: Final = (1 << 64) - 1
 _I64_END: Final = 1 << 63
 
-Entry = tuple[int, list[bytes]]  # the id, ms << 64 | sequence; fields and values in turn
+Entry = tuple[int, list[bytes]]  # the id, ms << 64 | sequence; alternating fields and values
 
 
 class Pending:
@@ -27,7 +27,7 @@ class Pending:
 
 
 class NeutralGroup:
-    """A group; `entries_read` is None where the format does not say, -1 where nobody knows."""
+    """A consumer group; `entries_read` is None if the format lacks it, -1 if it is unknown."""
 
     def __init__(self, name: bytes, last_id: int, entries_read: int | None) -> None:
         self.name = name
@@ -48,7 +48,7 @@ class NeutralStream:
         self.groups: list[NeutralGroup] = []
 
 
-def load_stream(reader: Reader, is_second: bool) -> NeutralStream:
+def load_stream(reader: Reader, is_v2: bool) -> NeutralStream:
     """Return a stream of the first or second version of the format.
 
     Raises:
@@ -60,7 +60,7 @@ def load_stream(reader: Reader, is_second: bool) -> NeutralStream:
     length = reader.length()
     stream.last_id = _length_id(reader)
     stream.entries_added = length
-    if is_second:
+    if is_v2:
         _length_id(reader)  # of the first entry: known from the entries
         stream.max_deleted_id = _length_id(reader)
         stream.entries_added = reader.length()
@@ -73,7 +73,7 @@ def load_stream(reader: Reader, is_second: bool) -> NeutralStream:
         raise BadDataFormat
     names: dict[bytes, None] = {}
     for _ in range(reader.count(least=0)):
-        group = _read_group(reader, is_second)
+        group = _read_group(reader, is_v2)
         stream.groups.append(group)
         names[group.name] = None
     if len(names) != len(stream.groups):
@@ -82,7 +82,7 @@ def load_stream(reader: Reader, is_second: bool) -> NeutralStream:
 
 
 def dump_stream(stream: NeutralStream) -> bytes:
-    """Return what `load_stream` reads, in the second version."""
+    """Serialize a stream in the second version of the format."""
     entries = stream.entries
     nodes = range(0, len(entries), ENTRIES_PER_NODE)
     parts = [pack_length(len(nodes))]
@@ -117,7 +117,7 @@ def _read_node(base: int, items: list[bytes], entries: list[Entry]) -> None:
             sequence = ((base & _U64) + int(items[at + 2])) & _U64
             at += 3
             if flags & _SAME_FIELDS:
-                content = [text for pair in zip(fields, items[at : at + count]) for text in pair]  # noqa: B905
+                content = [raw for pair in zip(fields, items[at : at + count]) for raw in pair]  # noqa: B905
                 at += count
             else:
                 size = 2 * int(items[at])
@@ -164,24 +164,24 @@ def _signed(difference: int) -> int:
 # --- groups ---------------------------------------------------------------------------------------
 
 
-def _read_group(reader: Reader, is_second: bool) -> NeutralGroup:
+def _read_group(reader: Reader, is_v2: bool) -> NeutralGroup:
     name = reader.string()
     last_id = _length_id(reader)
-    entries_read = _signed(reader.length()) if is_second else None
+    entries_read = _signed(reader.length()) if is_v2 else None
     if entries_read is not None and entries_read < -1:
         raise BadDataFormat
     group = NeutralGroup(name, last_id, entries_read)
     by_id: dict[bytes, Pending] = {}  # not by number: see `hashed_id`
     previous = -1
     for _ in range(reader.count(least=0)):
-        text = reader.take(16)
-        entry_id = _read_id(text)
+        raw = reader.take(16)
+        entry_id = _read_id(raw)
         time_ms = int.from_bytes(reader.take(8), "little", signed=True)
         pending = Pending(entry_id, time_ms, reader.length())
         if entry_id <= previous or pending.deliveries >= _I64_END:
             raise BadDataFormat
         previous = entry_id
-        by_id[text] = pending
+        by_id[raw] = pending
         group.pending.append(pending)
     names: dict[bytes, None] = {}
     for _ in range(reader.count(least=0)):
@@ -193,7 +193,7 @@ def _read_group(reader: Reader, is_second: bool) -> NeutralGroup:
             if owned is None:
                 raise BadDataFormat
             owned.consumer = consumer
-    if by_id or len(names) != len(group.consumers):  # entries of nobody, or a name twice
+    if by_id or len(names) != len(group.consumers):  # unowned entries, or a duplicate name
         raise BadDataFormat
     return group
 

@@ -1,9 +1,9 @@
-"""One value in Redis' format: a type byte, and the content in that type's form.
+"""RDB encoding of one value: a type byte, then the content in that type's encoding.
 
-Neutral values are (name of the type, content): of a string bytes, of a list and a set a list of
-byte strings, of a hash [field, value, field, value, ...], of a sorted set [(member, score), ...],
-of a stream a NeutralStream. We write the plain forms: every version of Redis reads them, and packs
-them as its own limits say.
+A neutral value is (type name, content). The content is bytes for a string, a list of bytes for a
+list or set, [field, value, ...] for a hash, [(member, score), ...] for a sorted set, and a
+`NeutralStream` for a stream. respkv writes the plain encodings: every Redis version reads them and
+compacts them according to its own limits.
 """
 
 from typing import Any, Final
@@ -34,7 +34,7 @@ ZSET_LISTPACK: Final = 17
 LIST_QUICKLIST_2: Final = 18
 STREAM_2: Final = 19
 
-NODE_PLAIN: Final = 1  # a quicklist's node that is one long item
+NODE_PLAIN: Final = 1  # a quicklist node that holds one long item
 _NODE_PACKED: Final = 2
 
 
@@ -66,7 +66,7 @@ def load_value(body: bytes, size: int = -1) -> Neutral:
 
 
 def dump_value(value: Neutral) -> bytes:
-    """Return what `load_value` reads."""
+    """Serialize a neutral value in the form that `load_value` reads."""
     name, content = value
     if name == "string":
         return b"\0" + pack_string(content)
@@ -96,11 +96,11 @@ def _list_items(kind: int, reader: Reader) -> list[bytes]:
             items += ziplist_items(reader.string())
             continue
         node = reader.length()
-        text = reader.string()
+        data = reader.string()
         if node == NODE_PLAIN:
-            items.append(text)
+            items.append(data)
         elif node == _NODE_PACKED:
-            items += listpack_items(text)
+            items += listpack_items(data)
         else:
             raise BadDataFormat
     return items

@@ -1,7 +1,7 @@
-"""Hashes that stand for long texts in the digest of a keyspace, computed once for a shared text.
+"""Replaces long strings by their hashes in the keyspace digest, hashing shared strings once.
 
-A hash depends on the bytes alone, not on how they are stored. Zeros in a string above 1 MiB cost
-nothing, so the time for a digest grows with the memory that the data takes.
+A hash depends only on the bytes, not on their representation. Zero blocks in a string above 1 MiB
+cost nothing, so the time for a digest is proportional to the memory that the data takes.
 """
 
 from collections.abc import Iterable, Sequence
@@ -12,57 +12,57 @@ from typing import Final
 from respkv.keyspace.strings.long_string import BLOCK_BYTES, LONG_BYTES, ZERO_BLOCK, LongString
 from respkv.keyspace.strings.packed import Packer, pack_items
 
-PLAIN_BYTES_MAX: Final = 512  # shorter texts are added as they are
-KEPT_BYTES_MIN: Final = 4 << 10  # hashes of longer texts are kept for other places with the text
+PLAIN_BYTES_MAX: Final = 512  # shorter strings enter the digest verbatim
+CACHED_BYTES_MIN: Final = 4 << 10  # hashes of longer strings are cached, as they may be shared
 
 
 class TextHashes(Packer):
-    """See the module's text; nothing may change the keyspace meanwhile."""
+    """A `Packer` that writes hashes for long strings; the keyspace must not change meanwhile."""
 
     def __init__(self) -> None:
-        self._kept: dict[int, bytes] = {}  # by the text's id()
+        self._cache: dict[int, bytes] = {}  # by the string's id()
         self._blocks: dict[int, list[bytes]] = {}  # hashes for the base of each long string
 
     def pack(self, items: Sequence[bytes | bytearray]) -> bytes:
         sizes = list(map(len, items))
         if max(sizes, default=0) <= PLAIN_BYTES_MAX:
             return pack_items(items)
-        return b"".join((pack(f"<{len(sizes)}Q", *sizes), *map(self._shown, items)))
+        return b"".join((pack(f"<{len(sizes)}Q", *sizes), *map(self._inline_or_hash, items)))
 
     def pack_parts(self, parts: Iterable[list[bytes]], longest: int) -> bytes:
         if longest <= PLAIN_BYTES_MAX:
             return super().pack_parts(parts, longest)
         sizes: list[bytes] = []
-        shown: list[bytes] = []
+        contents: list[bytes] = []
         for part in parts:
             sizes.append(pack(f"<{len(part)}Q", *map(len, part)))
-            shown.append(b"".join(map(self._shown, part)))
-        return b"".join(sizes + shown)
+            contents.append(b"".join(map(self._inline_or_hash, part)))
+        return b"".join(sizes + contents)
 
-    def is_long(self, text: bytes | bytearray | LongString) -> bool:
-        return len(text) > LONG_BYTES
+    def is_long(self, value: bytes | bytearray | LongString) -> bool:
+        return len(value) > LONG_BYTES
 
-    def pack_long(self, text: bytes | bytearray | LongString) -> bytes:
-        return pack("<Q", len(text)) + self._shown(text)
+    def pack_long(self, value: bytes | bytearray | LongString) -> bytes:
+        return pack("<Q", len(value)) + self._inline_or_hash(value)
 
-    def _shown(self, text: bytes | bytearray | LongString) -> bytes | bytearray:
-        """Return a short text itself, the hash of a longer one."""
-        size = len(text)
-        if isinstance(text, LongString):
-            return self._of_long(text)
+    def _inline_or_hash(self, value: bytes | bytearray | LongString) -> bytes | bytearray:
+        """Return a short string itself, or the hash of a longer one."""
+        size = len(value)
+        if isinstance(value, LongString):
+            return self._of_long(value)
         if size <= PLAIN_BYTES_MAX:
-            return text
-        if size < KEPT_BYTES_MIN:
-            return _hash(text)
-        kept = self._kept.get(id(text))
-        if kept is None:
-            kept = _joined(self._of_blocks(text)) if size > LONG_BYTES else _hash(text)
-            self._kept[id(text)] = kept
-        return kept
+            return value
+        if size < CACHED_BYTES_MIN:
+            return _hash(value)
+        cached = self._cache.get(id(value))
+        if cached is None:
+            cached = _joined(self._of_blocks(value)) if size > LONG_BYTES else _hash(value)
+            self._cache[id(value)] = cached
+        return cached
 
-    def _of_long(self, text: LongString) -> bytes:
-        size = len(text)
-        base = text.base
+    def _of_long(self, value: LongString) -> bytes:
+        size = len(value)
+        base = value.base
         known = self._blocks.get(id(base))
         if known is None:
             known = self._blocks[id(base)] = self._of_blocks(base)
@@ -70,24 +70,24 @@ class TextHashes(Packer):
         hashes: list[bytes] = []
         for number in range(-(-size // BLOCK_BYTES)):
             start = number * BLOCK_BYTES
-            block = text.blocks.get(number)
+            block = value.blocks.get(number)
             if block is not None and start + BLOCK_BYTES <= size:
-                kept = self._kept.get(id(block))
-                if kept is None:
-                    kept = self._kept[id(block)] = _of_block(block)
-                hashes.append(kept)
+                cached = self._cache.get(id(block))
+                if cached is None:
+                    cached = self._cache[id(block)] = _of_block(block)
+                hashes.append(cached)
             elif block is None and (number < whole or start >= len(base)):
                 hashes.append(known[number] if number < whole else b"")
             else:
-                hashes.append(_of_block(text.read(start, start + BLOCK_BYTES)))
+                hashes.append(_of_block(value.read(start, start + BLOCK_BYTES)))
         return _joined(hashes)
 
-    def _of_blocks(self, text: bytes | bytearray) -> list[bytes]:
-        return [_of_block(text[at : at + BLOCK_BYTES]) for at in range(0, len(text), BLOCK_BYTES)]
+    def _of_blocks(self, value: bytes | bytearray) -> list[bytes]:
+        return [_of_block(value[at : at + BLOCK_BYTES]) for at in range(0, len(value), BLOCK_BYTES)]
 
 
-def _hash(text: bytes | bytearray) -> bytes:
-    return blake2b(text, digest_size=32).digest()
+def _hash(value: bytes | bytearray) -> bytes:
+    return blake2b(value, digest_size=32).digest()
 
 
 def _of_block(block: bytes | bytearray) -> bytes:

@@ -1,7 +1,7 @@
-"""A string above 1 MiB that is changed in place: its original text, and the blocks written since.
+"""A sparse mutable string above 1 MiB: the original bytes, overlaid by copy-on-write blocks.
 
-Blocks that were never written are not stored. So setting a bit at the end of 512 MiB costs one
-block, and counting bits looks at one. Nothing moves when the string grows.
+Blocks that were never written are not stored. Setting a bit at the end of 512 MiB therefore costs
+one block, and counting bits reads only that block. Growing the string moves no data.
 """
 
 from collections.abc import Mapping
@@ -56,7 +56,7 @@ class LongString:
             self.write(at, bytes((new,)))
 
     def grow(self, size_min: int) -> None:
-        """Add zeros up to a size."""
+        """Extend the string with zeros to at least `size_min` bytes."""
         self._size = max(self._size, size_min)
 
     def read(self, start: int, end: int) -> bytes:
@@ -79,7 +79,7 @@ class LongString:
         return b"".join(parts)
 
     def write(self, at: int, patch: bytes) -> None:
-        """Replace what is there; the string grows as far as needed."""
+        """Overwrite the bytes at offset `at`, growing the string as needed."""
         size = self._block_bytes
         end = at + len(patch)
         self._size = max(self._size, end)
@@ -115,7 +115,7 @@ class LongString:
         return block
 
     def memory_bytes(self) -> int:
-        """Return the memory that it counts for: at least its length, as in Redis."""
+        """Return the accounted memory: at least the string's length, as in Redis."""
         return max(self._size, len(self.base) + len(self.blocks) * self._block_bytes)
 
     def copy(self) -> "LongString":

@@ -1,4 +1,4 @@
-"""Byte strings one after the other, as dumps hold them: lengths first, then text."""
+"""Serializes a sequence of byte strings for snapshots: all lengths first, then all bytes."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from io import BytesIO
@@ -7,11 +7,11 @@ from typing import Final
 
 from respkv.keyspace.strings.long_string import LongString
 
-REPLACED: Final = 0xFFFFFFFF  # in place of a length: the text was written before
-NUMBER_BYTES: Final = 8  # the size of such a text's number
+REPLACED: Final = 0xFFFFFFFF  # in place of a length: a reference to a shared string follows
+NUMBER_BYTES: Final = 8  # size of such a reference
 
-SHARED_AT_ONCE: Final = 4_096  # items that are searched for equal ones at a time
-LOOKED_AT: Final = 64  # this many of them are checked first, to see whether it pays
+SHARED_AT_ONCE: Final = 4_096  # items that are deduplicated at a time
+SAMPLE_SIZE: Final = 64  # items sampled first, to see whether deduplication pays
 
 
 def pack_items(items: Sequence[bytes | bytearray]) -> bytes:
@@ -20,14 +20,14 @@ def pack_items(items: Sequence[bytes | bytearray]) -> bytes:
 
 
 class Packer:
-    """How a dump writes texts: as they are; subclasses may shorten them."""
+    """Writes strings verbatim; subclasses replace some by references or hashes."""
 
     def pack(self, items: Sequence[bytes | bytearray]) -> bytes:
-        """Return the items' lengths and then their bytes, or references to texts written before."""
+        """Return the items' lengths and then their bytes, or references to shared strings."""
         return pack_items(items)
 
     def pack_parts(self, parts: Iterable[list[bytes]], longest: int) -> bytes:
-        """Return what `pack` does for the items of all parts, holding those of one at a time.
+        """Like `pack` over the items of all parts, but with one part in memory at a time.
 
         `longest` is the size of the longest item, unless all are short.
         """
@@ -39,19 +39,19 @@ class Packer:
             rest.append(packed[4 * len(part) :])
         return b"".join(sizes + rest)
 
-    def is_long(self, text: bytes | bytearray | LongString) -> bool:
-        """Return whether `pack_long` writes this string, apart from others."""
-        return isinstance(text, LongString)
+    def is_long(self, value: bytes | bytearray | LongString) -> bool:
+        """Return whether this string gets its own chunk, written by `pack_long`."""
+        return isinstance(value, LongString)
 
-    def pack_long(self, text: bytes | bytearray | LongString) -> bytes:
-        """Return the parts that a string consists of."""
+    def pack_long(self, value: bytes | bytearray | LongString) -> bytes:
+        """Serialize a string for which `is_long` is true."""
         raise NotImplementedError
 
 
 class Whole(Packer):
-    """Writes every string whole, and so together with short ones."""
+    """Writes every string contiguously, a `LongString` too, in the same chunks as short ones."""
 
-    def is_long(self, text: bytes | bytearray | LongString) -> bool:
+    def is_long(self, value: bytes | bytearray | LongString) -> bool:
         return False
 
 
@@ -59,32 +59,32 @@ AS_THEY_ARE: Final = Packer()
 WHOLE: Final = Whole()
 
 
-def unpack_items(packed: bytes, at: int, count: int, texts: Sequence[bytes] = ()) -> list[bytes]:
-    """Return `count` items that were packed at offset `at`; `texts` are those written before."""
-    source = BytesIO(packed)  # it copies nothing, and cuts in a third of the time of slices
+def unpack_items(packed: bytes, at: int, count: int, shared: Sequence[bytes] = ()) -> list[bytes]:
+    """Return `count` items packed at offset `at`; references index into `shared`."""
+    source = BytesIO(packed)  # copies nothing, and splits in a third of the time of slicing
     source.seek(at + 4 * count)
-    return _read(source, unpack_from(f"<{count}I", packed, at), texts)
+    return _read(source, unpack_from(f"<{count}I", packed, at), shared)
 
 
 def unpack_parts(
-    packed: bytes, at: int, count: int, texts: Sequence[bytes]
+    packed: bytes, at: int, count: int, shared: Sequence[bytes]
 ) -> Iterator[list[bytes]]:
-    """Yield what `unpack_items` returns in parts, where many equal neighbours share one object."""
+    """Like `unpack_items`, but yield the items in parts, and deduplicate repetitive parts."""
     source = BytesIO(packed)
     source.seek(at + 4 * count)
     for first in range(0, count, SHARED_AT_ONCE):
         sizes = unpack_from(f"<{min(SHARED_AT_ONCE, count - first)}I", packed, at + 4 * first)
-        items = _read(source, sizes, texts)
+        items = _read(source, sizes, shared)
         if len(items) == SHARED_AT_ONCE:
             share_equal(items, 0)
         yield items
 
 
-def _read(source: BytesIO, sizes: tuple[int, ...], texts: Sequence[bytes]) -> list[bytes]:
-    if not (texts and REPLACED in sizes):
+def _read(source: BytesIO, sizes: tuple[int, ...], shared: Sequence[bytes]) -> list[bytes]:
+    if not (shared and REPLACED in sizes):
         return list(map(source.read, sizes))
     return [
-        texts[int.from_bytes(source.read(NUMBER_BYTES), "little")]
+        shared[int.from_bytes(source.read(NUMBER_BYTES), "little")]
         if size == REPLACED
         else source.read(size)
         for size in sizes
@@ -92,8 +92,8 @@ def _read(source: BytesIO, sizes: tuple[int, ...], texts: Sequence[bytes]) -> li
 
 
 def share_equal(items: list[bytes], start: int) -> int:
-    """Make equal items from `start` on one object if there are many; return where they end."""
-    if len(set(items[start : start + LOOKED_AT])) <= LOOKED_AT // 2:
+    """Deduplicate `items[start:]` in place if they are repetitive; return `len(items)`."""
+    if len(set(items[start : start + SAMPLE_SIZE])) <= SAMPLE_SIZE // 2:
         known: dict[bytes, bytes] = {}
         items[start:] = [known.setdefault(item, item) for item in items[start:]]
     return len(items)

@@ -1,6 +1,6 @@
-"""Up to which size Redis keeps a value in its compact encoding, as OBJECT ENCODING reports it.
+"""Size limits of Redis' compact encodings, which decide what OBJECT ENCODING reports.
 
-Our own layout does not depend on it: these are options of a node, not part of the state.
+They do not affect respkv's own layout: they are node-local options, not replicated state.
 """
 
 from collections.abc import Callable
@@ -20,7 +20,7 @@ class Limits:
         self.refuses_huge: bool = False  # see `respkv.commands.cost`
 
     def take(self, option: Callable[[str], int]) -> None:
-        """Read the current options; `option` returns the value for a name."""
+        """Reload the limits from the configuration; `option` returns a directive's value."""
         self.hash_max_listpack_entries = option("hash-max-listpack-entries")
         self.hash_max_listpack_value = option("hash-max-listpack-value")
         self.set_max_intset_entries = option("set-max-intset-entries")

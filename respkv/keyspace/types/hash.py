@@ -1,4 +1,4 @@
-"""The hash type: fields and their values, side by side at dense positions."""
+"""The hash type: fields and values in parallel dense lists."""
 
 from collections.abc import Sequence
 from struct import pack, unpack_from
@@ -54,7 +54,7 @@ class Hash(Container):
         return position < 0
 
     def set_all(self, items: list[bytes]) -> int:
-        """Store values at fields; `items` has them in turn. Return how many fields are new."""
+        """Store alternating fields and values; return how many fields are new."""
         fields, values = items[::2], items[1::2]
         if len(fields) < BULK or not self.fields.add_new(fields):
             return sum(map(self.set, fields, values))
@@ -105,10 +105,10 @@ class Hash(Container):
         return self.fields.free_some(items)
 
 
-def load(dumped: bytes, texts: Sequence[bytes] = ()) -> Hash:
+def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Hash:
     """Return the hash that `Hash.dump` described."""
     (count,) = unpack_from("<I", dumped)
-    items = unpack_items(dumped, 4, 2 * count, texts)
+    items = unpack_items(dumped, 4, 2 * count, shared)
     hash_ = Hash()
     hash_.fields.extend(items[:count])
     hash_.values = items[count:]

@@ -1,4 +1,4 @@
-"""Distinct byte strings at dense positions: to pick a random one, or walk the next few, is fast."""
+"""A set of byte strings in a dense list, for O(1) random picks and cursor scans."""
 
 from collections.abc import MutableSequence
 from typing import Final, TypeVar
@@ -28,7 +28,7 @@ class Members:
         return True
 
     def extend(self, items: list[bytes]) -> None:
-        """Append items, all distinct and none of them there."""
+        """Append items, all distinct and new."""
         first = len(self.items)
         self.positions.update(zip(items, range(first, first + len(items)), strict=True))
         self.items.extend(items)
@@ -43,7 +43,7 @@ class Members:
         return new
 
     def add_new(self, items: list[bytes]) -> bool:
-        """Append all items, unless one is there already or comes twice; return whether it did."""
+        """Append all items unless any exists or is duplicated; return whether they were added."""
         if not self.items:
             positions = dict(zip(items, range(len(items)), strict=True))
             if len(positions) < len(items):
@@ -56,9 +56,9 @@ class Members:
         return True
 
     def remove(self, item: bytes) -> int:
-        """Remove `item` and return the position it had, -1 when it was not there.
+        """Remove `item` and return its former position, -1 if it was absent.
 
-        To a list parallel to `items`, apply `close_gap` with that position.
+        Callers with a list parallel to `items` must call `close_gap` on it with that position.
         """
         position = self.positions.pop(item, -1)
         if position >= 0:
@@ -117,7 +117,7 @@ class Members:
 
 
 def close_gap(items: MutableSequence[Item], position: int) -> None:
-    """Remove items[position] as `Members` does, from its own list or one parallel to it."""
+    """Remove `items[position]` the way `IndexedSet` does, so that parallel lists stay aligned."""
     if len(items) <= ORDERED_MAX:
         del items[position]
         return

@@ -1,4 +1,4 @@
-"""The list type."""
+"""The list type: a sequence of blocks, similar to Redis' quicklist."""
 
 from collections.abc import Iterator, Sequence
 from struct import pack, unpack_from
@@ -95,7 +95,7 @@ class List(Container):
         return popped
 
     def drop(self, count: int, left: bool) -> None:
-        """Remove what `pop_some` would; whole blocks are not unpacked."""
+        """Like `pop_some`, but discard the items; entire blocks are dropped without unpacking."""
         blocks = self._blocks
         whole = 0
         while whole < len(blocks) and blocks[whole if left else -1 - whole].count <= count:
@@ -113,32 +113,32 @@ class List(Container):
 
     def get(self, index: int) -> bytes:
         """Return the item at an existing position, counted from the end if negative."""
-        at, place = self._locate(index % self.count)
-        return self._blocks[at].item(place)
+        at, offset = self._locate(index % self.count)
+        return self._blocks[at].item(offset)
 
     def set(self, index: int, item: bytes) -> None:
         """Replace the item at an existing position, counted from the end if negative."""
-        at, place = self._locate(index % self.count)
+        at, offset = self._locate(index % self.count)
         loose = self._loose(self._blocks[at])
-        self.payload_bytes += len(item) - len(loose[place])
-        loose[place] = item
-        self._tidy(at, at + 1)
+        self.payload_bytes += len(item) - len(loose[offset])
+        loose[offset] = item
+        self._compact(at, at + 1)
 
     def insert(self, index: int, item: bytes) -> None:
         """Add an item in front of position `index`, or at the end."""
         if index == self.count:
             self.push([item], left=False)
             return
-        at, place = self._locate(index)
+        at, offset = self._locate(index)
         loose = self._loose(self._blocks[at])
-        loose.insert(place, item)
+        loose.insert(offset, item)
         parts = [loose]
         if len(loose) > BLOCK_ITEMS:
             parts = [loose[: BLOCK_ITEMS // 2], loose[BLOCK_ITEMS // 2 :]]
         self._blocks[at : at + 1] = [Block(part) for part in parts]
         self.count += 1
         self.payload_bytes += len(item)
-        self._tidy(at, at + len(parts))
+        self._compact(at, at + len(parts))
 
     def bounds(self, first: int, last: int) -> tuple[int, int]:
         """Return positions `first` to `last` (from the end if negative) as a half-open range.
@@ -157,8 +157,8 @@ class List(Container):
         """Return the items of the existing positions start <= position < end."""
         if start == end:
             return []
-        at, place = self._locate(start)
-        items = self._blocks[at].read()[place : place + end - start]
+        at, offset = self._locate(start)
+        items = self._blocks[at].read()[offset : offset + end - start]
         while len(items) < end - start:
             at += 1
             block = self._blocks[at]
@@ -176,11 +176,11 @@ class List(Container):
         if start == end:
             return other
         first, before = self._locate(start)
-        last, place = self._locate(end - 1)
+        last, offset = self._locate(end - 1)
         for block in self._blocks[first : last + 1]:
             other._blocks.append(block.copy())
             other._count_block(block, 1)
-        other.pop_some(self._blocks[last].count - place - 1, left=False)
+        other.pop_some(self._blocks[last].count - offset - 1, left=False)
         other.pop_some(before, left=True)
         return other
 
@@ -190,15 +190,15 @@ class List(Container):
             yield self.between(start, min(start + PART_ITEMS, self.count))
 
     def pop_part(self, left: bool = True) -> list[bytes]:
-        """Do `pop_some` with as many as a part has."""
+        """Pop at most `PART_ITEMS` items from one end."""
         return self.pop_some(PART_ITEMS, left)
 
     # --- by value ----------------------------------------------------------------------------
 
     def find(self, item: bytes, left: bool, skip: int, limit: int, within: int) -> list[int]:
-        """Return positions that hold `item`, beginning at one end, without the first `skip`.
+        """Return the positions of `item`, searching from one end and skipping `skip` matches.
 
-        At most `limit` of them, 0 for all, among the `within` items next to that end.
+        Returns at most `limit` positions (0: all), and examines at most `within` items.
         """
         found: list[int] = []
         passed = 0
@@ -239,13 +239,13 @@ class List(Container):
         self.count -= removed
         self.payload_bytes -= len(item) * removed
         for at in sorted(changed, reverse=True):
-            self._tidy(at, at + 1)
+            self._compact(at, at + 1)
         return removed
 
     # --- blocks ------------------------------------------------------------------------------
 
     def _locate(self, index: int) -> tuple[int, int]:
-        """Return the block of an existing position, and the place there."""
+        """Return the block number of an existing position, and the offset in that block."""
         blocks = self._blocks
         first = blocks[0].count
         if index < first:
@@ -271,7 +271,7 @@ class List(Container):
             self._packed_items += sign * block.count
 
     def _loose(self, block: Block) -> list[bytes]:
-        """Return a block's items, to change them."""
+        """Unpack a block if necessary and return its mutable item list."""
         if block.packed:
             block.unpack()
             self._packed_items -= block.count
@@ -281,21 +281,21 @@ class List(Container):
         if block.pack():
             self._packed_items += block.count
 
-    def _tidy(self, start: int, end: int) -> None:
-        """Join changed blocks with neighbours that have room, drop empty ones, and pack the rest."""
+    def _compact(self, start: int, end: int) -> None:
+        """Merge changed blocks with neighbours where they fit, drop empty ones, pack the rest."""
         blocks = self._blocks
         start = max(start - 1, 0)
-        kept: list[Block] = []
+        remaining: list[Block] = []
         for block in blocks[start : end + 1]:
             if not block.count:
                 continue
-            if kept and kept[-1].count + block.count <= BLOCK_ITEMS:
-                self._loose(kept[-1]).extend(self._loose(block))
-                kept[-1].count += block.count
+            if remaining and remaining[-1].count + block.count <= BLOCK_ITEMS:
+                self._loose(remaining[-1]).extend(self._loose(block))
+                remaining[-1].count += block.count
             else:
-                kept.append(block)
-        blocks[start : end + 1] = kept
-        for at in range(max(start, 1), min(start + len(kept), len(blocks) - 1)):
+                remaining.append(block)
+        blocks[start : end + 1] = remaining
+        for at in range(max(start, 1), min(start + len(remaining), len(blocks) - 1)):
             self._pack(blocks[at])
 
     # --- as a value --------------------------------------------------------------------------
@@ -328,20 +328,20 @@ class List(Container):
 
 def _without(items: list[bytes], item: bytes, left: bool, limit: int) -> list[bytes]:
     """Return the items without at most `limit` that equal `item`, beginning at one end."""
-    kept: list[bytes] = []
+    remaining: list[bytes] = []
     for each in items if left else items[::-1]:
         if limit and each == item:
             limit -= 1
         else:
-            kept.append(each)
-    return kept if left else kept[::-1]
+            remaining.append(each)
+    return remaining if left else remaining[::-1]
 
 
-def load(dumped: bytes, texts: Sequence[bytes] = ()) -> List:
+def load(dumped: bytes, shared: Sequence[bytes] = ()) -> List:
     """Return the list that `List.dump` described."""
     (count,) = unpack_from("<I", dumped)
     list_ = List()
-    for items in unpack_parts(dumped, 4, count, texts):
+    for items in unpack_parts(dumped, 4, count, shared):
         list_.push(items, left=False)
     return list_
 

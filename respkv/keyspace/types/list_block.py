@@ -1,4 +1,4 @@
-"""Neighbouring items of a list: objects of their own, or packed into one text."""
+"""A block of adjacent list items: separate objects, or packed into one byte string."""
 
 from functools import lru_cache
 from io import BytesIO
@@ -7,11 +7,11 @@ from typing import Final
 from respkv.keyspace.strings.shared import SHORT_BYTES
 
 BLOCK_ITEMS: Final = 128  # at most
-UNPACKED_KEPT: Final = 64  # blocks that were read last, of all lists
+UNPACKED_CACHE_SIZE: Final = 64  # size of the LRU cache of unpacked blocks, shared by all lists
 
 
 class Block:
-    """Either `items` or `packed` is empty; that has a byte for each item's size, then their bytes."""
+    """Either `items` or `packed` is empty; `packed` is one size byte per item, then the items."""
 
     def __init__(self, items: list[bytes]) -> None:
         self.count = len(items)
@@ -19,16 +19,16 @@ class Block:
         self.packed = b""
 
     def read(self) -> list[bytes]:
-        """Return the items, not to be changed."""
+        """Return the items; the caller must not modify the list."""
         return _recently_unpacked(self.packed, self.count) if self.packed else self.items
 
-    def item(self, place: int) -> bytes:
+    def item(self, offset: int) -> bytes:
         """Return one item."""
         packed = self.packed
         if not packed:
-            return self.items[place]
-        start = self.count + sum(packed[:place])
-        return packed[start : start + packed[place]]
+            return self.items[offset]
+        start = self.count + sum(packed[:offset])
+        return packed[start : start + packed[offset]]
 
     def may_hold(self, item: bytes) -> bool:
         """Return False only if no item equals this one."""
@@ -51,7 +51,7 @@ class Block:
         return True
 
     def unpack(self) -> None:
-        """Make packed items loose, to change them."""
+        """Turn packed items into separate objects, so that they can be changed."""
         self.items = _unpacked(self.packed, self.count)
         self.packed = b""
 
@@ -63,8 +63,8 @@ class Block:
 
 
 def _unpacked(packed: bytes, count: int) -> list[bytes]:
-    source = BytesIO(packed)  # it copies nothing, and cuts in a third of the time of slices
+    source = BytesIO(packed)  # copies nothing, and splits in a third of the time of slicing
     return list(map(source.read, source.read(count)))
 
 
-_recently_unpacked: Final = lru_cache(UNPACKED_KEPT)(_unpacked)
+_recently_unpacked: Final = lru_cache(UNPACKED_CACHE_SIZE)(_unpacked)

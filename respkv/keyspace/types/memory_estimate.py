@@ -9,8 +9,8 @@ from typing import Final
 
 from respkv.keyspace.types.values import Container, Value
 
-# A key and any value, without their bytes: two headers with rounding (82), an entry in a dict
-# (40 to 60, depending on how full it is), a position in a list (9), and the way to it (10 to 30).
+# Overhead of a key and its value: two object headers with rounding (82), a dict entry (40 to 60,
+# depending on load), a list slot (9), and a record in the key index (10 to 30).
 KEY_BYTES: Final = 165
 # An entry in a dict, an int, an entry in a bucket; and a bucket with its window.
 DEADLINE_BYTES: Final = 140
@@ -19,14 +19,14 @@ KEYSPACE_BYTES: Final = 160_000  # an empty keyspace, mostly for its modificatio
 
 
 def memory_of(key: bytes, value: Value) -> int:
-    """Return about how much a key and its value take, without walking through it."""
+    """Return the estimated memory of a key and its value, without traversing the value."""
     if isinstance(value, (bytes, bytearray)):
         return KEY_BYTES + len(key) + len(value)
     return KEY_BYTES + len(key) + value.memory_bytes()
 
 
 def unpacked_memory_of(key: bytes, value: Value) -> int:
-    """Return the same for the time in which a command works on all elements."""
+    """Like `memory_of`, but with all elements unpacked, as while a command processes them."""
     if isinstance(value, Container):
         return KEY_BYTES + len(key) + value.unpacked_bytes()
     return memory_of(key, value)

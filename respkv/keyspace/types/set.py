@@ -46,7 +46,7 @@ class Set(Container):
         return True
 
     def extend(self, members: list[bytes]) -> None:
-        """Add members, all distinct and none of them there."""
+        """Add members, all distinct and new."""
         self.members.extend(members)
         self._added(members)
 
@@ -119,7 +119,7 @@ class Set(Container):
         return other
 
     def dump(self, packer: Packer = AS_THEY_ARE) -> bytes:
-        """Write the high-water marks too: to find them again, each member would have to be read."""
+        """Serialize with the high-water marks: recomputing them would read every member."""
         header = _HEADER.pack(len(self), self.peak_entries, self.only_integers)
         return header + packer.pack(self.members.items)
 
@@ -151,11 +151,11 @@ def all_integers(members: list[bytes]) -> bool:
     return True
 
 
-def load(dumped: bytes, texts: Sequence[bytes] = ()) -> Set:
+def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Set:
     """Return the set that `Set.dump` described."""
     set_ = Set()
     count, set_.peak_entries, set_.only_integers = _HEADER.unpack_from(dumped)
-    members = unpack_items(dumped, _HEADER.size, count, texts)
+    members = unpack_items(dumped, _HEADER.size, count, shared)
     set_.members.extend(members)
     set_.payload_bytes = sum(map(len, members))
     return set_

@@ -1,4 +1,4 @@
-"""Numbers in ascending order: added and removed anywhere, mostly added at the end."""
+"""A sorted set of stream IDs, optimized for appends; it backs the pending entries lists."""
 
 from bisect import bisect_left, bisect_right, insort
 from typing import Final
@@ -18,7 +18,7 @@ class SortedIds:
         return self._count
 
     def extend(self, numbers: list[int]) -> None:
-        """Add ascending numbers, all above those that are there."""
+        """Append ascending numbers, all greater than the existing ones."""
         for start in range(0, len(numbers), BLOCK_MAX):
             block = numbers[start : start + BLOCK_MAX]
             self._blocks.append(block)
@@ -26,7 +26,7 @@ class SortedIds:
         self._count += len(numbers)
 
     def add(self, number: int) -> None:
-        """Add a number that is not there."""
+        """Add a new number."""
         self._count += 1
         if not self._blocks or number > self._blocks[-1][-1]:
             if self._blocks and len(self._blocks[-1]) < BLOCK_MAX:
@@ -46,7 +46,7 @@ class SortedIds:
             self._firsts.insert(at + 1, half[0])
 
     def add_some(self, numbers: list[int]) -> None:
-        """Add ascending numbers that are not there."""
+        """Add new numbers, given in ascending order."""
         last = self._blocks[-1] if self._blocks else []
         if numbers and last and numbers[0] > last[-1] and len(last) + len(numbers) <= BLOCK_MAX:
             last += numbers
@@ -56,7 +56,7 @@ class SortedIds:
                 self.add(number)
 
     def remove(self, number: int) -> None:
-        """Remove a number that is there."""
+        """Remove an existing number."""
         at = bisect_right(self._firsts, number) - 1
         block = self._blocks[at]
         del block[bisect_left(block, number)]
@@ -85,7 +85,7 @@ class SortedIds:
         return found
 
     def all(self) -> list[int]:
-        """Return all of them."""
+        """Return all numbers in ascending order."""
         return [number for block in self._blocks for number in block]
 
     def take_last(self, count: int) -> list[int]:

@@ -19,7 +19,7 @@ STREAM_BYTES: Final = 450  # an empty one
 MAX_ID: Final = (1 << 128) - 1
 COUNTER_MAX: Final = (1 << 63) - 1
 
-Entry = tuple[int, list[bytes]]  # the id; fields and values in turn
+Entry = tuple[int, list[bytes]]  # the id; alternating fields and values
 
 _HEADER: Final = Struct("<16s16s16sqII")
 
@@ -67,12 +67,12 @@ class Stream(Container):
             self.first_id = entry_id
 
     def entry(self, entry_id: int) -> list[bytes] | None:
-        """Return the fields and values of an entry in turn, None when it is not there."""
+        """Return an entry's alternating fields and values, None if the entry does not exist."""
         found = self._find(entry_id)
         return None if found is None else found[0].items_at(found[1])
 
     def take_group(self, name: bytes) -> "Stream":
-        """Remove a group from this stream, and return it in a stream that holds nothing else."""
+        """Remove a group, and return it wrapped in an otherwise empty stream for lazy freeing."""
         taken = Stream()
         taken.groups[name] = self.groups.pop(name)
         return taken
@@ -207,14 +207,14 @@ class Stream(Container):
                 self.first_id = node.id_at(position)
                 return
 
-    # --- how far readers are -----------------------------------------------------------------
+    # --- consumer group progress -------------------------------------------------------------
 
     def has_deleted_from(self, entry_id: int) -> bool:
         """Return whether XDEL may have left a gap at or after this id and after the first entry."""
         return self.length > 0 and self.max_deleted_id >= max(entry_id, self.first_id)
 
     def entries_up_to(self, entry_id: int) -> int:
-        """Return how many entries were ever added up to this id, UNKNOWN if nobody can tell."""
+        """Return how many entries were ever added up to this id, UNKNOWN if not computable."""
         if not self.entries_added:
             return 0
         if (not self.length and entry_id <= self.last_id) or entry_id == self.last_id:
@@ -229,7 +229,7 @@ class Stream(Container):
         return UNKNOWN
 
     def lag(self, group: Group) -> int | None:
-        """Return how many entries the group has not read yet, None if nobody can tell."""
+        """Return how many entries the group has not read yet, None if not computable."""
         if not self.entries_added:
             return 0
         entries_read = group.entries_read
@@ -294,7 +294,7 @@ class Stream(Container):
         return 0
 
 
-def load(dumped: bytes, texts: Sequence[bytes] = ()) -> Stream:
+def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Stream:
     """Return the stream that `Stream.dump` described."""
     stream = Stream()
     first, last, deleted, stream.entries_added, nodes, groups = _HEADER.unpack_from(dumped)

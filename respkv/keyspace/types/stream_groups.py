@@ -1,4 +1,4 @@
-"""A stream's groups: their consumers, and the entries delivered but not yet acknowledged."""
+"""Stream consumer groups: consumers and their pending entries lists (PEL)."""
 
 from struct import Struct, pack, unpack_from
 from typing import Final
@@ -6,7 +6,7 @@ from typing import Final
 from respkv.keyspace.strings.packed import pack_items, unpack_items
 from respkv.keyspace.types.sorted_ids import SortedIds
 
-UNKNOWN: Final = -1  # nobody can tell how many entries were read
+UNKNOWN: Final = -1  # the number of entries read cannot be determined
 DELIVERIES_MAX: Final = (1 << 63) - 1
 PENDING_BYTES: Final = 225  # measured: an object, a key, two numbers, slots in a dict and two lists
 CONSUMER_BYTES: Final = 600
@@ -75,7 +75,7 @@ class Group:
         return self.deliveries.get(hashed_id(entry_id))
 
     def deliver(self, entry_ids: list[int], consumer: Consumer, now_ms: int) -> None:
-        """Note a first delivery of ascending entries, or a new one that counts as the first."""
+        """Record the delivery of ascending entries; an already pending one restarts at count 1."""
         added: list[int] = []
         for entry_id in entry_ids:
             key = hashed_id(entry_id)
@@ -97,14 +97,14 @@ class Group:
         delivery.consumer.pending.add(entry_id)
 
     def give(self, entry_id: int, delivery: Delivery, consumer: Consumer) -> None:
-        """Hand a pending entry over to the consumer."""
+        """Reassign a pending entry to `consumer`."""
         if delivery.consumer is not consumer:
             delivery.consumer.pending.remove(entry_id)
             consumer.pending.add(entry_id)
             delivery.consumer = consumer
 
     def settle(self, entry_id: int) -> bool:
-        """Remove an entry from the pending ones; return whether it was pending."""
+        """Remove an entry from the PEL (XACK); return whether it was pending."""
         delivery = self.deliveries.pop(hashed_id(entry_id), None)
         if delivery is None:
             return False
@@ -130,7 +130,7 @@ class Group:
         return len(pending)
 
     def memory_bytes(self) -> int:
-        """Return about how much memory it takes."""
+        """Return the group's estimated memory."""
         return PENDING_BYTES * len(self.deliveries) + CONSUMER_BYTES * (len(self.consumers) + 1)
 
     def free_some(self, items: int) -> int:

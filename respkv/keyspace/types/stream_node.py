@@ -1,8 +1,9 @@
-"""A run of neighbouring entries of a stream, packed: what Redis keeps as one listpack.
+"""A packed run of adjacent stream entries, corresponding to one listpack in Redis.
 
-Approximate trimming drops whole nodes, so clients can see where a node ends. `listpack_bytes`
-therefore follows the size that the entries would have in Redis, with the default
-stream-node-max-entries and -bytes. These are not options here, since all replicas must agree.
+Approximate trimming drops entire nodes, so node boundaries are visible to clients. `listpack_bytes`
+therefore tracks the size that the entries would have in Redis, with the default
+stream-node-max-entries and stream-node-max-bytes. These are not configurable here, since all
+replicas must agree.
 """
 
 from array import array
@@ -38,7 +39,7 @@ class Node:
         self.fields = fields
         self.ms: array[int] = array("Q")
         self.sequence: array[int] = array("Q")
-        self.ends: array[int] = array("I")  # where each entry ends in `text`
+        self.ends: array[int] = array("I")  # where each entry ends in `data`
         self.text: bytearray = bytearray()
         self.deleted: int = 0  # bitmap by position
         self.live: int = 0
@@ -47,7 +48,7 @@ class Node:
         self.listpack_bytes += sum([string_bytes(field) for field in fields])
 
     def append(self, entry_id: int, items: list[bytes]) -> None:
-        """Add an entry with an id above all others; `items` are its fields and values in turn."""
+        """Append an entry with the highest id so far; `items` alternates fields and values."""
         ms, sequence = entry_id >> 64, entry_id & SEQUENCE_MASK
         size = 2 + _difference_bytes(ms, self.first >> 64)
         size += _difference_bytes(sequence, self.first & SEQUENCE_MASK)
@@ -73,13 +74,13 @@ class Node:
         self.live += 1
 
     def has_room(self, item_bytes: int) -> bool:
-        """Return whether Redis would still add an entry with this much text to the node."""
+        """Return whether Redis would still add an entry of this size to the node."""
         return (
             self.listpack_bytes + item_bytes < NODE_BYTES_MAX and len(self.ends) < NODE_ENTRIES_MAX
         )
 
     def seal(self) -> None:
-        """Give back memory that was allocated ahead: later entries go to other nodes."""
+        """Release over-allocated memory: later entries go to other nodes."""
         self.text = bytearray(bytes(self.text))
         self.ms = array("Q", self.ms)
         self.sequence = array("Q", self.sequence)
@@ -108,26 +109,26 @@ class Node:
         self.live -= 1
 
     def items_at(self, position: int) -> list[bytes]:
-        """Return the fields and values of an entry in turn."""
+        """Return an entry's alternating fields and values."""
         start = self.ends[position - 1] if position else 0
-        text = bytes(self.text[start : self.ends[position]])
+        data = bytes(self.text[start : self.ends[position]])
         items: list[bytes] = []
-        fields = None if text[0] else self.fields
-        at, end = 1, len(text)
+        fields = None if data[0] else self.fields
+        at, end = 1, len(data)
         while at < end:
-            length = text[at]
+            length = data[at]
             at += 1
             if length == _LONG:
-                length = int.from_bytes(text[at : at + 4], "little")
+                length = int.from_bytes(data[at : at + 4], "little")
                 at += 4
             if fields is not None:
                 items.append(fields[len(items) // 2])
-            items.append(text[at : at + length])
+            items.append(data[at : at + length])
             at += length
         return items
 
     def memory_bytes(self) -> int:
-        """Return about how much memory it takes."""
+        """Return the node's estimated memory."""
         return NODE_BYTES + len(self.text) + ENTRY_BYTES * len(self.ends)
 
     def dump(self) -> bytes:
@@ -146,7 +147,7 @@ class Node:
 
 def load_node(dumped: bytes, at: int) -> tuple[Node, int]:
     """Return the node that `Node.dump` wrote at offset `at`, and where it ends."""
-    first, deleted, entries, fields, text_bytes, listpack_bytes = _HEADER.unpack_from(dumped, at)
+    first, deleted, entries, fields, data_bytes, listpack_bytes = _HEADER.unpack_from(dumped, at)
     at += _HEADER.size
     node = Node(int.from_bytes(first, "big"), unpack_items(dumped, at, fields))
     at += 4 * fields + sum(map(len, node.fields))
@@ -157,11 +158,11 @@ def load_node(dumped: bytes, at: int) -> tuple[Node, int]:
     at += 8 * entries
     node.ends.frombytes(dumped[at : at + 4 * entries])
     at += 4 * entries
-    node.text += dumped[at : at + text_bytes]
+    node.text += dumped[at : at + data_bytes]
     node.last = node.id_at(entries - 1)
     node.live = entries - node.deleted.bit_count()
     node.listpack_bytes = listpack_bytes
-    return node, at + text_bytes
+    return node, at + data_bytes
 
 
 def integer_bytes(number: int) -> int:

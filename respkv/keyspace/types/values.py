@@ -1,8 +1,8 @@
-"""What a key can hold.
+"""The value types that a key can hold.
 
-A string is `bytes`. After APPEND or SETRANGE grew it in place it is a `bytearray`, and above 1 MiB
-a `LongString`. Every other type is a `Container`, with a class and a module of its own that this
-module does not import.
+A string is `bytes`. After APPEND or SETRANGE changed it in place it is a `bytearray`, and above 1
+MiB a `LongString`. Every other type is a `Container` subclass in its own module, which this module
+does not import.
 """
 
 from collections.abc import Callable
@@ -33,15 +33,15 @@ class Container:
         return len(self)
 
     def encoding(self, limits: Limits) -> bytes:
-        """Return what OBJECT ENCODING reports."""
+        """Return the name that OBJECT ENCODING reports."""
         raise NotImplementedError
 
     def memory_bytes(self) -> int:
-        """Return about how much memory it takes, without walking through it."""
+        """Return the estimated memory, without traversing the elements."""
         raise NotImplementedError
 
     def unpacked_bytes(self) -> int:
-        """Return the same for the time in which a command works on all elements."""
+        """Like `memory_bytes`, but with all elements unpacked for a command."""
         return self.memory_bytes()
 
     def copy(self) -> "Container":
@@ -49,10 +49,10 @@ class Container:
         raise NotImplementedError
 
     def dump(self, packer: Packer = AS_THEY_ARE) -> bytes:
-        """Return the content, order included, in a form `LOADERS[type_code]` reads back.
+        """Serialize the content, order included, in the form that `LOADERS[type_code]` reads.
 
-        `packer` may replace texts that other values hold too by references. The loader gets those
-        texts as an argument.
+        `packer` may replace strings that are shared with other values by references. The loader
+        receives those strings as an argument.
         """
         raise NotImplementedError
 
@@ -64,13 +64,13 @@ class Container:
 Text = bytes | bytearray | LongString
 Value = Text | Container
 
-# For each type, the function that reads its dump back, given the texts that were written before.
-# The module of each container adds its own.
+# Deserializers by type code; each takes the dump and the shared strings written before it. Each
+# container's module registers its own.
 LOADERS: Final[dict[int, Callable[..., Container]]] = {}
 
 
 def type_name(value: Value) -> str:
-    """Return the word TYPE replies."""
+    """Return the type name that TYPE replies."""
     return value.type_name if isinstance(value, Container) else "string"
 
 

@@ -1,4 +1,4 @@
-"""The sorted set type: members with a score each, at dense positions and in the order of scores."""
+"""The sorted set type: members and scores in dense lists, plus an index ordered by score."""
 
 from array import array
 from collections.abc import Sequence
@@ -63,7 +63,7 @@ class ZSet(Container):
         return position < 0
 
     def extend(self, members: list[bytes], scores: list[float]) -> None:
-        """Add members, all distinct and none of them there."""
+        """Add members, all distinct and new."""
         self.members.extend(members)
         self._added(members, scores)
 
@@ -77,7 +77,7 @@ class ZSet(Container):
         self.peak_member_bytes = max(self.peak_member_bytes, max(sizes, default=0))
 
     def add_new(self, members: list[bytes], scores: list[float]) -> bool:
-        """Add all members, unless one is there already or comes twice; return whether it did."""
+        """Add all members unless any exists or is duplicated; return whether they were added."""
         if not self.members.add_new(members):
             return False
         self._added(members, scores)
@@ -108,14 +108,14 @@ class ZSet(Container):
             self._forget(entry[1])
 
     def without(self, start: int, stop: int) -> "ZSet":
-        """Return a new sorted set of what `remove_slice` would leave, in log order."""
+        """Return a new sorted set without the ranks start <= rank < stop, in log order."""
         size = len(self.members.items)
-        kept = self.order.members(0, start) + self.order.members(stop, size)
-        positions = sorted([self.members.positions[member] for member in kept])
+        remaining = self.order.members(0, start) + self.order.members(stop, size)
+        positions = sorted([self.members.positions[member] for member in remaining])
         left = ZSet()
         left.members.extend([self.members.items[position] for position in positions])
         left.scores.fromlist([self.scores[position] for position in positions])
-        left.order.update([*self.order.scores(0, start), *self.order.scores(stop, size)], kept)
+        left.order.update([*self.order.scores(0, start), *self.order.scores(stop, size)], remaining)
         left.payload_bytes = sum(map(len, left.members.items))
         left.peak_entries = self.peak_entries
         left.peak_member_bytes = self.peak_member_bytes
@@ -173,11 +173,11 @@ def zset_of(members: list[bytes], scores: list[float]) -> ZSet:
     return zset
 
 
-def load(dumped: bytes, texts: Sequence[bytes] = ()) -> ZSet:
+def load(dumped: bytes, shared: Sequence[bytes] = ()) -> ZSet:
     """Return the sorted set that `ZSet.dump` described."""
     (count,) = unpack_from("<I", dumped)
     scores = list(unpack_from(f"<{count}d", dumped, 4))
-    return zset_of(unpack_items(dumped, 4 + 8 * count, count, texts), scores)
+    return zset_of(unpack_items(dumped, 4 + 8 * count, count, shared), scores)
 
 
 LOADERS[ZSet.type_code] = load

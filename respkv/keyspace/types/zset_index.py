@@ -14,10 +14,10 @@ from typing import Final
 
 Entry = tuple[float, bytes]
 
-ADDED_SINGLY: Final = 8  # add entries one by one if the order already has this many times more
+ADDED_SINGLY: Final = 8  # add entries one by one if the index is already this many times larger
 BLOCK_MAX: Final = 1_000  # entries; inserting moves half of it on average: 8 KiB
 GROUP_SHIFT: Final = 5  # 32 blocks are a group
-REMOVED_SINGLY: Final = 32  # entries; for more, the data about blocks is rebuilt
+REMOVED_SINGLY: Final = 32  # entries; removing more rebuilds the block metadata
 
 
 class Order:
@@ -45,12 +45,12 @@ class Order:
             self._first_scores.append(score)
             self._first_members.append(member)
         at = self._block(score, member)
-        place = self._place(at, score, member)
+        offset = self._offset(at, score, member)
         scores, members = self._scores[at], self._members[at]
-        scores.insert(place, score)
-        members.insert(place, member)
+        scores.insert(offset, score)
+        members.insert(offset, member)
         self._count += 1
-        if not place:
+        if not offset:
             self._first_scores[at] = score
             self._first_members[at] = member
         if self._sums:
@@ -73,19 +73,19 @@ class Order:
         other._count = self._count
         other._scores = [scores[:] for scores in self._scores]
         other._members = [members.copy() for members in self._members]
-        other._note_firsts()
+        other._rebuild_firsts()
         return other
 
     def remove(self, score: float, member: bytes) -> None:
-        """Remove an entry that is there."""
+        """Remove an existing entry."""
         at = self._block(score, member)
-        self._take(at, self._place(at, score, member))
+        self._delete(at, self._offset(at, score, member))
 
     def pop(self, rank: int) -> Entry:
         """Remove and return the entry at `rank`, -1 for the last."""
-        at, place = self._find(rank if rank >= 0 else self._count - 1)
-        entry = (self._scores[at][place], self._members[at][place])
-        self._take(at, place)
+        at, offset = self._find(rank if rank >= 0 else self._count - 1)
+        entry = (self._scores[at][offset], self._members[at][offset])
+        self._delete(at, offset)
         return entry
 
     def remove_slice(self, start: int, stop: int) -> list[Entry]:
@@ -95,29 +95,29 @@ class Order:
             for score, member in removed:
                 self.remove(score, member)
             return removed
-        at, place = self._find(start)
+        at, offset = self._find(start)
         missing = len(removed)
         self._count -= missing
         while missing:
             members = self._members[at]
-            end = min(place + missing, len(members))
-            missing -= end - place
-            del self._scores[at][place:end]
-            del members[place:end]
+            end = min(offset + missing, len(members))
+            missing -= end - offset
+            del self._scores[at][offset:end]
+            del members[offset:end]
             if members:
                 at += 1
             else:
                 del self._scores[at]
                 del self._members[at]
-            place = 0
-        self._note_firsts()
+            offset = 0
+        self._rebuild_firsts()
         return removed
 
     def slice(self, start: int, stop: int, reverse: bool = False) -> list[Entry]:
         """Return the entries of ranks start <= rank < stop, the last one first if `reverse`."""
         found: list[Entry] = []
-        for at, place, end in self._parts(start, stop):
-            scores, members = self._scores[at][place:end], self._members[at][place:end]
+        for at, offset, end in self._parts(start, stop):
+            scores, members = self._scores[at][offset:end], self._members[at][offset:end]
             found.extend(zip(scores, members, strict=True))
         if reverse:
             found.reverse()
@@ -126,8 +126,8 @@ class Order:
     def members(self, start: int, stop: int, reverse: bool = False) -> list[bytes]:
         """Return the members of the same entries as `slice`."""
         found: list[bytes] = []
-        for at, place, end in self._parts(start, stop):
-            found += self._members[at][place:end]
+        for at, offset, end in self._parts(start, stop):
+            found += self._members[at][offset:end]
         if reverse:
             found.reverse()
         return found
@@ -135,24 +135,24 @@ class Order:
     def scores(self, start: int, stop: int, reverse: bool = False) -> "array[float]":
         """Return the scores of the same entries as `slice`."""
         found = array("d")
-        for at, place, end in self._parts(start, stop):
-            found += self._scores[at][place:end]
+        for at, offset, end in self._parts(start, stop):
+            found += self._scores[at][offset:end]
         if reverse:
             found.reverse()
         return found
 
     def _parts(self, start: int, stop: int) -> list[tuple[int, int, int]]:
-        """Return (block number, first place, end) for each block that the ranks lie in."""
+        """Return (block number, start offset, end offset) for each block that the ranks span."""
         parts: list[tuple[int, int, int]] = []
         missing = min(stop, self._count) - start
         if missing <= 0:
             return parts
-        at, place = self._find(start)
+        at, offset = self._find(start)
         while missing > 0:
-            end = min(place + missing, len(self._members[at]))
-            parts.append((at, place, end))
-            missing -= end - place
-            place = 0
+            end = min(offset + missing, len(self._members[at]))
+            parts.append((at, offset, end))
+            missing -= end - offset
+            offset = 0
             at += 1
         return parts
 
@@ -166,19 +166,19 @@ class Order:
         at = bisect(self._first_scores, score) - 1
         return 0 if at < 0 else self._before(at) + bisect(self._scores[at], score)
 
-    def rank_of_text(self, score: float, text: bytes, past: bool) -> int:
-        """Return how many entries come before (score, text); with `past`, including that one."""
+    def rank_of_text(self, score: float, member: bytes, past: bool) -> int:
+        """Return how many entries come before (score, member); with `past`, including that one."""
         if not self._members:
             return 0
-        at = self._block(score, text)
-        place = self._place(at, score, text)
+        at = self._block(score, member)
+        offset = self._offset(at, score, member)
         members = self._members[at]
-        if past and place < len(members) and members[place] == text:
-            place += self._scores[at][place] == score
-        return self._before(at) + place
+        if past and offset < len(members) and members[offset] == member:
+            offset += self._scores[at][offset] == score
+        return self._before(at) + offset
 
     def free_some(self, count: int) -> int:
-        """Drop at most `count` entries and return how many; after this the order is unusable."""
+        """Drop at most `count` entries and return how many; the index is unusable afterwards."""
         if not self._members:
             return 0
         last = self._members[-1]
@@ -200,7 +200,7 @@ class Order:
         starts = range(0, len(ordered), half)
         self._scores = [column[start : start + half] for start in starts]
         self._members = [ordered[start : start + half] for start in starts]
-        self._note_firsts()
+        self._rebuild_firsts()
 
     def _block(self, score: float, member: bytes) -> int:
         """Return the last block whose first entry is not above this one, or the first block."""
@@ -211,8 +211,8 @@ class Order:
             at = bisect_right(self._first_members, member, low, at)
         return at - 1 if at else 0
 
-    def _place(self, at: int, score: float, member: bytes) -> int:
-        """Return the place of a block's first entry that is not below this one."""
+    def _offset(self, at: int, score: float, member: bytes) -> int:
+        """Return the offset of a block's first entry that is not below (score, member)."""
         scores = self._scores[at]
         low = bisect_left(scores, score)
         if low == len(scores) or scores[low] != score:
@@ -222,11 +222,11 @@ class Order:
             high = bisect_right(scores, score, high)
         return bisect_left(self._members[at], member, low, high)
 
-    def _take(self, at: int, place: int) -> None:
+    def _delete(self, at: int, offset: int) -> None:
         """Remove one entry."""
         scores, members = self._scores[at], self._members[at]
-        del scores[place]
-        del members[place]
+        del scores[offset]
+        del members[offset]
         self._count -= 1
         if not members:
             del self._scores[at]
@@ -235,7 +235,7 @@ class Order:
             del self._first_members[at]
             self._sums = []
             return
-        if not place:
+        if not offset:
             self._first_scores[at] = scores[0]
             self._first_members[at] = members[0]
         if self._sums:
@@ -252,7 +252,7 @@ class Order:
         self._first_members.insert(at + 1, members[half])
         self._sums = []
 
-    def _note_firsts(self) -> None:
+    def _rebuild_firsts(self) -> None:
         self._first_scores = [scores[0] for scores in self._scores]
         self._first_members = [members[0] for members in self._members]
         self._sums = []
@@ -265,13 +265,13 @@ class Order:
         return self._sums
 
     def _before(self, at: int) -> int:
-        """Return how many entries stand in the blocks before this one."""
+        """Return the number of entries in the blocks before block `at`."""
         group = at >> GROUP_SHIFT
         before = sum(map(len, self._members[group << GROUP_SHIFT : at]))
         return before + sum(self._group_sums()[:group]) if group else before
 
     def _find(self, rank: int) -> tuple[int, int]:
-        """Return the block of the entry at a rank, and its place there."""
+        """Return the block of the entry at `rank`, and its offset in that block."""
         if rank < len(self._members[0]):
             return 0, rank
         last = len(self._members) - 1
