@@ -1,4 +1,4 @@
-"""Lua scripts and functions: EVAL, FCALL and their kin, which call commands of the keyspace."""
+"""Lua scripting: EVAL, EVALSHA, FUNCTION and FCALL."""
 
 from respkv.scripts import commands, functions
 

@@ -1,4 +1,4 @@
-"""Scripts of users with limited rights."""
+"""Runs scripts with the permissions of an ACL user."""
 
 from respkv.acl.user import DEFAULT, User, user_of
 from respkv.commands.table import Argv, Handler
@@ -8,7 +8,7 @@ from respkv.wire.reply import Reply
 
 
 class AsUser:
-    """Runs what `handler` runs, with the rights that the user has at this place of the log."""
+    """Wraps a handler to run with the user's permissions as of the current log position."""
 
     def __init__(self, name: bytes, handler: Handler) -> None:
         self.name = name
@@ -23,15 +23,15 @@ class AsUser:
 
 
 def rights_in(keyspace: Keyspace, name: bytes) -> User | None:
-    """Return a user's rights at this place of the log; None: it may call everything.
+    """Return a user's permissions as of the current log position; None if unrestricted.
 
     Raises:
-        CommandError: the user does not exist any more.
+        CommandError: the user has been deleted.
     """
     rules = keyspace.users.rules.get(name)
     if rules is None:
         if name in (b"", DEFAULT):
             return None
-        raise CommandError(b"NOPERM the user who has sent this does not exist any more")
+        raise CommandError(b"NOPERM the user that sent this command no longer exists")
     user = user_of(rules)
     return None if user.may_do_all else user

@@ -1,4 +1,4 @@
-"""The scripts a node knows by name, for EVALSHA; each node has its own, as in Redis."""
+"""The script cache behind EVALSHA; it is node-local, as in Redis."""
 
 from collections import OrderedDict
 from contextlib import suppress
@@ -24,118 +24,118 @@ class ScriptCache:
     """
 
     def __init__(self) -> None:
-        self._texts: dict[bytes, bytes] = {}
+        self._sources: dict[bytes, bytes] = {}
         self._pinned: set[bytes] = set()  # sources, so that EVAL need not compute a SHA1
         self._evictable: OrderedDict[bytes, bytes] = OrderedDict()  # source → SHA1, oldest first
         self.bytes = 0
         self.evicted = 0
         self._read, self._write = _by_name(b"EVAL_RO"), _by_name(b"EVAL")
-        # The handlers that run for EVALSHA, with the names that clients have used.
+        # The handlers that run for EVALSHA, mapped to the command names for statistics.
         self.handlers = {self._read.handler: "evalsha_ro", self._write.handler: "evalsha"}
 
     def __len__(self) -> int:
-        return len(self._texts)
+        return len(self._sources)
 
-    def load(self, text: bytes) -> bytes:
+    def load(self, source: bytes) -> bytes:
         """Pin a script and return its SHA1.
 
         Raises:
-            CommandError: it does not compile.
+            CommandError: the script does not compile.
         """
-        sha = self._add(text)
-        self._evictable.pop(text, None)
-        self._pinned.add(self._texts[sha])
+        sha = self._add(source)
+        self._evictable.pop(source, None)
+        self._pinned.add(self._sources[sha])
         return sha
 
-    def _add(self, text: bytes) -> bytes:
-        sha = sha_of(text)
-        if sha not in self._texts:
-            engine().script(text)
-            self._texts[sha] = text
-            self.bytes += getsizeof(sha) + getsizeof(text)
+    def _add(self, source: bytes) -> bytes:
+        sha = sha_of(source)
+        if sha not in self._sources:
+            engine().script(source)
+            self._sources[sha] = source
+            self.bytes += getsizeof(sha) + getsizeof(source)
         return sha
 
     def knows(self, sha: bytes) -> bool:
-        """Return whether a script of that name is there."""
-        return sha.lower() in self._texts
+        """Return whether the script with this SHA1 is cached."""
+        return sha.lower() in self._sources
 
     def flush(self) -> None:
-        """Forget all scripts."""
-        self._texts.clear()
+        """Remove all scripts (SCRIPT FLUSH)."""
+        self._sources.clear()
         self._pinned.clear()
         self._evictable.clear()
         self.bytes = 0
 
     def text_of(self, sha: bytes) -> bytes | None:
-        """Return the script of that name, which counts as a use of it."""
-        text = self._texts.get(sha) or self._texts.get(sha.lower())
-        if text is not None and text in self._evictable:
-            self._evictable.move_to_end(text)
-        return text
+        """Return the source for a SHA1, and mark it as recently used."""
+        source = self._sources.get(sha) or self._sources.get(sha.lower())
+        if source is not None and source in self._evictable:
+            self._evictable.move_to_end(source)
+        return source
 
-    def is_pinned(self, text: bytes) -> bool:
+    def is_pinned(self, source: bytes) -> bool:
         """Return whether the script came from SCRIPT LOAD."""
-        return text in self._pinned
+        return source in self._pinned
 
     def with_text(self, command: Command, argv: Argv) -> tuple[Command, Argv]:
-        """Return the command that runs for EVAL or EVALSHA: EVAL with the script's text.
+        """Rewrite EVALSHA to EVAL with the cached source, and cache the source of an EVAL.
 
-        An EVALSHA of an unknown script stays as it is, and gets its error when its turn comes.
+        An EVALSHA of an unknown script is returned unchanged, and fails with NOSCRIPT when it runs.
         """
         if is_function(command):
             return command, argv
         if not is_by_name(command):
             self.load_if_correct(argv[1])
             return command, argv
-        text = self.text_of(argv[1])
-        return (command, argv) if text is None else self.by_text(command, argv, text)
+        source = self.text_of(argv[1])
+        return (command, argv) if source is None else self.by_text(command, argv, source)
 
     def may_write(self, command: Command, argv: Argv, libraries: Libraries) -> bool:
-        """Return whether a script or function may change keys: it says so, or else its command."""
+        """Return whether a script or function may write, by its flags or else by the command."""
         if is_function(command):
             function = libraries.find(argv[1])
             return (
                 not command.flags & READONLY if function is None else not function.flags & NO_WRITES
             )
-        text = self.text_of(argv[1]) if is_by_name(command) else argv[1]
+        source = self.text_of(argv[1]) if is_by_name(command) else argv[1]
         flags = COMPATIBLE
         with suppress(CommandError):
-            flags = COMPATIBLE if text is None else flags_of(text)
+            flags = COMPATIBLE if source is None else flags_of(source)
         if flags & COMPATIBLE:
             return not command.flags & READONLY
         return not flags & NO_WRITES
 
-    def load_if_correct(self, text: bytes) -> None:
-        """Keep the text of an EVAL; if it does not compile, EVAL itself tells the client."""
-        if text in self._evictable:
-            self._evictable.move_to_end(text)
-        elif text not in self._pinned:
+    def load_if_correct(self, source: bytes) -> None:
+        """Cache the source of an EVAL; ignore compile errors, which EVAL itself reports."""
+        if source in self._evictable:
+            self._evictable.move_to_end(source)
+        elif source not in self._pinned:
             with suppress(CommandError):
-                self._evictable[text] = self._add(text)
+                self._evictable[source] = self._add(source)
             if len(self._evictable) > EVAL_SCRIPTS_MAX:
                 oldest, sha = self._evictable.popitem(last=False)
-                del self._texts[sha]
+                del self._sources[sha]
                 self.bytes -= getsizeof(sha) + getsizeof(oldest)
                 self.evicted += 1
 
-    def by_text(self, command: Command, argv: Argv, text: bytes) -> tuple[Command, Argv]:
-        """Return EVAL of a text in place of EVALSHA."""
+    def by_text(self, command: Command, argv: Argv, source: bytes) -> tuple[Command, Argv]:
+        """Return the EVAL of `source` that replaces an EVALSHA."""
         plain = self._read if command.flags & READONLY else self._write
-        return plain, [plain.name, text, *argv[2:]]
+        return plain, [plain.name, source, *argv[2:]]
 
 
 def is_by_name(command: Command) -> bool:
-    """Return whether it is EVALSHA or EVALSHA_RO."""
+    """Return whether the command is EVALSHA or EVALSHA_RO."""
     return command.name.startswith(b"EVALSHA")
 
 
 def is_function(command: Command) -> bool:
-    """Return whether it is FCALL or FCALL_RO: libraries are part of the data."""
+    """Return whether the command is FCALL or FCALL_RO, whose code is replicated state."""
     return command.name.startswith(b"FCALL")
 
 
 def _by_name(name: bytes) -> Command:
-    """Return EVAL with a handler of its own, so that EVALSHA can be told from it."""
+    """Return EVAL or EVAL_RO with a distinct handler, so that statistics can count EVALSHA."""
     command = lookup(name)
     if command is None:
         raise InvariantViolation(f"{name!r} is not declared")

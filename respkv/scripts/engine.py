@@ -1,4 +1,4 @@
-"""Runs scripts on a keyspace; each running script has a Lua state to itself."""
+"""The script engine: runs scripts and functions on a pool of Lua states."""
 
 from typing import Any, Final
 
@@ -12,80 +12,84 @@ from respkv.scripts.redis_call import Caller
 from respkv.scripts.shebang import Program
 from respkv.wire.reply import OK, Reply
 
-KEPT_MAX: Final = 1_000  # scripts whose name and flags are kept,
-KEPT_BYTES_MAX: Final = 16 << 20  # and bytes of their texts
+CACHED_MAX: Final = 1_000  # scripts whose SHA1 and flags are cached
+CACHED_BYTES_MAX: Final = 16 << 20  # total size of their sources
 
 
 class Script:
-    """A script that compiles."""
+    """A script that compiles, with its SHA1 (`name`) and shebang flags."""
 
     __slots__ = ("flags", "key", "name")
 
-    def __init__(self, text: bytes) -> None:
-        self.key = text
-        self.flags = shebang.flags_of(text)
-        self.name = shebang.sha_of(text)
+    def __init__(self, source: bytes) -> None:
+        self.key = source
+        self.flags = shebang.flags_of(source)
+        self.name = shebang.sha_of(source)
 
 
 class Engine:
-    """See the module's text."""
+    """A pool of Lua states; each running script has a state to itself."""
 
     def __init__(self) -> None:
         self._idle: list[LuaState] = []
-        self._grown: list[LuaState] = []  # idle, and with much garbage
-        self._scripts: dict[bytes, Script] = {}  # by text
+        self._grown: list[LuaState] = []  # idle, and in need of garbage collection
+        self._scripts: dict[bytes, Script] = {}  # by source
         self._scripts_bytes = 0
         self._states_made = 0
 
-    def script(self, text: bytes) -> Script:
+    def script(self, source: bytes) -> Script:
         """Return a script ready to run.
 
         Raises:
-            CommandError: it does not compile, or its first line is wrong.
+            CommandError: the script does not compile, or its shebang line is invalid.
         """
-        script = self._scripts.get(text)
+        script = self._scripts.get(source)
         if script is None:
-            script = Script(text)
-            state = self._take_state()
+            script = Script(source)
+            state = self._acquire_state()
             try:
-                state.compile(text)
+                state.compile(source)
             finally:
                 self._idle.append(state)
-            if len(self._scripts) >= KEPT_MAX or self._scripts_bytes + len(text) > KEPT_BYTES_MAX:
+            if (
+                len(self._scripts) >= CACHED_MAX
+                or self._scripts_bytes + len(source) > CACHED_BYTES_MAX
+            ):
                 self._scripts.clear()
                 self._scripts_bytes = 0
-            self._scripts[text] = script
-            self._scripts_bytes += len(text)
+            self._scripts[source] = script
+            self._scripts_bytes += len(source)
         return script
 
     def run(
-        self, called: Program, keyspace: Keyspace, count: int, argv: list[bytes], caller: Caller
+        self, program: Program, keyspace: Keyspace, count: int, argv: list[bytes], caller: Caller
     ) -> Reply:
         """Run a script or function for a command; return its reply.
 
-        From the fourth on, the command's arguments are those of the script; `count` are keys.
+        `argv[3:]` are the script's arguments, of which the first `count` are keys.
 
         Raises:
-            Exception: a command raised it, and it is no error reply; it has ended the script.
+            Exception: a command raised something other than an error reply, which aborted the
+                script.
         """
         db, applying, may_park = keyspace.db_index, keyspace.applying, keyspace.may_park
         keyspace.applying = keyspace.may_park = False
         keyspace.in_script = True
-        state = self._idle.pop() if self._idle else self._take_state()
-        preemption.begin(called, argv, keyspace.usage.clock())
+        state = self._idle.pop() if self._idle else self._acquire_state()
+        preemption.begin(program, argv, keyspace.usage.clock())
         try:
-            result = state.run(called, keyspace, caller, count, argv[3:])
+            result = state.run(program, keyspace, caller, count, argv[3:])
             kind = type(result)
             if kind is bytes or result is None:
                 reply = result
             elif kind is bool:
                 reply = result if state.resp == 3 else 1 if result else None
             elif kind is tuple:
-                reply = _reply_of(called, state, result)
+                reply = _reply_of(program, state, result)
             else:
                 reply = integer(result)
         except CommandError as error:
-            reply = CommandError(b"%b script: %b" % (error.text, called.name))
+            reply = CommandError(b"%b script: %b" % (error.text, program.name))
         finally:
             keyspace.may_park = may_park
             keyspace.in_script = False
@@ -93,33 +97,33 @@ class Engine:
             if keyspace.db_index != db:
                 keyspace.select(db)
         if state.has_grown or state.is_broken or self._grown:
-            self._put_back(state)
+            self._release_state(state)
         else:
             self._idle.append(state)
         return reply
 
-    def load(self, text: bytes, keyspace: Keyspace) -> list[Function]:
+    def load(self, source: bytes, keyspace: Keyspace) -> list[Function]:
         """Run a library's code; return the functions that it registers.
 
         Raises:
-            CommandError: it does not compile, fails, or takes too long.
+            CommandError: the code does not compile, fails, or takes too long.
         """
-        code = Code(text)
+        code = Code(source)
         for state in self._idle + self._grown:
-            state.forget(code)  # its variables begin anew
-        state = self._take_state()
+            state.forget(code)  # reset the library's variables
+        state = self._acquire_state()
         preemption.begin(None, [], 0.0)
         try:
             functions = state.load(code, keyspace)
         finally:
-            self._put_back(state)
+            self._release_state(state)
         return functions
 
     def memory_bytes(self) -> int:
-        """Return what all states of Lua take."""
+        """Return the memory used by all idle Lua states."""
         return sum([state.memory_bytes() for state in self._idle + self._grown])
 
-    def _take_state(self) -> LuaState:
+    def _acquire_state(self) -> LuaState:
         if self._idle or self._grown:
             return self._idle.pop() if self._idle else self._grown.pop()
         state = LuaState()
@@ -128,8 +132,8 @@ class Engine:
         self._states_made += 1
         return state
 
-    def _put_back(self, state: LuaState) -> None:
-        """Make a state available again, and collect garbage until other clients must be served."""
+    def _release_state(self, state: LuaState) -> None:
+        """Return a state to the pool, and collect garbage until the time slice ends."""
         if state.is_broken:
             return
         (self._grown if state.has_grown else self._idle).append(state)
@@ -143,7 +147,7 @@ class Engine:
                 break
 
 
-def _reply_of(called: Program, state: LuaState, result: tuple[Any, ...]) -> Reply:
+def _reply_of(program: Program, state: LuaState, result: tuple[Any, ...]) -> Reply:
     if result[0] == b"status":
         return OK if result[1] == b"OK" else status(result[1])
     if result[0] == b"texts":
@@ -154,17 +158,17 @@ def _reply_of(called: Program, state: LuaState, result: tuple[Any, ...]) -> Repl
         return reply_of(iter(result[1:]), state.resp)
     if result[0] == b"many":
         return reply_of(state.words(result[1]), state.resp)
-    text, source, line = map(quoted, result[1:])
+    message, source, line = map(quoted, result[1:])
     if not source:
-        return CommandError(text)
-    return CommandError(b"%b script: %b, on %b:%b." % (text, called.name, source, line))
+        return CommandError(message)
+    return CommandError(b"%b script: %b, on %b:%b." % (message, program.name, source, line))
 
 
 _engine: Engine | None = None
 
 
 def engine() -> Engine:
-    """Return this process's engine; the first call makes it."""
+    """Return this process's engine, creating it on first use."""
     global _engine
     if _engine is None:
         _engine = Engine()
@@ -172,5 +176,5 @@ def engine() -> Engine:
 
 
 def memory_bytes() -> int:
-    """Return what Lua takes in this process: nothing before the first script."""
+    """Return the memory used by Lua in this process; 0 before the first script."""
     return 0 if _engine is None else _engine.memory_bytes()

@@ -1,4 +1,4 @@
-"""FUNCTION and FCALL (as in Redis 7.0): libraries of functions, which are part of the data."""
+"""FUNCTION and FCALL, as in Redis 7.0; function libraries are replicated state."""
 
 from typing import Final
 

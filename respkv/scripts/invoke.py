@@ -1,4 +1,4 @@
-"""Runs a script or a function for a client, as far as its flags and the node allow it."""
+"""Checks a script's or function's flags against the node's state, then runs it for a client."""
 
 from typing import Final
 
@@ -16,10 +16,10 @@ _FEW: Final = {b"0": 0, b"1": 1, b"2": 2, b"3": 3}
 
 
 def count_of_keys(argv: Argv) -> int:
-    """Return how many of the arguments from the fourth on are keys; the third says it.
+    """Parse and validate `numkeys`, the third argument of EVAL and FCALL.
 
     Raises:
-        CommandError: that is not a number, or negative, or more than there are arguments.
+        CommandError: it is not an integer, is negative, or exceeds the number of arguments.
     """
     if argv[2] in _FEW:
         number = _FEW[argv[2]]
@@ -33,10 +33,10 @@ def count_of_keys(argv: Argv) -> int:
 
 
 def call(keyspace: Keyspace, program: Program, count: int, argv: Argv, read_only: bool) -> Reply:
-    """Run a program for the command `argv`, which gives it `count` keys; return its reply.
+    """Run a program for the command `argv`, which passes `count` keys; return its reply.
 
     Raises:
-        CommandError: its flags forbid it here and now.
+        CommandError: its flags conflict with a read-only command, `maxmemory` or cluster mode.
     """
     flags = program.flags
     if read_only and not flags & (COMPATIBLE | NO_WRITES):

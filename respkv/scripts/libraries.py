@@ -1,4 +1,4 @@
-"""Changes libraries of functions: only the leader runs their code, and the log has what it found."""
+"""Changes to function libraries: the leader runs their code and logs the registered functions."""
 
 from collections.abc import Iterable
 from contextlib import suppress
@@ -14,51 +14,51 @@ from respkv.keyspace.rdb.functions import load_libraries
 from respkv.scripts.engine import engine
 from respkv.scripts.shebang import library_name_of
 
-CLUSTER_BYTES_MAX: Final = 32 << 20  # one entry of each partition takes them all
-SEMANTICS: Final = 4  # older releases know no functions
+CLUSTER_BYTES_MAX: Final = 32 << 20  # all libraries must fit in one log entry of each partition
+SEMANTICS: Final = 4  # older releases have no functions
 NEED_UPGRADE: Final = (
-    b"ERR nodes of the release before know no functions: run 'respkv cluster upgrade' once all nodes "
-    b"have this one"
+    b"ERR functions are not supported by the previous release: upgrade all nodes, then run "
+    b"'respkv cluster upgrade'"
 )
 
 
 def change(keyspace: Keyspace, action: bytes, items: list[bytes]) -> None:
-    """Have the log, and this keyspace, make a change; see `respkv.keyspace.cluster_wide.versioned`.
+    """Log a change to the libraries and apply it; see `keyspace/cluster_wide/versioned.py`.
 
     Raises:
-        CommandError: other nodes might not know functions, or there would be too many.
+        CommandError: other nodes may not support functions, or the libraries would be too large.
     """
     if keyspace.semantics < SEMANTICS:
         raise CommandError(NEED_UPGRADE)
     size = sum(map(len, items)) + (keyspace.libraries.bytes if action == PUT else 0)
     if keyspace.limits.in_cluster and size > CLUSTER_BYTES_MAX:
-        raise CommandError(b"ERR the libraries of a cluster may have 32 MiB together")
+        raise CommandError(b"ERR function libraries are limited to 32 MiB in total in a cluster")
     version = b"%d" % (keyspace.libraries.version + 1)
     run_logged(keyspace, [b"RESPKV.LIBRARIES", version, action, *items])
 
 
 def texts_of(argv: Argv) -> dict[bytes, bytes]:
-    """Return the code in a FUNCTION LOAD or RESTORE by the libraries' names; none if it is wrong."""
-    texts: dict[bytes, bytes] = {}
+    """Return the sources in a FUNCTION LOAD or RESTORE by library name, up to the first error."""
+    sources: dict[bytes, bytes] = {}
     with suppress(CommandError):
         for code in load_libraries(argv[2]) if argv[1].upper() == b"RESTORE" else [argv[-1]]:
-            texts[library_name_of(code)] = code
-    return texts
+            sources[library_name_of(code)] = code
+    return sources
 
 
 def names_changed(argv: Argv) -> list[bytes]:
     """Return the libraries that a command names; none for FUNCTION FLUSH."""
-    verb = argv[1].upper()
-    if verb == b"DELETE":
+    subcommand = argv[1].upper()
+    if subcommand == b"DELETE":
         return [argv[2]]
-    return [] if verb == b"FLUSH" else list(texts_of(argv))
+    return [] if subcommand == b"FLUSH" else list(texts_of(argv))
 
 
 def load(keyspace: Keyspace, name: bytes, code: bytes) -> Library:
-    """Run a library's code, and return the library with the functions it has registered.
+    """Run a library's code, and return the library with the functions that it registered.
 
     Raises:
-        CommandError: it does not compile, fails, or registers nothing.
+        CommandError: the code does not compile, fails, or registers nothing.
     """
     library = Library(name, code, engine().load(code, keyspace))
     if not library.functions:
@@ -67,10 +67,10 @@ def load(keyspace: Keyspace, name: bytes, code: bytes) -> Library:
 
 
 def check_names(libraries: Iterable[Library], added: list[Library]) -> None:
-    """Check that no function has the name of one in another library, or in one that stays.
+    """Check that function names stay unique when `added` libraries are added or replaced.
 
     Raises:
-        CommandError: one has.
+        CommandError: two libraries would define the same function.
     """
     replaced = {library.name for library in added}
     taken = {

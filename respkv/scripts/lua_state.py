@@ -1,11 +1,11 @@
 """One Lua 5.1 state: compiles scripts and libraries, and runs them one at a time in a sandbox.
 
-Python gives the sandbox a few functions, which scripts cannot reach. They never raise. They return
-a plain value, or False with the name of a kind and its values; `redis.lua` tells the two apart.
+Python gives the sandbox a few host functions, which scripts cannot reach. They never raise. They
+return a plain value, or False followed by a kind and its values; `redis.lua` decodes both.
 
-When Lua runs out of memory, it ends the script with a long jump, which must not cross a frame of
-Python. So the memory limit holds while a script runs, leaves room for small replies, and is lifted
-while a large reply is handed over.
+When Lua runs out of memory it aborts the script with a longjmp, which must not cross a Python
+frame. The memory limit therefore leaves headroom for small replies, and is lifted while a large
+reply is passed to Lua.
 """
 
 import logging
@@ -26,16 +26,17 @@ from respkv.wire.reply import OK, Reply, SteppedReply, frozen
 
 logger = logging.getLogger(__name__)
 
-MEMORY_MAX: Final = 512 << 20  # bytes that a script may have: filling them takes half a second
-ROOM_BYTES: Final = 64 << 20  # beyond that, for small replies
+MEMORY_MAX: Final = 512 << 20  # memory limit of a script: filling it takes half a second
+ROOM_BYTES: Final = 64 << 20  # headroom above the limit, for small replies
 SMALL_BYTES: Final = 16 << 20  # a reply of fewer bytes is small
-IDLE_MAX: Final = 64 << 20  # bytes that a state may keep when its script has ended
-TEXT_MAX: Final = 4 << 20  # bytes of a script: reading them takes half a second
-COMPILED_MAX: Final = 1_000  # scripts kept compiled,
-COMPILED_BYTES_MAX: Final = 8 << 20  # and bytes of their texts
-PORTION: Final = 1_000  # values that go to Lua at once; its stack ends at 8,000
-LOAD_SECONDS_MAX: Final = 0.5  # that a library may take to register its functions
-READ_LOOKS_MAX: Final = 40  # of a read that nobody may interrupt: about 2 ms
+IDLE_MAX: Final = 64 << 20  # memory that an idle state may retain
+TEXT_MAX: Final = 4 << 20  # size limit of a source: compiling it takes half a second
+COMPILED_MAX: Final = 1_000  # compiled scripts cached per state
+COMPILED_BYTES_MAX: Final = 8 << 20  # total size of their sources
+PORTION: Final = 1_000  # values passed to Lua at once; its stack is limited to 8,000
+LOAD_SECONDS_MAX: Final = 0.5  # time limit for a library to register its functions
+# Checkpoints allowed in a read that cannot be preempted: about 2 ms
+READ_LOOKS_MAX: Final = 40
 VERSION: Final = b"7.0.15"
 LOG_LEVELS: Final = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
 
@@ -50,7 +51,7 @@ _CHUNKS: Final = (
 
 
 class LuaState:
-    """One state of Lua with its sandbox, and the script that runs in it."""
+    """One Lua state with its sandbox, and the script that is running in it."""
 
     def __init__(self) -> None:
         from lupa.lua51 import LuaRuntime  # 8 ms that only users of scripts pay for
@@ -65,24 +66,23 @@ class LuaState:
             max_memory=MEMORY_MAX,
         )
         self.resp = 2
-        self.has_grown = False  # it holds more than a state should keep
-        self.failure: BaseException | None = (
-            None  # the exception that ended the script, unless it is the script's own error
-        )
+        self.has_grown = False  # holds more than `IDLE_MAX`, and needs garbage collection
+        # The exception that aborted the script, unless it is the script's own error.
+        self.failure: BaseException | None = None
         self._functions: dict[bytes | tuple[bytes, bytes], Any] = {}  # by `Program.key`
         self._functions_bytes = 0
-        self._loaded: Code | None = None  # of the library that is being loaded
-        self._load_until = 0.0  # by the clock of `Usage`
-        self._registered: list[Function] = []  # by that library
+        self._loaded: Code | None = None  # the library being loaded
+        self._load_until = 0.0  # deadline of that load, by the clock of `CommandStats`
+        self._registered: list[Function] = []  # functions that it has registered
         self._keyspace: Keyspace
         self._caller: Caller
         self.is_broken = False  # a script was cut off midway
         self._is_running = False
-        self._must_end = False  # the script has been told to end
-        self._reads_at_once = False
-        self._looks = 0
-        self._added: list[Any] = []  # arguments of a call that come in portions
-        self._pending: Any = iter(())  # words, or texts, of a reply that Lua has not taken yet
+        self._must_abort = False  # the script has been asked to abort
+        self._is_inline_read = False
+        self._checkpoints = 0
+        self._added: list[Any] = []  # arguments of a call, received in batches
+        self._pending: Any = iter(())  # words or strings of a reply that Lua has not read yet
         load = self._runtime.eval(b"loadstring")
         sandbox, *others = map(load, _own_chunks())
         table = self._runtime.table_from
@@ -100,7 +100,7 @@ class LuaState:
             b"call_added": self._call_added,
             b"more": self._more,
             b"restrict": self._restrict,
-            b"look": self._look,
+            b"look": self._checkpoint,
             b"grown": self._grown,
             b"registered": self._register,
             b"is_known": _is_known,
@@ -119,16 +119,16 @@ class LuaState:
             b"version_number": 0x070000 + 15,
         }
 
-    def compile(self, text: bytes) -> Any:
+    def compile(self, source: bytes) -> Any:
         """Return the compiled script.
 
         Raises:
-            CommandError: it does not compile.
+            CommandError: the script does not compile.
         """
-        function = self._functions.get(text)
+        function = self._functions.get(source)
         if function is None:
-            body = text[text.index(b"\n") :] if text.startswith(b"#!") else text
-            if len(text) > TEXT_MAX:
+            body = source[source.index(b"\n") :] if source.startswith(b"#!") else source
+            if len(source) > TEXT_MAX:
                 raise _not_compiled(b"user_script:1: chunk has too many lines")
             if body.startswith((b"\x1b", b"#")):
                 raise _not_compiled(b"user_script:1: unexpected symbol near '%b'" % body[:1])
@@ -137,12 +137,12 @@ class LuaState:
                 function, problem = function
             if function is None:
                 raise _not_compiled(problem)
-            self._make_room(len(text))
-            self._functions[text] = function
+            self._reserve_cache(len(source))
+            self._functions[source] = function
         return function
 
-    def _make_room(self, size: int) -> None:
-        """Forget all that is compiled if it takes too much with another text of this size."""
+    def _reserve_cache(self, size: int) -> None:
+        """Clear the cache of compiled code if a source of `size` bytes would overflow it."""
         if (
             len(self._functions) >= COMPILED_MAX
             or self._functions_bytes + size > COMPILED_BYTES_MAX
@@ -152,25 +152,26 @@ class LuaState:
         self._functions_bytes += size
 
     def load(self, code: Code, keyspace: Keyspace) -> list[Function]:
-        """Run a library's code, and keep the functions that it registers; return them.
+        """Run a library's code, and cache and return the functions that it registers.
 
         Raises:
-            BaseException: it does not compile, fails or takes too long, or may not take as long here.
+            CommandError: the code does not compile, fails or takes too long.
+            BaseException: loading was aborted, for example in a read that cannot be preempted.
         """
-        text = code.text
-        if len(text) > TEXT_MAX:
+        source = code.source
+        if len(source) > TEXT_MAX:
             raise CommandError(
                 b"ERR Error compiling function: user_function:1: chunk has too many lines"
             )
-        self._make_room(len(text))
+        self._reserve_cache(len(source))
         self._keyspace = keyspace
-        self._reads_at_once = keyspace.effects is None
-        self._looks = 0
+        self._is_inline_read = keyspace.effects is None
+        self._checkpoints = 0
         self._registered = []
         self._loaded = code
         self._load_until = keyspace.usage.clock() + LOAD_SECONDS_MAX
         try:
-            problem = self._guarded(self._load_library, text[text.index(b"\n") :])
+            problem = self._guarded(self._load_library, source[source.index(b"\n") :])
         finally:
             self._loaded = None
         if problem is not None:
@@ -179,35 +180,35 @@ class LuaState:
         return self._registered
 
     def forget(self, code: Code) -> None:
-        """Forget the functions of a library."""
+        """Drop a library's compiled functions."""
         sha = code.sha
         for key in [key for key in self._functions if type(key) is tuple and key[0] == sha]:
             del self._functions[key]
 
-    def _find(self, called: Program, keyspace: Keyspace) -> Any:
-        """Return what is not compiled yet, or was forgotten."""
-        key = called.key
+    def _find(self, program: Program, keyspace: Keyspace) -> Any:
+        """Compile a script, or reload a function's library, after a cache miss."""
+        key = program.key
         if isinstance(key, bytes):
             return self.compile(key)
-        if isinstance(called, Function):
-            self.load(called.code, keyspace)
-        if key not in self._functions:  # the library looks at the version, which has changed
+        if isinstance(program, Function):
+            self.load(program.code, keyspace)
+        if key not in self._functions:  # registration depended on the version, which has changed
             raise CommandError(b"ERR Function not found")
         return self._functions[key]
 
     def run(
-        self, called: Program, keyspace: Keyspace, caller: Caller, count: int, values: list[bytes]
+        self, program: Program, keyspace: Keyspace, caller: Caller, count: int, values: list[bytes]
     ) -> Any:
-        """Run a program with `values`, of which `count` are keys; return what the sandbox returns.
+        """Run a program with `values`, of which `count` are keys; return the sandbox's result.
 
         Raises:
-            BaseException: it has ended the script, and is not the script's own error.
+            BaseException: an exception that aborted the script and is not the script's own error.
         """
-        function = self._functions.get(called.key) or self._find(called, keyspace)
+        function = self._functions.get(program.key) or self._find(program, keyspace)
         self._keyspace = keyspace
         self._caller = caller
-        self._reads_at_once = keyspace.effects is None
-        self._looks = 0
+        self._is_inline_read = keyspace.effects is None
+        self._checkpoints = 0
         self.resp = 2
         if len(values) > PORTION or sum(map(len, values)) > SMALL_BYTES:
             self._runtime.set_max_memory(0)
@@ -220,13 +221,13 @@ class LuaState:
         self._is_running = True
         try:
             return run(*arguments)
-        except Exception as error:  # Lua's own: the script's errors are in the result
+        except Exception as error:  # a failure of Lua itself: script errors are in the result
             self.is_broken = True
-            raise CommandError(KILLED if self._must_end else NO_MEMORY) from error
+            raise CommandError(KILLED if self._must_abort else NO_MEMORY) from error
         finally:
             self._is_running = False
-            if self._must_end or self.failure is not None:
-                self._must_end = False
+            if self._must_abort or self.failure is not None:
+                self._must_abort = False
                 failure, self.failure = self.failure, None
                 if failure is not None:
                     raise failure
@@ -241,14 +242,14 @@ class LuaState:
             first += len(portion)
 
     def collect(self) -> bool:
-        """Collect garbage for a while; return whether all is collected."""
+        """Run a bounded amount of garbage collection; return whether it is complete."""
         return bool(self._collect())
 
     def memory_bytes(self) -> int:
-        """Return how much of its memory is in use."""
+        """Return the memory that this state uses."""
         return int(self._runtime.get_memory_used(total=True))
 
-    # --- what the sandbox calls --------------------------------------------------------------
+    # --- host functions, called by the sandbox -----------------------------------------------
 
     def _call(self, *values: Any) -> Any:
         for value in values:
@@ -258,10 +259,10 @@ class LuaState:
             if values:
                 return self._answer(list(values))
             return False, b"error", NO_ARGUMENT
-        texts = [argument(value) for value in values]
-        if None in texts:
+        argv = [argument(value) for value in values]
+        if None in argv:
             return False, b"error", ARGUMENT_TYPES
-        return self._answer(texts)
+        return self._answer(argv)
 
     def _add_arguments(self, *values: Any) -> None:
         self._added += values
@@ -272,7 +273,7 @@ class LuaState:
 
     def _answer(self, argv: list[Any]) -> Any:
         """Return a command's reply as `redis.lua` expects it; plain values are the fastest."""
-        if self._must_end:  # it has been told so since Lua asked last
+        if self._must_abort:  # an abort was requested since Lua's last checkpoint
             return False, b"ended"
         try:
             reply = self._caller.call(argv)
@@ -295,7 +296,7 @@ class LuaState:
 
     def _long_answer(self, reply: Reply) -> Any:
         reply = self._finished(reply) if isinstance(reply, SteppedReply) else frozen(reply)
-        if isinstance(reply, CommandError):  # found while the reply was made
+        if isinstance(reply, CommandError):  # raised while the reply was computed
             raise reply
         if type(reply) is bytes and len(reply) >= SMALL_BYTES:
             self._lift(len(reply))
@@ -309,7 +310,7 @@ class LuaState:
             return False, b"many", len(reply)
         words = words_of(reply, self.resp)
         if len(words) > PORTION:
-            self._look()  # it may have been told to end on the way
+            self._checkpoint()  # an abort may have been requested meanwhile
         size = sum([len(word) for word in words if type(word) is bytes])
         if len(words) <= PORTION and size < SMALL_BYTES:
             return False, b"words", *words
@@ -318,7 +319,7 @@ class LuaState:
         return False, b"many_words"
 
     def _finished(self, reply: SteppedReply) -> Reply:
-        """Run a reply's steps, and let other clients be served in between."""
+        """Run a reply's steps, with a preemption checkpoint after each."""
         result: Reply
         while True:
             try:
@@ -326,10 +327,10 @@ class LuaState:
             except StopIteration as end:
                 result = end.value
                 return result
-            self._look()
+            self._checkpoint()
 
     def _lift(self, size: int) -> None:
-        """Make room for what is handed over next, until Lua calls `restrict`."""
+        """Lift the memory limit for a reply of `size` bytes, until Lua calls `restrict`."""
         if self.memory_bytes() + size > MEMORY_MAX:
             raise CommandError(NO_MEMORY)
         self._runtime.set_max_memory(0)
@@ -338,34 +339,34 @@ class LuaState:
         self._runtime.set_max_memory(MEMORY_MAX + ROOM_BYTES, total=True)
 
     def _more(self) -> tuple[Any, ...]:
-        self._look()
+        self._checkpoint()
         return tuple(islice(self._pending, PORTION))
 
-    def _look(self) -> bool:
-        """Pause if other clients must be served; return whether the script has to end."""
-        if self._must_end or not self._is_running:
-            return self._must_end
+    def _checkpoint(self) -> bool:
+        """Yield if the time slice is used up; return whether the script must abort."""
+        if self._must_abort or not self._is_running:
+            return self._must_abort
         if self._loaded and self._keyspace.usage.clock() > self._load_until:
-            self._must_end = True
+            self._must_abort = True
             return True
-        if self._reads_at_once:
-            self._looks += 1
-            if self._looks <= READ_LOOKS_MAX:
+        if self._is_inline_read:
+            self._checkpoints += 1
+            if self._checkpoints <= READ_LOOKS_MAX:
                 return False
             self.failure = TakesLong()
-            self._must_end = True
+            self._must_abort = True
             return True
         keyspace = self._keyspace
         db, applying = keyspace.db_index, keyspace.applying
         try:
-            self._must_end = preemption.look()
+            self._must_abort = preemption.look()
         except BaseException as error:
             self.failure = error
-            self._must_end = True
+            self._must_abort = True
         if keyspace.db_index != db:
             keyspace.select(db)
         keyspace.applying = applying
-        return self._must_end
+        return self._must_abort
 
     def _register(
         self, name: bytes, flags: float, description: bytes | None, function: Any
@@ -384,7 +385,7 @@ class LuaState:
 
 @cache
 def _own_chunks() -> tuple[bytes, ...]:
-    """Return our own Lua files, compiled once: that is the slowest part of a new state."""
+    """Return the sandbox's Lua files, compiled once: that is the slowest part of a new state."""
     from importlib.resources import files
 
     from lupa.lua51 import LuaRuntime
@@ -407,8 +408,8 @@ def _is_known(count: int, name: Any, subcommand: Any) -> bool:
     return True
 
 
-def _log(level: float, text: bytes) -> None:
-    logger.log(LOG_LEVELS[int(level)], "%s", text.decode(errors="replace"))
+def _log(level: float, message: bytes) -> None:
+    logger.log(LOG_LEVELS[int(level)], "%s", message.decode(errors="replace"))
 
 
 def _no_attribute(_: object, name: object, __: bool) -> str:

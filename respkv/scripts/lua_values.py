@@ -1,6 +1,6 @@
-"""Turns commands' replies into words for Lua, and the words of a script's result into a reply.
+"""Converts command replies to Lua values, and script results to replies.
 
-`replies.lua` is the other side, and describes the words.
+Values cross the boundary as flat sequences of *words*; `lua/replies.lua` describes the encoding.
 """
 
 from collections.abc import Iterator
@@ -24,7 +24,7 @@ from respkv.wire.reply import (
 
 INTEGER_MIN: Final = -(1 << 63)
 EXACT_MAX: Final = 1 << 53  # a double can hold every integer up to here
-WORDS_AT_ONCE: Final = 10_000  # between two looks at the time
+WORDS_AT_ONCE: Final = 10_000  # between two preemption checkpoints
 NUMBER, OKAY, ERROR, DOUBLE, MAP, SET, BIG_NUMBER, VERBATIM, NIL, TRUE, FALSE = range(-1, -12, -1)
 
 Words = list[Any]
@@ -132,7 +132,7 @@ def argument(value: Any) -> bytes | None:
 
 
 def integer(number: float) -> int:
-    """Return a Lua number as an integer reply: cut off, as a C cast does."""
+    """Convert a Lua number to an integer reply, truncating like a C cast."""
     if isinstance(number, float) and not isfinite(number):
         return INTEGER_MIN
     whole = int(number)
@@ -140,7 +140,7 @@ def integer(number: float) -> int:
 
 
 def reply_of(words: Iterator[Any], resp: int) -> Reply:
-    """Return the reply that a script's words describe; `words` holds exactly one."""
+    """Return the reply that a script's words encode; `words` holds exactly one reply."""
     return _read(words, resp, next(words))
 
 
@@ -184,7 +184,7 @@ def _read_items(words: Iterator[Any], resp: int, count: int) -> list[Any]:
     return items
 
 
-def status(text: bytes) -> str:
-    """Return a status reply, which is one line; to C it ends at the first zero byte."""
-    line = quoted(text).replace(b"\r", b" ").replace(b"\n", b" ")
+def status(message: bytes) -> str:
+    """Return a one-line status reply, truncated at the first NUL byte like a C string."""
+    line = quoted(message).replace(b"\r", b" ").replace(b"\n", b" ")
     return line.decode("utf-8", "surrogateescape")

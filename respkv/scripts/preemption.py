@@ -1,7 +1,7 @@
-"""Pauses a long script so that the node can serve other clients, and ends it on request.
+"""Cooperative preemption: suspends a long script so that other clients are served, or aborts it.
 
-A script cannot be cut into steps like our own long work. So it runs on a stack of its own (a
-greenlet), which can be left at any point and entered again later.
+A script cannot be written as a generator like respkv's own incremental work. It runs in a greenlet
+instead, which can be suspended at any checkpoint and resumed later.
 """
 
 from collections.abc import Callable
@@ -12,32 +12,32 @@ from greenlet import GreenletExit, getcurrent, greenlet
 from respkv.scripts.shebang import Program
 
 Result = TypeVar("Result")
-IDLE_MAX: Final = 8  # stacks kept for the next run; making one takes longer than a short script
+IDLE_MAX: Final = 8  # pooled greenlets; creating one takes longer than a short script
 
 
 class Run(Generic[Result]):
-    """Work that may call `look` while it runs; `result` is there once `go_on` has returned True."""
+    """Work that yields at `checkpoint`; `result` is set once `resume` has returned True."""
 
     def __init__(self, work: Callable[[], Result], is_time_up: Callable[[], bool]) -> None:
-        """`is_time_up` tells whether the work has to pause now."""
+        """`is_time_up` returns whether the time slice is used up."""
         self.work: Callable[[], Result] | None = work
         self.is_time_up = is_time_up
-        self.must_end = False  # the script in it is to end at the next `look`
+        self.must_end = False  # abort the current script at the next `checkpoint`
         self.result: Result
         self.error: BaseException | None = None
         self.is_done = False
         self.is_dropped = False
-        self.program: Program | None = None  # the script or function that began last,
+        self.program: Program | None = None  # the script or function that started last,
         self.argv: list[bytes] = []  # the command that called it,
-        self.since = 0.0  # and when that was, by the clock of `Usage`
-        self.caller: Any = None  # the stack that waits for it
+        self.since = 0.0  # and when, by the clock of `CommandStats`
+        self.caller: Any = None  # the greenlet that resumed this run
         self._stack: Any = None
 
     def go_on(self) -> bool:
-        """Run until the work is done (True), or has to pause (False).
+        """Run until the work is done (True) or its time slice is used up (False).
 
         Raises:
-            BaseException: what the work raised.
+            BaseException: any exception that the work raised.
         """
         global _current
         if self._stack is None:
@@ -52,7 +52,7 @@ class Run(Generic[Result]):
             return False
         if len(_idle) < IDLE_MAX:
             _idle.append(self._stack)
-        # The work usually refers to this object: the two would keep each other in memory.
+        # Break the reference cycle: the work usually refers to this object.
         self._stack = self.caller = self.work = None
         if self.error is not None:
             raise self.error
@@ -60,7 +60,7 @@ class Run(Generic[Result]):
 
 
 def look() -> bool:
-    """Pause if the time is up; return whether the script has to end here."""
+    """Yield if the time slice is used up; return whether the script must abort."""
     run = _current
     if run is None:
         return False
@@ -73,7 +73,7 @@ def look() -> bool:
 
 
 def begin(program: Program | None, argv: list[bytes], since: float) -> None:
-    """Another script begins in this run: an order to end the one before does not apply to it."""
+    """Start another script in this run; a kill request for the previous one does not apply."""
     run = _current
     if run is not None:
         run.must_end = run.is_dropped
@@ -81,12 +81,12 @@ def begin(program: Program | None, argv: list[bytes], since: float) -> None:
 
 
 def is_running() -> bool:
-    """Return whether this is called from within a `Run`, so that `look` may pause."""
+    """Return whether the caller is inside a `Run`, where `checkpoint` may yield."""
     return _current is not None
 
 
 def _serve(first: Run[Any]) -> None:
-    """Do the work of one run after the other on this stack, without keeping a run in memory."""
+    """Execute successive runs in this greenlet, without retaining a finished one."""
     runs = [first]
     del first
     while True:
@@ -97,7 +97,7 @@ def _serve(first: Run[Any]) -> None:
 
 
 def _do(run: Run[Any]) -> Any:
-    """Do a run's work and return the stack that waits for it, None if none does."""
+    """Do a run's work; return the greenlet to switch back to, or None if the run was dropped."""
     try:
         if run.work is not None:
             run.result = run.work()

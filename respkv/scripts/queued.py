@@ -1,4 +1,4 @@
-"""Scripts in a transaction: EVALSHA also finds those that the commands queued before it load."""
+"""Scripts in a transaction: EVALSHA also finds scripts that earlier queued commands load."""
 
 from contextlib import suppress
 from typing import Final
@@ -14,48 +14,48 @@ _FLUSH: Final = [b"SCRIPT", b"FLUSH"]
 
 
 class QueuedScripts:
-    """Goes through a transaction's commands in their order."""
+    """Tracks how a transaction's commands will change the script cache, in queue order."""
 
     def __init__(self, cache: ScriptCache) -> None:
         self._cache = cache
-        self._texts: dict[bytes, bytes] = {}  # scripts that queued commands add to the cache's
+        self._sources: dict[bytes, bytes] = {}  # scripts that queued commands will add to the cache
         self._flushed = False
 
     @property
     def change_what_is_known(self) -> bool:
-        """Whether the node will know other scripts once the transaction has run."""
-        return self._flushed or not all(map(self._cache.knows, self._texts))
+        """Whether running the transaction changes the set of cached scripts."""
+        return self._flushed or not all(map(self._cache.knows, self._sources))
 
     def follow(self, argv: Argv) -> None:
-        """Take note of a queued SCRIPT LOAD or SCRIPT FLUSH."""
+        """Record a queued SCRIPT LOAD or SCRIPT FLUSH."""
         words = [word.upper() for word in argv[:3]]
         if words[:2] == [b"SCRIPT", b"LOAD"]:
             self._load(argv[2])
         elif words in (_FLUSH, [*_FLUSH, b"SYNC"], [*_FLUSH, b"ASYNC"]):
-            self._texts.clear()
+            self._sources.clear()
             self._flushed = True
 
     def with_text(self, command: Command, argv: Argv) -> tuple[Command, Argv]:
-        """Return the command that runs, as `ScriptCache.with_text` does."""
+        """Rewrite EVALSHA to EVAL, like `ScriptCache.with_source`."""
         if is_function(command):
             return command, argv
         if not is_by_name(command):
             self._load(argv[1])
             return command, argv
-        text = self._texts.get(argv[1].lower())
-        if text is None and not self._flushed:
-            text = self._cache.text_of(argv[1])
-        return (command, argv) if text is None else self._cache.by_text(command, argv, text)
+        source = self._sources.get(argv[1].lower())
+        if source is None and not self._flushed:
+            source = self._cache.text_of(argv[1])
+        return (command, argv) if source is None else self._cache.by_text(command, argv, source)
 
-    def keeping(self, text: bytes, handler: Handler) -> Handler:
-        """Return a handler of EVAL that has the node keep its text when it runs."""
+    def keeping(self, source: bytes, handler: Handler) -> Handler:
+        """Wrap an EVAL handler so that it caches `source` when it runs."""
 
         def run(keyspace: Keyspace, argv: Argv) -> Reply:
-            self._cache.load_if_correct(text)
+            self._cache.load_if_correct(source)
             return handler(keyspace, argv)
 
         return run
 
-    def _load(self, text: bytes) -> None:
+    def _load(self, source: bytes) -> None:
         with suppress(CommandError):  # the client gets the error when the command runs
-            self._texts[engine().script(text).name] = text
+            self._sources[engine().script(source).name] = source

@@ -1,4 +1,4 @@
-"""redis.call: runs a command of the keyspace for a script, or says why not."""
+"""redis.call: checks and runs a command on behalf of a script."""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -62,10 +62,10 @@ _plain: Final[dict[bytes, Command]] = {}  # callable by any script, by the name 
 
 
 def find(argv: Argv) -> Command:
-    """Return the command that a script asks for.
+    """Look up the command that a script calls.
 
     Raises:
-        CommandError: there is none, or it is called with the wrong number of arguments.
+        CommandError: the command is unknown, or has the wrong number of arguments.
     """
     command = TABLE.get(argv[0]) or TABLE.get(argv[0].upper())
     if command is None or command.flags & (INTERNAL | CONNECTION) == INTERNAL:
@@ -81,7 +81,7 @@ def find(argv: Argv) -> Command:
 
 
 def _has_block_option(argv: Argv) -> bool:
-    """Return whether XREAD or XREADGROUP has BLOCK; others just do not wait in a script."""
+    """Return whether XREAD or XREADGROUP has BLOCK; other commands never block in a script."""
     at = 1
     while at < len(argv) - 1:
         word = argv[at].upper()
@@ -112,20 +112,20 @@ class Caller:
         self._wrote = False
         self._on_read = keyspace.on_script_read
         self._calls = keyspace.usage.calls
-        self._tell = keyspace.usage.tell_script_call
+        self._on_call = keyspace.usage.tell_script_call
         self._user = keyspace.user
-        self._rights = rights_in(keyspace, self._user)
-        if self._rights is not None or keyspace.limits.refuses_huge:
-            self._checked = -1  # no command is called without a look at it
+        self._permissions = rights_in(keyspace, self._user)
+        if self._permissions is not None or keyspace.limits.refuses_huge:
+            self._checked = -1  # every command takes the checked path
 
     def call(self, argv: Argv) -> Reply:
         """Run one command.
 
         Raises:
-            CommandError: what the script is told.
+            CommandError: the error that the script receives.
         """
-        if self._tell is not None:
-            self._tell(self._keyspace.db_index, argv)
+        if self._on_call is not None:
+            self._on_call(self._keyspace.db_index, argv)
         command = _plain.get(argv[0])
         if command is None or command.flags & self._checked:
             return self._call_checked(argv)
@@ -147,8 +147,8 @@ class Caller:
         if flags & NOSCRIPT:
             raise CommandError(NOT_ALLOWED)
         keyspace = self._keyspace
-        if self._rights is not None:
-            self._check_rights(self._rights, command, argv)
+        if self._permissions is not None:
+            self._check_permissions(self._permissions, command, argv)
         if flags & MAY_REPLICATE and self._read_only:
             raise CommandError(READ_ONLY)
         local = _LOCAL.get(command.name)
@@ -160,8 +160,8 @@ class Caller:
         if flags & CONNECTION:
             raise CommandError(NOT_ALLOWED)
         if flags & BLOCKING and _has_block_option(argv):
-            text = b"ERR %b command is not allowed with BLOCK option from scripts" % argv[0]
-            raise CommandError(text)
+            message = b"ERR %b command is not allowed with BLOCK option from scripts" % argv[0]
+            raise CommandError(message)
         if self._slot is not None:
             self._check_slot(command, argv)
         if flags & WRITE and self._read_only:
@@ -181,22 +181,22 @@ class Caller:
                 return self._write(command, argv)
             self._wrote = True  # the command itself logs what it stores
         reply = command.handler(keyspace, argv)
-        if refuses_huge and is_long(reply):  # all of it would become a table of Lua
+        if refuses_huge and is_long(reply):  # the entire reply would become a Lua table
             raise Huge
         return reply
 
-    def _check_rights(self, user: User, command: Command, argv: Argv) -> None:
+    def _check_permissions(self, user: User, command: Command, argv: Argv) -> None:
         refusal = user.refusal(command, argv)
         if refusal is not None:
             self._keyspace.usage.tell_refused(self._user, refusal.kind, refusal.thing)
             raise CommandError(REFUSED[refusal.kind])
-        sorting = sort_refusal(user, command, argv)
-        if sorting:
-            raise CommandError(sorting)
+        sort_error = sort_refusal(user, command, argv)
+        if sort_error:
+            raise CommandError(sort_error)
 
     def allows(self, argv: Argv) -> bool:
         """Return whether the user may call a command."""
-        return self._rights is None or self._rights.refusal(find(argv), argv) is None
+        return self._permissions is None or self._permissions.refusal(find(argv), argv) is None
 
     def count_error(self, argv: Argv) -> None:
         """Count a call that has failed, or was refused."""
@@ -205,7 +205,7 @@ class Caller:
             self._keyspace.usage.fail(command.handler, argv)
 
     def _write(self, command: Command, argv: Argv) -> Reply:
-        """Log a command, and run it as replicas will: at a position of its own."""
+        """Log a write command, and run it at its own position in the entry, as replicas will."""
         keyspace = self._keyspace
         if self._effects is None:
             raise CommandError(READ_ONLY)
@@ -262,7 +262,7 @@ def _spublish(keyspace: Keyspace, argv: Argv) -> Reply:
     return 0
 
 
-# Commands of the connection that a script may call.
+# Connection-level commands that a script may call.
 _LOCAL: Final[dict[bytes, Callable[[Keyspace, Argv], Any]]] = {
     b"PING": _ping,
     b"ECHO": _echo,

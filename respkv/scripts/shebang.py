@@ -1,4 +1,4 @@
-"""What scripts and libraries say about themselves in their first line: `#!lua flags=no-writes`."""
+"""Parses the shebang line of scripts and libraries, such as `#!lua flags=no-writes`."""
 
 from hashlib import sha1
 from typing import Final, Protocol
@@ -6,7 +6,7 @@ from typing import Final, Protocol
 from respkv.config.tokenizer import split_words
 from respkv.errors import CommandError, quoted
 
-# Of functions the log has them, so these numbers stay as they are.
+# Function flags are stored in the log, so these values must never change.
 NO_WRITES: Final = 1
 ALLOW_OOM: Final = 2
 ALLOW_STALE: Final = 4
@@ -28,34 +28,34 @@ class Program(Protocol):
 
     @property
     def key(self) -> bytes | tuple[bytes, bytes]:
-        """What tells it from others: a script's text, or a hash of a library and a name."""
+        """A unique key: a script's source, or a library's hash and the function name."""
         ...
 
     @property
     def name(self) -> bytes:
-        """How errors name it."""
+        """The name in error messages: a script's SHA1, or the function name."""
         ...
 
     @property
     def flags(self) -> int:
-        """Some of the flags above."""
+        """A bit mask of the shebang flags."""
         ...
 
 
-def sha_of(text: bytes) -> bytes:
-    """Return the name EVALSHA knows a script by."""
-    return sha1(text, usedforsecurity=False).hexdigest().encode()
+def sha_of(source: bytes) -> bytes:
+    """Return a script's SHA1 in hexadecimal, as EVALSHA takes it."""
+    return sha1(source, usedforsecurity=False).hexdigest().encode()
 
 
-def flags_of(text: bytes) -> int:
-    """Return the flags of a script's first line.
+def flags_of(source: bytes) -> int:
+    """Return the flags in a script's shebang line.
 
     Raises:
-        CommandError: the `#!` line has something unknown in it.
+        CommandError: the line has an unknown engine, option or flag.
     """
-    if not text.startswith(b"#!"):
+    if not source.startswith(b"#!"):
         return COMPATIBLE
-    line, newline, _ = text.partition(b"\n")
+    line, newline, _ = source.partition(b"\n")
     if not newline:
         raise CommandError(b"ERR Invalid script shebang")
     words = line.split()
@@ -75,10 +75,10 @@ def flags_of(text: bytes) -> int:
 
 
 def library_name_of(code: bytes) -> bytes:
-    """Return the name that a library's first line has: `#!lua name=mylib`.
+    """Return the name in a library's shebang line: `#!lua name=mylib`.
 
     Raises:
-        CommandError: the line is missing, or there is something else in it.
+        CommandError: the line is missing or invalid.
     """
     if not code.startswith(b"#!"):
         raise CommandError(b"ERR Missing library metadata")

@@ -46,7 +46,7 @@ class _Function:
     def _at(self, position: int) -> int:
         return int.from_bytes(self._code[4 * position : 4 * position + 4], "little")
 
-    def _takes_own(self, position: int) -> bool:
+    def _reads_own(self, position: int) -> bool:
         """Return whether a MOVE or GETUPVAL reads a function of the script."""
         source = self._at(position) >> 23
         if self.opcodes[position] == _MOVE:
@@ -58,13 +58,13 @@ class _Function:
         register = self._at(position) >> 6 & 0xFF
         for before in range(position - 1, -1, -1):
             if self._at(before) >> 6 & 0xFF == register and self.opcodes[before] not in _NO_TARGET:
-                return self._takes_own(before)
+                return self._reads_own(before)
         return False
 
     def upvalues_of(self, number: int, count: int) -> list[bool]:
         """Return which upvalues of its inner function `number` hold functions of the script."""
         first = self._closures[number] + 1
-        return [self._takes_own(one) for one in range(first, first + count)]
+        return [self._reads_own(one) for one in range(first, first + count)]
 
 
 class _Walk:
@@ -72,9 +72,9 @@ class _Walk:
         self._code = code
 
     def function(self, at: int, outer: _Function | None, number: int = 0) -> int:
-        """Change one function and those inside; return where it ends."""
+        """Patch one function prototype and its nested ones; return its end offset."""
         code = self._code
-        at = self._string(at) + 4 + 4  # its lines
+        at = self._string(at) + 4 + 4  # skip the source name and line numbers
         upvalues = outer.upvalues_of(number, code[at]) if outer is not None else []
         count, at = self._count(at + 4)  # upvalues, parameters, varargs, stack
         function = _Function(bytes(code[at : at + 4 * count]), upvalues)

@@ -1,6 +1,6 @@
-"""How scripts of entries that the first releases logged are run again.
+"""The frozen script engine that replays log entries of release 0.1.0.
 
-Those entries hold a script as it was sent, so every replica runs it, and again at each start. What
-it does then is what it did when the entry was new: nothing here may change, mistakes included.
-Scripts of today run once, on the leader, in `respkv.scripts.engine`; the log holds what they called.
+Those entries hold the script itself, so every replica runs it, and runs it again at each start.
+Replay must reproduce the original result: behaviour here must never change, bugs included. Current
+scripts run once, on the leader, in `respkv.scripts.engine`, and the log holds their effects.
 """

@@ -1,4 +1,4 @@
-"""bit of scripts: operations on 32-bit integers, as in Lua BitOp."""
+"""The `bit` library of legacy scripts: operations on 32-bit integers, as in Lua BitOp."""
 
 from collections.abc import Callable
 from functools import reduce
@@ -13,7 +13,7 @@ def number_of(value: Any) -> int:
     """Return a Lua number's low 32 bits.
 
     Raises:
-        TypeError: it is no number.
+        TypeError: the value is not a number.
     """
     if isinstance(value, bytes):
         value = float(value)
@@ -29,7 +29,7 @@ def signed(bits: int) -> int:
 
 
 def tohex(value: Any, digits: Any = 8) -> bytes:
-    """Return the last hexadecimal digits, capitals for a negative number of them."""
+    """Return the last `digits` hexadecimal digits; in upper case if `digits` is negative."""
     count = signed(number_of(digits))
     width = min(abs(count), 8)
     text = b"%08x" % number_of(value)

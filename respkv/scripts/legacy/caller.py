@@ -1,4 +1,4 @@
-"""redis.call: runs a command of the keyspace for a script, or says why not."""
+"""redis.call for legacy scripts: checks and runs a command on behalf of a script."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -28,14 +28,14 @@ NOT_ALLOWED: Final = b"ERR This Redis command is not allowed from script"
 NOT_LOCAL: Final = b"ERR Script attempted to access a non local key in a cluster node"
 READ_ONLY: Final = b"ERR Write commands are not allowed from read-only scripts."
 OUT_OF_MEMORY: Final = b"OOM command not allowed when used memory > 'maxmemory'."
-_WORDS_OF_READS: Final = {b"COUNT": 2, b"GROUP": 3, b"NOACK": 1}  # and how many go with each
+_WORDS_OF_READS: Final = {b"COUNT": 2, b"GROUP": 3, b"NOACK": 1}  # words each option takes
 
 
 def find(argv: Argv) -> Command:
-    """Return the command that a script asks for.
+    """Look up the command that a script calls.
 
     Raises:
-        CommandError: there is none, or it is called with the wrong number of arguments.
+        CommandError: the command is unknown, or has the wrong number of arguments.
     """
     command = TABLE.get(argv[0]) or TABLE.get(argv[0].upper())
     if command is None or command.flags & (INTERNAL | CONNECTION) == INTERNAL:
@@ -51,7 +51,7 @@ def find(argv: Argv) -> Command:
 
 
 def has_block_option(_: Command, argv: Argv) -> bool:
-    """Return whether XREAD or XREADGROUP is to wait; other commands find nothing and go on."""
+    """Return whether XREAD or XREADGROUP has BLOCK; other commands never block in a script."""
     at = 1
     while at < len(argv) - 1:
         word = argv[at].upper()
@@ -64,10 +64,10 @@ def has_block_option(_: Command, argv: Argv) -> bool:
 
 
 class Caller:
-    """One script's way to the keyspace.
+    """One script's access to the keyspace.
 
-    In a cluster all keys have to be in `slot`, that of the keys that the script was called with;
-    -1: it was called with none, so it belongs to no partition and sees no keys.
+    In a cluster all keys must be in `slot`, the slot of the script's declared keys. It is -1 for a
+    script without keys, which belongs to no partition and sees no keys.
     """
 
     def __init__(
@@ -84,7 +84,7 @@ class Caller:
         """Run one command.
 
         Raises:
-            CommandError: what the script is told.
+            CommandError: the error that the script receives.
         """
         command = find(argv)
         flags = command.flags
@@ -116,9 +116,9 @@ class Caller:
         self.wrote = self.wrote or writes
         reply = command.handler(keyspace, argv)
         reply = reply.finish() if isinstance(reply, SteppedReply) else frozen(reply)
-        if isinstance(reply, CommandError):  # which it found on the way
+        if isinstance(reply, CommandError):  # raised while the reply was computed
             raise reply
-        if keyspace.applying:  # each has its own chance, as in a transaction
+        if keyspace.applying:  # each command gets its own rng seed, as in a transaction
             keyspace.position += 1
         return reply
 
@@ -154,7 +154,7 @@ def _select(keyspace: Keyspace, argv: Argv) -> Reply:
 
 
 def _publish(keyspace: Keyspace, argv: Argv) -> Reply:
-    """Publish where the script is run for a client; that it reaches nobody is the same everywhere."""
+    """Publish only where the script runs for a client; reply 0 on every replica."""
     if keyspace.publish is not None:
         keyspace.publish(argv[1], argv[2], False)
     return 0
@@ -166,7 +166,7 @@ def _spublish(keyspace: Keyspace, argv: Argv) -> Reply:
     return 0
 
 
-# Commands of the connection that a script may call.
+# Connection-level commands that a script may call.
 _LOCAL: Final[dict[bytes, Callable[[Keyspace, Argv], Any]]] = {
     b"PING": _ping,
     b"ECHO": _echo,
@@ -176,5 +176,5 @@ _LOCAL: Final[dict[bytes, Callable[[Keyspace, Argv], Any]]] = {
     b"SELECT": _select,
 }
 
-# What they answer is no part of the state, so what a script writes must not follow from it.
+# Their replies are not replicated state, so a script's writes must not depend on them.
 _OF_ONE_NODE: Final = frozenset((b"MEMORY|USAGE", b"OBJECT|FREQ", b"OBJECT|IDLETIME"))

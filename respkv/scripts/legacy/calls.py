@@ -1,4 +1,4 @@
-"""What a script has called so far, so that it can begin again without calling it twice."""
+"""Records a script's calls and replies, so that it can restart without repeating a command."""
 
 from typing import Final
 
@@ -7,18 +7,18 @@ from respkv.scripts.legacy.caller import Caller
 from respkv.wire.reply import MapReply, Reply
 
 KEPT_CALLS_MAX: Final = 1_000
-KEPT_BYTES_MAX: Final = 1 << 20  # of their replies, about
+KEPT_BYTES_MAX: Final = 1 << 20  # approximate limit for the recorded replies
 
 
 class Outgrown(Exception):
-    """The script needs a state of Lua of its own: it begins again there."""
+    """The script needs a dedicated Lua state, and restarts there."""
 
 
 class Calls:
-    """The calls of one run of a script; `failure` is what ended it that is no matter of its own."""
+    """The calls of one script run; `failure` is an abort that is not the script's own error."""
 
     def __init__(self, caller: Caller, seed: int) -> None:
-        self.seed = seed  # of math.random
+        self.seed = seed  # for math.random
         self.semantics = caller.semantics
         self.failure: Exception | None = None
         self._caller = caller
@@ -28,17 +28,17 @@ class Calls:
         self._next = 0
 
     def begin_again(self) -> None:
-        """Answer what was called before from what is kept; nothing more is kept from now on."""
+        """Replay the recorded replies to the restarted script, and stop recording."""
         self.failure = None
         self._keeps = False
         self._next = 0
 
     def call(self, argv: list[bytes]) -> Reply:
-        """Run a command, or give its reply once more.
+        """Run a command, or replay its recorded reply.
 
         Raises:
-            CommandError: what the script is told.
-            Outgrown: more is called than can be kept.
+            CommandError: the error that the script receives.
+            Outgrown: the replies exceed what can be recorded.
         """
         if self._next < len(self._kept):
             reply = self._kept[self._next]

@@ -1,4 +1,4 @@
-"""math.random of scripts, as Redis makes its numbers of a seed (POSIX drand48)."""
+"""math.random of legacy scripts: the seeded POSIX drand48 sequence, as in Redis."""
 
 from typing import Final
 
@@ -13,7 +13,7 @@ class ScriptChance:
         self.seed(0)
 
     def seed(self, number: float) -> None:
-        """Begin anew."""
+        """Restart the sequence from a seed."""
         self._state = ((int(number) & 0xFFFFFFFF) << 16) | 0x330E
 
     def fraction(self) -> float:

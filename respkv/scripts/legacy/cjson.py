@@ -1,4 +1,4 @@
-"""cjson of scripts: JSON as Redis' Lua library writes and reads it."""
+"""The `cjson` library of legacy scripts: JSON encoding and decoding as in Redis."""
 
 import re
 from math import isfinite, isnan
@@ -27,7 +27,7 @@ _MARKS: Final = {
 
 
 class JsonError(Exception):
-    """What the script is told."""
+    """A cjson error, reported to the script."""
 
     def __init__(self, text: bytes) -> None:
         super().__init__(text)
@@ -42,20 +42,20 @@ def _quoted(text: bytes) -> bytes:
 
 
 class Encoder:
-    """Writes Lua values; `kind` is lupa's `lua_type`."""
+    """Encodes Lua values as JSON; `kind` is lupa's `lua_type`."""
 
     def __init__(self, kind: Any, settings: Settings) -> None:
         self._kind = kind
         self._settings = settings
 
     def encode(self, value: Any) -> bytes:
-        """Return the value's JSON; nested tables are done with a stack, not by recursion.
+        """Return the value's JSON; nested tables use an explicit stack, not recursion.
 
         Raises:
-            JsonError: there is none.
+            JsonError: the value cannot be encoded.
         """
         out: list[bytes] = []
-        stack: list[Any] = []  # (what closes it, what is left of it, whether it has keys)
+        stack: list[Any] = []  # (closing bracket, remaining items, whether it has keys)
         self._begin(value, out, stack)
         while stack:
             end, items, has_keys, first = stack[-1]
@@ -137,7 +137,7 @@ class Encoder:
 
 
 class Decoder:
-    """Reads one JSON text; `table` makes Lua tables, `null` stands for null."""
+    """Decodes one JSON document; `table` creates Lua tables, `null` represents null."""
 
     def __init__(self, text: bytes, table: Any, null: Any, settings: Settings) -> None:
         self._text = text
@@ -147,14 +147,14 @@ class Decoder:
         self._at = 0
 
     def decode(self) -> Any:
-        """Return the Lua value; nested ones are done with a stack, not by recursion.
+        """Return the Lua value; nested values use an explicit stack, not recursion.
 
         Raises:
-            JsonError: it is no JSON.
+            JsonError: the input is not valid JSON.
         """
         if len(self._text) > 1 and 0 in self._text[:2]:
             raise JsonError(b"JSON parser does not support UTF-16 or UTF-32")
-        stack: list[tuple[list[Any] | dict[Any, Any], Any]] = []  # containers, the key to come
+        stack: list[tuple[list[Any] | dict[Any, Any], Any]] = []  # (container, pending key)
         while True:
             value, opened = self._value()
             if opened is not None:

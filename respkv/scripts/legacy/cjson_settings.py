@@ -1,6 +1,7 @@
-"""What scripts may change about cjson, as in Redis; a change ends with its script here.
+"""cjson settings of legacy scripts; a change lasts only until its script ends.
 
-In Redis it lasts for all scripts after it. They would differ between replicas: each has run others.
+In Redis it persists for later scripts. Here that would make replicas diverge, since each has run
+different scripts.
 """
 
 from collections.abc import Callable
@@ -9,13 +10,13 @@ from typing import Any, Final
 
 INT_MAX: Final = (1 << 31) - 1
 PRECISION_MAX: Final = 14
-DEPTH_MAX: Final = 4_000  # whatever is set: about what Redis' stack has room for
+DEPTH_MAX: Final = 4_000  # hard limit, whatever is set: about the capacity of Redis' stack
 OFF_ON: Final = (b"off", b"on")
 OFF_ON_NULL: Final = (b"off", b"on", b"null")
 
 
 class WrongArgument(Exception):
-    """What is wrong with an argument, by its place from 1; `value` if its type is."""
+    """An invalid argument, by its position from 1; `value` is set for a type error."""
 
     def __init__(self, place: int, text: bytes, value: object = None) -> None:
         super().__init__(text)
@@ -25,57 +26,57 @@ class WrongArgument(Exception):
 
 
 class Settings:
-    """The settings of one cjson; its methods change what is not None, and return what holds."""
+    """The settings of one cjson instance; methods set non-None arguments and return the values."""
 
     def __init__(self) -> None:
         self.reset()
 
     def reset(self, are_fixed: bool = False) -> None:
-        """As for a new script; `are_fixed`: nothing may be changed, as by semantics 2."""
+        """Restore the defaults; `are_fixed` forbids changes, as semantics 2 requires."""
         self.are_fixed = are_fixed
         self.sparse_is_object = False
         self.sparse_ratio = 2
         self.sparse_safe = 10
         self.encode_depth = self.decode_depth = 1_000
         self.precision = PRECISION_MAX
-        self.keeps_buffer = True  # which nobody can see here
-        self.writes_invalid = 0  # of OFF_ON_NULL
+        self.keeps_buffer = True  # has no observable effect here
+        self.writes_invalid = 0  # index into OFF_ON_NULL
         self.reads_invalid = True
 
     def sparse_array(self, convert: Any = None, ratio: Any = None, safe: Any = None) -> Any:
-        """Which arrays with holes are written as objects, or refused."""
+        """Configure whether sparse arrays are encoded as objects or refused."""
         self.sparse_is_object = _choice(convert, int(self.sparse_is_object), OFF_ON) == 1
         self.sparse_ratio = _integer(ratio, self.sparse_ratio, 0, INT_MAX, place=2)
         self.sparse_safe = _integer(safe, self.sparse_safe, 0, INT_MAX, place=3)
         return self.sparse_is_object, self.sparse_ratio, self.sparse_safe
 
     def set_encode_depth(self, value: Any = None) -> Any:
-        """How deep tables may be nested."""
+        """Configure the maximum nesting depth for encoding."""
         self.encode_depth = _integer(value, self.encode_depth, 1, INT_MAX)
         return (self.encode_depth,)
 
     def set_decode_depth(self, value: Any = None) -> Any:
-        """How deep arrays and objects may be nested."""
+        """Configure the maximum nesting depth for decoding."""
         self.decode_depth = _integer(value, self.decode_depth, 1, INT_MAX)
         return (self.decode_depth,)
 
     def set_precision(self, value: Any = None) -> Any:
-        """How many digits numbers are written with."""
+        """Configure the number of significant digits in encoded numbers."""
         self.precision = _integer(value, self.precision, 1, PRECISION_MAX)
         return (self.precision,)
 
     def keep_buffer(self, value: Any = None) -> Any:
-        """Whether memory is kept for the next text."""
+        """Configure whether the encoding buffer is reused."""
         self.keeps_buffer = _choice(value, int(self.keeps_buffer), OFF_ON) == 1
         return (self.keeps_buffer,)
 
     def write_invalid(self, value: Any = None) -> Any:
-        """Whether infinities and NaN are written, as null if that is chosen."""
+        """Configure whether infinities and NaN are refused, encoded, or encoded as null."""
         self.writes_invalid = _choice(value, self.writes_invalid, OFF_ON_NULL)
         return (b"null" if self.writes_invalid == 2 else self.writes_invalid == 1,)
 
     def read_invalid(self, value: Any = None) -> Any:
-        """Whether numbers are read that JSON does not have."""
+        """Configure whether numbers outside the JSON grammar are decoded."""
         self.reads_invalid = _choice(value, int(self.reads_invalid), OFF_ON) == 1
         return (self.reads_invalid,)
 
@@ -140,8 +141,8 @@ def _integer(value: Any, now: int, least: int, most: int, place: int = 1) -> int
     if isinstance(number, bool) or not isinstance(number, (int, float)):
         raise WrongArgument(place, b"number expected", value)
     whole = int(number) if isfinite(number) and abs(number) < 1 << 63 else 0
-    whole = (whole + (1 << 31) & INT_MAX * 2 + 1) - (1 << 31)  # as a C int takes it
-    if not least <= whole <= most:  # the place is 1, whichever it is
+    whole = (whole + (1 << 31) & INT_MAX * 2 + 1) - (1 << 31)  # wrap like a C int
+    if not least <= whole <= most:  # the error always names argument 1
         raise WrongArgument(1, b"expected integer between %d and %d" % (least, most))
     return whole
 

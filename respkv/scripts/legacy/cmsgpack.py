@@ -1,4 +1,4 @@
-"""cmsgpack of scripts: MessagePack as Redis' Lua library writes and reads it."""
+"""The `cmsgpack` library of legacy scripts: MessagePack encoding and decoding as in Redis."""
 
 import struct
 from math import isfinite
@@ -19,7 +19,7 @@ _WORDS: Final = {0xC0: None, 0xC2: False, 0xC3: True}
 
 
 class PackError(Exception):
-    """What the script is told."""
+    """A cmsgpack error, reported to the script."""
 
     def __init__(self, text: bytes) -> None:
         super().__init__(text)
@@ -93,7 +93,7 @@ def _float(number: float) -> bytes:
 
 
 class Unpacker:
-    """Reads values one after the other; `table` makes Lua tables."""
+    """Decodes successive values; `table` creates Lua tables."""
 
     def __init__(self, data: bytes, table: Any, at: int = 0) -> None:
         self.at = at
@@ -104,7 +104,7 @@ class Unpacker:
         """Return the next value.
 
         Raises:
-            PackError: the data is cut off or no MessagePack.
+            PackError: the data is truncated or is not MessagePack.
         """
         try:
             return self._value(depth)
@@ -112,7 +112,7 @@ class Unpacker:
             raise PackError(b"Missing bytes in input.") from None
 
     def _value(self, depth: int) -> Any:
-        if depth > 200:  # a call of Python each
+        if depth > 200:  # each level takes a Python stack frame
             raise PackError(b"Bad data format in input.")
         mark = self._data[self.at]
         self.at += 1

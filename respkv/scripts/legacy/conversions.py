@@ -1,4 +1,4 @@
-"""Replies of commands as Lua values, and what a script returns as a reply."""
+"""Converts command replies to Lua values, and legacy script results to replies."""
 
 from collections.abc import Iterator
 from math import isfinite
@@ -19,11 +19,11 @@ from respkv.wire.reply import (
 )
 
 INTEGER_MIN: Final = -(1 << 63)
-EXACT_MAX: Final = 1 << 53  # integers up to here are doubles of their own
+EXACT_MAX: Final = 1 << 53  # a double can hold every integer up to here
 
 
 class Lua:
-    """Makes Lua values of replies; `tables` is `LuaRuntime.table_from`."""
+    """Converts replies to Lua values; `tables` is `LuaRuntime.table_from`."""
 
     def __init__(self, tables: Any) -> None:
         self._table = tables
@@ -94,7 +94,7 @@ def _flat(pairs: list[Any]) -> list[Any]:
 
 
 def argument(value: Any) -> bytes | None:
-    """Return what a command gets for an argument of redis.call; None where it may not be one."""
+    """Convert an argument of redis.call to bytes; None if its type is not allowed."""
     if type(value) is bytes:
         return value
     if type(value) is int:
@@ -107,7 +107,7 @@ def argument(value: Any) -> bytes | None:
 
 
 def integer(number: float) -> int:
-    """Return a Lua number as an integer reply: cut off, as a C cast does."""
+    """Convert a Lua number to an integer reply, truncating like a C cast."""
     if isinstance(number, float) and not isfinite(number):
         return INTEGER_MIN
     whole = int(number)
@@ -115,7 +115,7 @@ def integer(number: float) -> int:
 
 
 class Words:
-    """Reads the words in which the sandbox describes a script's result."""
+    """Decodes the flat word sequence in which the sandbox returns a script's result."""
 
     def __init__(self, words: list[Any], resp: int) -> None:
         self._words: Iterator[Any] = iter(words)

@@ -1,7 +1,7 @@
-"""Runs scripts on a keyspace, in one state of Lua for all, or in a new one for what needs much.
+"""Runs legacy scripts in a shared Lua state, or in a fresh one if they need more memory.
 
-How much memory a script may have must not depend on what ran before it, which differs between
-replicas. So what outgrows the common state begins again in a fresh one, with the replies it got.
+A script's memory limit must not depend on what ran before it, which differs between replicas. A
+script that outgrows the shared state therefore restarts in a fresh one, with its recorded replies.
 """
 
 from typing import Any, Final
@@ -17,8 +17,8 @@ from respkv.scripts.legacy.lua_state import LuaState
 from respkv.wire.reply import Reply
 
 COMMON_MEMORY_MAX: Final = 64 << 20  # bytes
-MEMORY_MAX: Final = 256 << 20  # far more: what fits in the common state always fits in a fresh one
-KEPT_MAX: Final = 1_000  # scripts whose name and flags are kept
+MEMORY_MAX: Final = 256 << 20  # far larger: a script that fits the shared state fits a fresh one
+KEPT_MAX: Final = 1_000  # scripts whose SHA1 and flags are cached
 
 
 class Script:
@@ -31,17 +31,17 @@ class Script:
 
 
 class Engine:
-    """See the module's text."""
+    """Owns the shared Lua state and the cache of validated scripts."""
 
     def __init__(self) -> None:
         self._common = LuaState(COMMON_MEMORY_MAX)
-        self._scripts: dict[bytes, Script] = {}  # by text
+        self._scripts: dict[bytes, Script] = {}  # by source
 
     def script(self, text: bytes) -> Script:
         """Return a script ready to run.
 
         Raises:
-            CommandError: it does not compile, or its first line is wrong.
+            CommandError: the script does not compile, or its shebang line is invalid.
         """
         script = self._scripts.get(text)
         if script is None:
@@ -60,10 +60,11 @@ class Engine:
         arguments: list[bytes],
         caller: Caller,
     ) -> Reply:
-        """Run a script and return its reply, an error where it failed.
+        """Run a script and return its reply, which is an error if the script failed.
 
         Raises:
-            Exception: what a command raised that is no reply; the script ended there.
+            Exception: a command raised something other than an error reply, which aborted the
+                script.
         """
         db, may_park, limits = keyspace.db_index, keyspace.may_park, keyspace.limits
         keyspace.may_park = False
@@ -91,7 +92,7 @@ class Engine:
         try:
             return self._common.run(self._common.compile(script.text), keys, arguments, calls)
         except Outgrown:
-            self._common = LuaState(COMMON_MEMORY_MAX)  # the old one may be full of what is left
+            self._common = LuaState(COMMON_MEMORY_MAX)  # the old one may be full of garbage
         calls.begin_again()
         fresh = LuaState(MEMORY_MAX)
         try:
@@ -103,7 +104,7 @@ class Engine:
             raise CommandError(text) from None
 
     def memory_bytes(self) -> int:
-        """Return what the common state of Lua takes."""
+        """Return the memory used by the shared Lua state."""
         return self._common.memory_bytes()
 
 
@@ -111,7 +112,7 @@ _engine: Engine | None = None
 
 
 def engine() -> Engine:
-    """Return this process's engine; the first call makes it."""
+    """Return this process's legacy engine, creating it on first use."""
     global _engine
     if _engine is None:
         _engine = Engine()
@@ -119,5 +120,5 @@ def engine() -> Engine:
 
 
 def memory_bytes() -> int:
-    """Return what Lua takes in this process: nothing before the first script."""
+    """Return the memory used by the legacy engine; 0 before its first script."""
     return 0 if _engine is None else _engine.memory_bytes()

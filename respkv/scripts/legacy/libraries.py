@@ -1,4 +1,4 @@
-"""The libraries that scripts have beside Lua's own: cjson, cmsgpack, struct and bit."""
+"""The extra libraries of legacy scripts: cjson, cmsgpack, struct and bit."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -7,7 +7,7 @@ from respkv.scripts.legacy import bits, cmsgpack, structs
 from respkv.scripts.legacy.cjson import Decoder, Encoder, JsonError
 from respkv.scripts.legacy.cjson_settings import Settings, functions_of
 
-RESULTS_MAX: Final = 5_000  # of one call; Lua's stack ends at 8,000
+RESULTS_MAX: Final = 5_000  # per call; Lua's stack is limited to 8,000
 KIND_NAMES: Final = {
     type(None): "nil",
     bool: "boolean",
@@ -18,9 +18,9 @@ KIND_NAMES: Final = {
 
 
 def libraries(runtime: Any, null: Any, settings: Settings) -> dict[bytes, dict[bytes, object]]:
-    """Return their functions for one Lua state, by library and name.
+    """Return the library functions for one Lua state, by library and name.
 
-    A function returns (True, result) or (False, the error's text); `null` is cjson.null, and
+    A function returns (True, result) or (False, error message). `null` is cjson.null, and
     `settings` are those of cjson.
     """
     from lupa.lua51 import lua_type
@@ -38,7 +38,7 @@ def libraries(runtime: Any, null: Any, settings: Settings) -> dict[bytes, dict[b
 
 
 def new_cjson(runtime: Any, null: Any) -> dict[bytes, object]:
-    """Return the functions of another cjson, with settings of its own."""
+    """Return the functions of a new cjson instance with its own settings."""
     from lupa.lua51 import lua_type
 
     return _cjson(runtime.table_from, null, Settings(), lua_type)

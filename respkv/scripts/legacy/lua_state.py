@@ -1,7 +1,7 @@
-"""A state of Lua 5.1: compiles scripts, and runs them with what the sandbox lets them have.
+"""A Lua 5.1 state that compiles legacy scripts and runs them in the sandbox.
 
-Python gives Lua a few functions, which the sandbox keeps to itself: a script only gets closures of
-Lua around them. They return (True, result) or (False, the error's text), and never raise.
+Python provides a few host functions, which the sandbox hides behind Lua closures. They return
+(True, result) or (False, error message), and never raise.
 """
 
 import logging
@@ -21,8 +21,8 @@ from respkv.system import system
 
 logger = logging.getLogger(__name__)
 
-STEPS_MAX: Final = 100_000_000  # instructions of Lua one script may take: about a second
-COMPILED_MAX: Final = 1_000  # scripts kept compiled
+STEPS_MAX: Final = 100_000_000  # Lua instructions allowed per script: about a second
+COMPILED_MAX: Final = 1_000  # compiled scripts cached per state
 LOG_LEVELS: Final = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
 VERSION: Final = b"7.0.15"
 
@@ -31,7 +31,7 @@ NO_ARGUMENT: Final = b"ERR Please specify at least one argument for this redis l
 
 
 class LuaState:
-    """One state of Lua with its sandbox, and the script that runs in it."""
+    """One Lua state with its sandbox, and the script that is running in it."""
 
     def __init__(self, memory_max: int) -> None:
         from lupa.lua51 import LuaRuntime  # 8 ms that only users of scripts pay for
@@ -46,8 +46,8 @@ class LuaState:
             max_memory=memory_max,
         )
         self._lua = Lua(self._runtime.table_from)
-        self._functions: dict[bytes, Any] = {}  # compiled scripts, by text
-        self._calls: Calls | None = None  # of the script that runs
+        self._functions: dict[bytes, Any] = {}  # compiled scripts, by source
+        self._calls: Calls | None = None  # of the running script
         self._resp = 2
         self._chance = ScriptChance()
         self._json_settings = Settings()
@@ -81,7 +81,7 @@ class LuaState:
         """Return the compiled script.
 
         Raises:
-            CommandError: it does not compile.
+            CommandError: the script does not compile.
         """
         function = self._functions.get(text)
         if function is None:
@@ -101,11 +101,11 @@ class LuaState:
     def run(
         self, function: Any, keys: list[bytes], arguments: list[bytes], calls: Calls
     ) -> tuple[list[Any], int]:
-        """Run a script; return the words that tell its result, and the RESP version it speaks.
+        """Run a script; return the words that encode its result, and its RESP version.
 
         Raises:
-            Outgrown: it needs more memory than this state may have.
-            Exception: what ended the script that is no matter of its own.
+            Outgrown: the script needs more memory than this state allows.
+            Exception: an exception that aborted the script and is not the script's own error.
         """
         table = self._runtime.table_from
         self._calls, self._resp = calls, 2
@@ -124,10 +124,10 @@ class LuaState:
         return words, self._resp
 
     def memory_bytes(self) -> int:
-        """Return how much of its memory is in use."""
+        """Return the memory that this state uses."""
         return int(self._runtime.get_memory_used(total=True))
 
-    # --- what the sandbox calls --------------------------------------------------------------
+    # --- host functions, called by the sandbox -----------------------------------------------
 
     def _call(self, *values: Any) -> tuple[Any, ...]:
         calls = self._calls
@@ -172,7 +172,11 @@ class LuaState:
 
 @cache
 def _own_chunks() -> tuple[bytes, ...]:
-    """Return our own Lua, compiled: that takes longer than all else a new state needs."""
+    """Return the sandbox's Lua files, compiled once: that is the slowest part of a new state.
+
+    The three pattern files are shared with the current engine. `test_legacy_files.py` pins all
+    four.
+    """
     from importlib.resources import files
 
     from lupa.lua51 import LuaRuntime

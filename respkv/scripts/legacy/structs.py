@@ -1,4 +1,4 @@
-"""struct of scripts: numbers and strings as bytes, as Redis' Lua library packs and reads them."""
+"""The `struct` library of legacy scripts: packs and unpacks binary data as in Redis."""
 
 import re
 import struct
@@ -8,12 +8,12 @@ from typing import Any, Final
 _ITEM: Final = re.compile(r"([iIc!])([0-9]*)|(.)", re.DOTALL)
 _SIZES: Final = {"b": 1, "B": 1, "h": 2, "H": 2, "l": 8, "L": 8, "T": 8, "f": 4, "d": 8}
 INTEGER_SIZE_MAX: Final = 32
-ALIGNMENT: Final = 8  # of "!" without a number
+ALIGNMENT: Final = 8  # default for "!" without a number
 EXACT_MAX: Final = 1 << 53
 
 
 class StructError(Exception):
-    """What the script is told; `argument` is which one of the function's is wrong, 0: none."""
+    """A struct error for the script; `argument` is the invalid argument's position, or 0."""
 
     def __init__(self, text: str, argument: int = 0) -> None:
         super().__init__(text)
@@ -29,7 +29,7 @@ class _Item:
         self.align = align
 
     def padding(self, at: int) -> int:
-        """Return how many bytes are left out before it at an offset."""
+        """Return the number of padding bytes before this item at offset `at`."""
         align = min(self.align, self.size) if self.code not in "csx" else 1
         return -at % align if align > 1 and not align & (align - 1) else 0
 
@@ -62,7 +62,7 @@ def pack(form: str, values: list[Any]) -> bytes:
     """Return the values packed.
 
     Raises:
-        StructError: the format is wrong, or a value is not what it asks for.
+        StructError: the format is invalid, or a value does not match it.
     """
     out = bytearray()
     position = 0
@@ -153,7 +153,7 @@ def size_of(form: str) -> int:
     """Return how many bytes a format takes.
 
     Raises:
-        StructError: that is not fixed.
+        StructError: the format has no fixed size.
     """
     at = 0
     for item in _items(form):

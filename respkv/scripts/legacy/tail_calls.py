@@ -1,7 +1,7 @@
-"""Takes tail calls out of a compiled chunk of Lua 5.1.
+"""Removes tail calls from a compiled Lua 5.1 chunk.
 
-A tail call leaves no trace of its caller. What scripts call are functions of Lua here, where Redis
-has functions of C, which cannot be tail-called: `return redis.call(...)` would fail without a line.
+A tail call removes its caller from the stack, so an error in `return redis.call(...)` would name no
+line. Redis does not have this problem: its functions are written in C, and cannot be tail-called.
 """
 
 from struct import unpack_from
@@ -27,9 +27,9 @@ class _Walk:
         self._code = code
 
     def function(self, at: int) -> int:
-        """Change one function and those inside; return where it ends."""
+        """Patch one function prototype and its nested ones; return its end offset."""
         code = self._code
-        at = self._string(at) + 4 + 4 + 4  # its lines; upvalues, parameters, varargs, stack
+        at = self._string(at) + 4 + 4 + 4  # skip lines; upvalues, parameters, varargs, stack
         count, at = self._count(at)
         for position in range(at, at + 4 * count, 4):
             if code[position] & _OPCODE_MASK == _TAILCALL:

@@ -1,5 +1,5 @@
--- Lua's base library and coroutines as scripts have them: whatever catches errors lets none go on that
--- has to end, and tables that all scripts share cannot be changed. Returns both, and `put_environment`.
+-- Lua's base and coroutine libraries as scripts see them: error handlers cannot swallow an abort, and
+-- shared tables are read-only. Returns both libraries, and `put_environment`.
 
 local guard, refuse = ...
 
@@ -10,15 +10,15 @@ local collectgarbage, create, resume, wrap = collectgarbage, coroutine.create, c
 local charge, check, contents_of, is_stopped, watch
   = guard.charge, guard.check, guard.contents_of, guard.is_stopped, guard.watch
 
-local PIECE = 65536 -- bytes of a text that are read at once
-local RESULTS_MAX = 7999 -- as many as Lua's stack has room for
+local PIECE = 65536 -- bytes of a source that are read at once
+local RESULTS_MAX = 7999 -- the capacity of Lua's stack
 
 local base = {
   _VERSION = _VERSION, assert = assert, error = error, gcinfo = gcinfo, ipairs = ipairs,
   rawequal = rawequal, select = select, tonumber = tonumber, tostring = tostring, type = type,
 }
 
--- --- errors that are caught -------------------------------------------------------------------------
+-- --- catching errors --------------------------------------------------------------------------------
 
 local function end_pcall(ok, problem, ...)
   if ok then
@@ -109,7 +109,7 @@ function base.pairs(...)
     refuse(pairs, ...)
   end
   if contents_of[contents] then
-    return base.next, contents, nil -- whoever got the table itself could change it
+    return base.next, contents, nil -- returning the real table would let the script change it
   end
   return next, contents, nil
 end
@@ -183,12 +183,12 @@ function base.setmetatable(...)
   return setmetatable(contents, meta)
 end
 
--- --- memory and other scripts -----------------------------------------------------------------------
+-- --- garbage collection and loading code ------------------------------------------------------------
 
 function base.collectgarbage(...)
   local option = ...
   if option == nil or option == "collect" then
-    for _ = 1, 2 do -- what a cycle under way has marked may be garbage by now
+    for _ = 1, 2 do -- objects marked by a cycle in progress may be garbage by now
       repeat
         charge(1000)
       until collectgarbage("step", 0)
@@ -208,7 +208,7 @@ function base.collectgarbage(...)
   return result
 end
 
--- Lets the next script find garbage collected as it always is.
+-- Restores the collector's default settings for the next script.
 local function tidy()
   guard.is_tuned = false
   collectgarbage("restart")
@@ -245,7 +245,7 @@ function base.load(...)
   return compile(read, name or "=(load)")
 end
 
--- Returns a text's pieces, one a call.
+-- Returns a reader that yields a source piece by piece.
 local function reader(text)
   local at = 1
   return function()

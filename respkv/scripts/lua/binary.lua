@@ -1,4 +1,4 @@
--- Numbers as bytes, most significant first: for the libraries cmsgpack and struct.
+-- Converts between numbers and big-endian bytes, for the cmsgpack and struct libraries.
 
 local byte, char, reverse, sub = string.byte, string.char, string.reverse, string.sub
 local find, tostring = string.find, tostring
@@ -6,7 +6,7 @@ local floor, frexp, huge, ldexp = math.floor, math.frexp, math.huge, math.ldexp
 
 local binary = {}
 
--- Returns an integer's last `size` bytes, at most 8; a negative one's in two's complement.
+-- Returns an integer's low `size` bytes, at most 8; negative integers in two's complement.
 function binary.integer(number, size)
   local top, rest = floor(number / 2 ^ 32) % 2 ^ 32, number % 2 ^ 32
   local bytes = char(
@@ -16,7 +16,7 @@ function binary.integer(number, size)
   return size == 8 and bytes or sub(bytes, 9 - size)
 end
 
--- Returns the integer that up to 8 bytes are.
+-- Decodes an integer from up to 8 bytes.
 function binary.to_integer(bytes, is_signed)
   local size = #bytes
   local rest, top = 0, 0
@@ -36,7 +36,7 @@ function binary.to_integer(bytes, is_signed)
   return top * 2 ^ 32 + rest
 end
 
--- Rounds to the nearest integer, to the even one of two.
+-- Rounds to the nearest integer, ties to even.
 local function rounded(number)
   local whole = floor(number)
   local rest = number - whole
@@ -90,7 +90,7 @@ local function unpack(top, fraction, exponent_bits, fraction_bits)
     if fraction == 0 then
       return sign * huge
     end
-    return sign < 0 and 0 / 0 or -(0 / 0) -- of which a processor makes a negative one
+    return sign < 0 and 0 / 0 or -(0 / 0) -- the CPU produces a negative NaN for 0 / 0
   end
   local bias = 2 ^ (exponent_bits - 1) - 1
   if exponent == 0 then

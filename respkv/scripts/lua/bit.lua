@@ -1,4 +1,4 @@
--- bit of scripts: operations on 32-bit integers, as in Lua BitOp.
+-- The `bit` library: operations on 32-bit integers, as in Lua BitOp.
 
 local guard = ...
 
@@ -6,9 +6,9 @@ local floor, format, huge, select, sub, tonumber, upper
   = math.floor, string.format, math.huge, select, string.sub, tonumber, string.upper
 
 local WORD = 2 ^ 32
-local ROUNDING = 2 ^ 52 + 2 ^ 51 -- adding it leaves no room for what comes after the point
+local ROUNDING = 2 ^ 52 + 2 ^ 51 -- adding this rounds away the fraction
 
-local BOTH = {} -- what two numbers of four bits have in common
+local BOTH = {} -- bitwise AND of two 4-bit numbers
 for one = 0, 15 do
   BOTH[one] = {}
   for other = 0, 15 do

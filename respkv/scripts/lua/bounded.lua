@@ -1,5 +1,5 @@
--- Functions of the libraries string, table and math whose time or memory is bounded by nothing but their
--- arguments: long work is cut into pieces here, between which others may go on. Returns the libraries.
+-- Preemptible versions of the string, table and math functions whose time or memory depends only on their
+-- arguments: long work is split into pieces with checkpoints in between. Returns the libraries.
 
 local guard, refuse, patterns = ...
 
@@ -9,9 +9,9 @@ local floor, next, pairs, pcall, rawget, rawset, rep, select, sub, tonumber, typ
 local format, gsub = string.format, string.gsub
 local charge, check, complain = guard.charge, guard.check, guard.complain
 
-local PIECE = 65536 -- bytes, or elements, that one call of Lua's own functions takes
-local MOVED_MAX = 2000 -- elements that one of them moves
-local SORTED_MAX = 200 -- and compares, several times each
+local PIECE = 65536 -- bytes or elements per call of a native function
+local MOVED_MAX = 2000 -- elements that one native call may move
+local SORTED_MAX = 200 -- elements that one native call may sort
 
 local function copy(library)
   local members = {}
@@ -28,7 +28,7 @@ for name, member in next, patterns do
   strings[name] = member
 end
 
--- Returns a function that changes each character for itself, as `native` does.
+-- Wraps `native`, a function that maps each character independently.
 local function in_pieces(native, is_backwards)
   return function(...)
     local text = ...
@@ -70,7 +70,7 @@ function strings.rep(...)
   end
   local out, left = {}, number
   local power = text
-  while true do -- joins long pieces, where Lua's own function copies byte by byte
+  while true do -- joins long pieces; the native function copies byte by byte
     charge(#power / 16 + 10)
     if left % 2 == 1 then
       out[#out + 1] = power
@@ -228,7 +228,7 @@ function tables.foreachi(...)
   end
 end
 
--- --- chance, as Redis makes its numbers so that all platforms agree (POSIX lrand48) --------------------
+-- --- random numbers: POSIX lrand48, as in Redis, equal on all platforms --------------------------------
 
 local numbers = copy(math)
 local high, low = 0x1234AB, 0xCD330E -- 24 bits each

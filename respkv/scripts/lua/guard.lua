@@ -1,8 +1,8 @@
--- What keeps a script within its bounds: looks at the time while it runs, ends it when it has to end,
--- and protects what all scripts share. Returns `guard`, which the other chunks get.
+-- Enforces a script's limits: runs preemption checkpoints, aborts the script on request, and protects
+-- shared state. Returns `guard`, which the other chunks receive.
 --
--- `host` has the functions that Python provides (respkv/scripts/lua_state.py), `items` is what
--- pattern_items.lua returns: it knows how to complain as Lua's own functions do.
+-- `host` has the functions that Python provides (respkv/scripts/lua_state.py). `items` is the result of
+-- pattern_items.lua, which formats errors like Lua's native functions.
 
 local host, items = ...
 
@@ -14,15 +14,15 @@ local guard = {}
 
 -- --- time -------------------------------------------------------------------------------------------
 
-local STEPS = 5000 -- instructions between two looks, some 50 us
-local CAREFUL_STEPS = 8 -- where each may take long: what is large is copied in one instruction
-local LARGE_KIB = 32 * 1024 -- in use, from which on that may be
-local LONG_S, SHORT_S = 0.004, 0.0005 -- between two looks
+local STEPS = 5000 -- instructions between two checkpoints, about 50 us
+local CAREFUL_STEPS = 8 -- with large values, a single copying instruction can be slow
+local LARGE_KIB = 32 * 1024 -- memory in use above which instructions may be slow
+local LONG_S, SHORT_S = 0.004, 0.0005 -- target range for the time between two checkpoints
 
-local stopped = false -- the script has to end: nothing of it goes on any more
-local due = 0 -- instructions that functions of C have stood for since the last look
-local steps, began = STEPS, nil -- until the next look; since when, where much is in use
-local is_hurried = false -- the next instruction looks
+local stopped = false -- the script is being aborted: none of its code may run any more
+local due = 0 -- instructions charged for C functions since the last checkpoint
+local steps, began = STEPS, nil -- checkpoint interval; its start time, if much memory is in use
+local is_hurried = false -- the next instruction runs a checkpoint
 local STOP = {}
 
 local function stop()
@@ -38,7 +38,7 @@ local count
 local function pace()
   local wanted = STEPS
   if gcinfo() > LARGE_KIB then
-    local since = began -- a look in between may forget it
+    local since = began -- a checkpoint in between may reset it
     local taken = since and clock() - since
     if not taken then
       wanted = CAREFUL_STEPS
@@ -54,7 +54,7 @@ local function pace()
   end
 end
 
--- Lets others go on if it is their turn, and ends what runs if it has to end.
+-- The checkpoint: yields if the time slice is used up, and aborts the script if requested.
 local function look()
   due = 0
   pace()
@@ -64,8 +64,8 @@ local function look()
   began = gcinfo() > LARGE_KIB and clock() or nil
 end
 
--- The same where it may be our own code that runs, which nothing protects: the script has not begun, or
--- is done. Then it ends at its next look, if there is one.
+-- The checkpoint of the count hook. It may fire in the sandbox's own unprotected code, before or after
+-- the script; an abort is then deferred to the script's next checkpoint, if there is one.
 function count()
   due = 0
   pace()
@@ -75,8 +75,8 @@ function count()
   began = gcinfo() > LARGE_KIB and clock() or nil
 end
 
--- Garbage is collected once as much is new as was in use: where that is much, it may be few instructions,
--- and long ones.
+-- A collection cycle ends whenever memory has doubled. With much memory in use that may take only a few
+-- slow instructions, so each cycle forces a checkpoint.
 local cycle = newproxy(true)
 getmetatable(cycle).__gc = function()
   if gcinfo() > LARGE_KIB then
@@ -89,7 +89,7 @@ newproxy(cycle)
 
 guard.look = look
 
--- Counts what takes as long as so many instructions.
+-- Charges native work as `amount` instructions.
 function guard.charge(amount)
   due = due + amount
   if due >= STEPS then
@@ -97,7 +97,7 @@ function guard.charge(amount)
   end
 end
 
--- Ends the script where others have told it to end; every function that catches errors asks.
+-- Re-raises a pending abort; every function that catches errors calls this.
 function guard.check()
   if stopped then
     error(STOP, 0)
@@ -112,7 +112,7 @@ function guard.begin()
   stopped = false
 end
 
--- Has a coroutine counted as well; without one, whoever calls.
+-- Installs the count hook on a coroutine, or on the calling thread if none is given.
 function guard.watch(thread)
   if thread then
     sethook(thread, count, "", steps)
@@ -127,7 +127,7 @@ guard.stop = stop
 
 local FULL_KIB = host.memory_max / 1024
 
--- Before Python makes values for Lua there has to be room: Lua cannot unwind Python's frames.
+-- Ensures headroom before Python creates Lua values: Lua cannot unwind Python's frames.
 function guard.check_memory()
   if gcinfo() > FULL_KIB then
     collectgarbage("step", 10000)
@@ -137,9 +137,9 @@ function guard.check_memory()
   end
 end
 
--- --- tables that scripts cannot change --------------------------------------------------------------
+-- --- read-only tables -------------------------------------------------------------------------------
 
-local contents_of = setmetatable({}, {__mode = "k"}) -- by what stands for them
+local contents_of = setmetatable({}, {__mode = "k"}) -- keyed by the read-only proxy
 
 function guard.refuse_change()
   error("Attempt to modify a readonly table", 2)
@@ -162,7 +162,7 @@ for _, name in ipairs({
   items.OWN[name] = true
 end
 
--- Returns where the script is, in the chunk that it calls from.
+-- Returns the script's current source name and line.
 function guard.line_of_script()
   local level = 2
   while true do
@@ -177,12 +177,12 @@ function guard.line_of_script()
   end
 end
 
--- Raises what functions of C say of an argument.
+-- Raises an argument error, worded like that of a C function.
 function guard.wrong(number, name, text)
   items.complain("bad argument #" .. number .. " to '" .. name .. "' (" .. text .. ")")
 end
 
--- The same where its type is another one than is `wanted`; `given` is how many arguments there are.
+-- Raises a type error for an argument that is not `wanted`; `given` is the argument count.
 function guard.wrong_type(number, name, wanted, value, given)
   local got = (given and given < number) and "no value" or type(value)
   guard.wrong(number, name, wanted .. " expected, got " .. got)
@@ -190,7 +190,7 @@ end
 
 guard.complain = items.complain
 
--- Returns a number as a C int has it; what has no place in 64 bits is 0.
+-- Converts a number to a C int; a number that does not fit in 64 bits becomes 0.
 function guard.c_int(number)
   if not (number > -2 ^ 63 and number < 2 ^ 63) then
     return 0

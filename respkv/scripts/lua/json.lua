@@ -1,4 +1,4 @@
--- cjson of scripts: JSON as Redis' library writes it, and its settings, which last for all scripts.
+-- The `cjson` library: JSON encoding as in Redis, and its settings, which persist across scripts.
 
 local guard, load_decoder = ...
 
@@ -9,15 +9,15 @@ local concat = table.concat
 local charge, complain, wrong, wrong_type = guard.charge, guard.complain, guard.wrong, guard.wrong_type
 
 local INT_MAX = 2 ^ 31 - 1
-local DEPTH_MAX = 4000 -- whatever is set: about what Redis' stack has room for
-local PIECE = 32768 -- bytes of a text, and parts of a document, that are dealt with at once
+local DEPTH_MAX = 4000 -- hard limit, whatever is set: about the capacity of Redis' stack
+local PIECE = 32768 -- string bytes, or document parts, processed at once
 
 local null = newproxy(true)
 getmetatable(null).__tostring = function()
   return "userdata: (nil)"
 end
 
--- --- texts --------------------------------------------------------------------------------------------
+-- --- strings ------------------------------------------------------------------------------------------
 
 local SPECIAL = '["\\/%z\1-\31\127]'
 local ESCAPES = setmetatable({
@@ -43,7 +43,7 @@ local function put_text(out, length, text)
   return length + 2
 end
 
--- --- writing ------------------------------------------------------------------------------------------
+-- --- encoding -----------------------------------------------------------------------------------------
 
 local function number_text(settings, number)
   if number ~= number or number == huge or number == -huge then
@@ -57,7 +57,7 @@ local function number_text(settings, number)
   return format(settings.number_format, number)
 end
 
--- Returns how long a table is as an array, 0 where it is written as an object.
+-- Returns a table's length as an array, or 0 if it is encoded as an object.
 local function length_of(settings, value)
   local length, count = 0, 0
   for key in next, value do
@@ -177,7 +177,7 @@ local function integer(name, value, now, least, most, place)
     wrong_type(place or 1, name, "number", value)
   end
   number = guard.c_int(number)
-  if number < least or number > most then -- the place is 1, whichever it is
+  if number < least or number > most then -- the error always names argument 1
     wrong(1, name, format("expected integer between %d and %d", least, most))
   end
   return number

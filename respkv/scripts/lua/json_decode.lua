@@ -1,4 +1,4 @@
--- Reads JSON as Redis' cjson does. Returns the function that makes a Lua value of a text.
+-- JSON decoding as in Redis' cjson. Returns the function that converts a document to a Lua value.
 
 local guard, settings, null, DEPTH_MAX = ...
 
@@ -16,9 +16,9 @@ local MARKS = {
   [":"] = "T_COLON",
 }
 
-local text, at -- what is read, and how far it is
+local text, at -- the input, and the current offset
 
--- Returns the next place from `from` on of a character of `class`.
+-- Returns the offset of the next character of `class`, starting at `from`.
 local function seek(class, from)
   if #text - from <= PIECE then
     return find(text, class, from)
@@ -32,7 +32,7 @@ local function seek(class, from)
   end
 end
 
--- Goes to what comes next and returns it; nothing at the end, which a zero byte is as well.
+-- Skips to the next token and returns its start; nothing at the end of input or a NUL byte.
 local function mark()
   local found = byte(text, at)
   if found == 32 or found == 9 or found == 10 or found == 13 then
@@ -107,7 +107,7 @@ local function read_text(wanted)
   end
 end
 
--- Returns a number and the place after it, if there is one at `at`.
+-- Returns the number at `at` and the offset after it, if there is one.
 local function number_here()
   local _, last = find(text, "^[+-]?%d+%.?%d*", at)
   if last then
@@ -133,7 +133,7 @@ local function number_here()
   if word == "inf" and lower(sub(text, after, after + 4)) == "inity" then
     after = after + 5
   end
-  local value = word == "inf" and 1 / 0 or -(0 / 0) -- of which a processor makes a negative one
+  local value = word == "inf" and 1 / 0 or -(0 / 0) -- the CPU produces a negative NaN for 0 / 0
   return sign == "-" and -value or value, after
 end
 
@@ -165,7 +165,7 @@ end
 
 local read
 
--- Goes behind a comma, or the end of what is read; returns whether more comes.
+-- Skips a comma or the closing bracket; returns whether more elements follow.
 local function goes_on(last, wanted)
   local found = mark()
   if found ~= 44 and found ~= last then

@@ -1,18 +1,18 @@
--- Loads libraries of functions. While a library is loaded it sees nothing but a few things in `redis`;
--- its functions then see what scripts see, without KEYS and ARGV, which they are called with.
+-- Loads function libraries. While loading, a library sees only a small subset of `redis`. Its functions
+-- later see the same globals as scripts, except that keys and arguments are passed as parameters.
 
 local host, guard, globals, redis, failure, put_environment, refuse_unknown = ...
 
 local error, find, lower, next, rawget, select, setmetatable, tostring, type
   = error, string.find, string.lower, next, rawget, select, setmetatable, tostring, type
 
-local FLAGS = { -- as in program.py
+local FLAGS = { -- as in shebang.py
   ["no-writes"] = 1, ["allow-oom"] = 2, ["allow-stale"] = 4, ["no-cluster"] = 8, ["allow-cross-slot-keys"] = 16,
 }
 local BAD_NAME = "Library names can only contain letters, numbers, or underscores(_) and must be at least "
   .. "one character long"
 
-local known -- the functions that the library has registered so far; nil while none is loaded
+local known -- the functions registered so far; nil unless a library is loading
 
 local function complain(text)
   error(failure("ERR " .. text), 0)
@@ -20,7 +20,7 @@ end
 
 -- --- register_function --------------------------------------------------------------------------------
 
--- Returns a value as a text if Lua's functions of C would take it for one.
+-- Returns a value as a string if Lua's C functions would accept it as one.
 local function text_of(value)
   return (type(value) == "string" or type(value) == "number") and tostring(value) or nil
 end
@@ -119,13 +119,13 @@ local function register(...)
   known[lower(found.name)] = true
   local callback = found.callback
   host.registered(found.name, found.flags, found.description, function()
-    guard.is_function = true -- until it has ended, what it compiles sees what it sees
+    guard.is_function = true -- until it returns, code that it compiles gets its globals
     put_environment(environment)
     return (callback(globals.KEYS, globals.ARGV))
   end)
 end
 
--- --- what libraries see -------------------------------------------------------------------------------
+-- --- the environment of libraries ---------------------------------------------------------------------
 
 local unknown = {__index = refuse_unknown}
 local while_loading = {register_function = register}
@@ -151,7 +151,7 @@ environment = setmetatable({}, meta)
 guard.contents_of[environment] = seen
 seen._G = environment
 
--- Runs a library's compiled code, which registers functions; returns what is wrong, if anything.
+-- Runs a library's compiled code, which registers functions; returns an error message, if any.
 local function load(code, run)
   known, meta.__index = {}, seen_while_loading
   local ok, problem = run(code)

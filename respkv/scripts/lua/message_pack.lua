@@ -1,4 +1,4 @@
--- cmsgpack of scripts: MessagePack as Redis' library writes and reads it.
+-- The `cmsgpack` library: MessagePack encoding and decoding as in Redis.
 
 local guard, binary = ...
 
@@ -10,10 +10,10 @@ local integer, to_integer = binary.integer, binary.to_integer
 
 local DEPTH_MAX = 16 -- deeper tables are packed as nil
 local DEPTH_READ_MAX = 200
-local RESULTS_MAX = 5000 -- of one call; Lua's stack ends at 8,000
+local RESULTS_MAX = 5000 -- per call; Lua's stack is limited to 8,000
 local PIECE = 32768 -- parts that are joined at once
 
--- --- writing ------------------------------------------------------------------------------------------
+-- --- encoding -----------------------------------------------------------------------------------------
 
 local out, length
 
@@ -22,7 +22,7 @@ local function put(text)
   out[length] = text
 end
 
--- Puts what says how long something is; `one` is 0 where one byte has no form of its own.
+-- Appends a length header; `one` is 0 if the type has no form with a one-byte length.
 local function put_head(count, short, short_max, one, two, four)
   if count < short_max then
     put(char(short + count))
@@ -72,7 +72,7 @@ local function put_number(number)
   put("\203" .. binary.double(number))
 end
 
--- Returns how many members a table has, and whether they are those of an array.
+-- Returns a table's number of entries, and whether they form an array.
 local function count_of(value)
   local count, most = 0, 0
   local is_array = true
@@ -136,7 +136,7 @@ local function pack(...)
   return concat(parts, "", 1, length)
 end
 
--- --- reading ------------------------------------------------------------------------------------------
+-- --- decoding -----------------------------------------------------------------------------------------
 
 local data, at
 

@@ -1,4 +1,4 @@
--- The library `redis` of scripts.
+-- The `redis` library that scripts use.
 
 local host, guard, replies = ...
 
@@ -7,7 +7,7 @@ local error, gcinfo, rawget, select, tonumber, tostring, type, unpack
 local concat, find, format, sub = table.concat, string.find, string.format, string.sub
 local check_memory, line_of_script = guard.check_memory, guard.line_of_script
 
-local AT_ONCE = 50 -- arguments; Python's time for more grows as their square
+local AT_ONCE = 50 -- arguments per call into Python, whose cost grows quadratically
 local FULL_KIB = guard.memory_max / 1024
 local LOGGED_MAX = 8192 -- bytes of a line that redis.log writes
 local NOT_ONE_TEXT = "ERR wrong number or type of arguments"
@@ -25,7 +25,7 @@ end
 
 -- --- commands -----------------------------------------------------------------------------------------
 
--- What Python returns for a reply that is no plain value: `false`, one of these names, and what it needs.
+-- For a reply that is not a plain value, Python returns `false`, one of these names, and its data.
 local KINDS = {
   texts = function(...)
     return {...}
@@ -87,7 +87,7 @@ function redis.pcall(...)
   return reply_of_pcall(host.call(...))
 end
 
--- --- all the rest -------------------------------------------------------------------------------------
+-- --- other functions ----------------------------------------------------------------------------------
 
 local function complain(text)
   error(failure("ERR " .. text), 0)
@@ -105,7 +105,7 @@ function redis.error_reply(...)
   if sub(text, 1, 1) == "-" then
     text = sub(text, 2)
   end
-  if not find(text, "^[^%z ]* ") then -- to Redis a text ends at a zero byte
+  if not find(text, "^[^%z ]* ") then -- Redis treats a NUL byte as the end of the string
     text = "ERR " .. text
   end
   return {err = text}

@@ -1,8 +1,8 @@
--- What commands reply, as Lua values, and what a script returns, as words for Python.
+-- Converts command replies to Lua values, and script results to flat sequences of words for Python.
 --
--- Words from Python: a text stands for itself, `false` for what is missing, a number of 0 or more for a
--- list of so many that follow; others are in `READERS`. Words to Python: texts, numbers and `false` stand
--- for themselves, and `true` says that one of `RESULTS` follows.
+-- From Python: a string is itself, `false` is a missing value, and a number n >= 0 starts a list of n
+-- items; negative numbers select from `READERS`. To Python: strings, numbers and `false` are
+-- themselves, and `true` announces one of `RESULTS`.
 
 local host, guard = ...
 
@@ -13,13 +13,13 @@ local check_memory = guard.check_memory
 local PORTION = 2000 -- words that go to Python at once
 local FULL_KIB = guard.memory_max / 1024
 local DEPTH_MAX = 128
-local WEIGHT_MAX = guard.memory_max -- of a result: its texts, and something for each item
+local WEIGHT_MAX = guard.memory_max -- size limit of a result: its strings, plus overhead per item
 
 -- --- replies of commands ------------------------------------------------------------------------------
 
 local words, at = {}, 0
 
--- The limit of memory is lifted while long replies come: see lua_state.py.
+-- The memory limit is lifted while long replies arrive: see lua_state.py.
 local function make_room()
   if gcinfo() > FULL_KIB then
     host.restrict()
@@ -94,13 +94,13 @@ end
 
 local replies = {}
 
--- Returns the reply that words describe, which are all here.
+-- Decodes a reply whose words are all passed as arguments.
 function replies.described(...)
   words, at = {...}, 0
   return read()
 end
 
--- The same for words that come in portions.
+-- Decodes a reply whose words arrive in batches.
 function replies.long_described()
   words, at = {}, 0
   local reply = read()
@@ -108,7 +108,7 @@ function replies.long_described()
   return reply
 end
 
--- Returns a list of `count` texts, which come in portions.
+-- Returns a list of `count` strings that arrive in batches.
 function replies.long_list(count)
   local list, filled = {}, 0
   while filled < count do
@@ -167,7 +167,7 @@ local function is_plain(value)
     and value.map == nil and value.set == nil and value.big_number == nil and value.verbatim_string == nil
 end
 
--- Describes a table that stands for something else than a list; returns whether it does.
+-- Encodes a table that represents a reply other than a list; returns whether it is one.
 local function describe_special(value, depth)
   if is_plain(value) then
     return false
@@ -238,7 +238,7 @@ function describe(value, depth)
   out[place] = position - 1
 end
 
--- Returns how many texts a table is a list of, which are no more than a result may have.
+-- Returns a table's length if it is a list of strings within the size limit of a result.
 local function count_texts(value)
   if not is_plain(value) then
     return nil
@@ -252,7 +252,7 @@ local function count_texts(value)
   return item == nil and size <= WEIGHT_MAX and count or nil
 end
 
--- Returns a table's words: all of them, or how many there are to take with `replies.take`.
+-- Returns a table's words, or their count if they must be fetched with `replies.take`.
 function replies.result(value)
   local count = count_texts(value)
   if count and count <= PORTION then
@@ -273,7 +273,7 @@ function replies.take(first)
   return unpack(out, first, first + PORTION - 1 < length and first + PORTION - 1 or length)
 end
 
--- Lets go of what the last script has left here.
+-- Releases the last script's result.
 function replies.forget()
   if length > 0 then
     out, length = {}, 0

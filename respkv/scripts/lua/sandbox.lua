@@ -1,11 +1,11 @@
--- What a script sees of Lua, and how one is compiled and run. Whatever a script may change goes with it
--- or is its own, as in Redis; what all share is protected.
+-- The sandbox: builds the environment of scripts, and compiles and runs them. As in Redis, a script can
+-- change only its own temporary state; shared state is read-only.
 --
--- `host` has the functions that Python provides, `chunks` our other files of Lua, by their names.
+-- `host` has the functions that Python provides; `chunks` has the other Lua files by name.
 
 local host, chunks = ...
 
-local private = {} -- what our own chunks have for globals; those of the state are emptied below
+local private = {} -- the globals of the sandbox's own chunks; the state's globals are emptied below
 for name, value in next, _G do
   private[name] = value
 end
@@ -32,7 +32,7 @@ local binary = chunks.binary()
 
 local IDLE_KIB = host.idle_max / 1024
 
--- --- what is there for scripts ------------------------------------------------------------------------
+-- --- the environment of scripts -----------------------------------------------------------------------
 
 local globals = base
 for name, library in next, {
@@ -84,7 +84,7 @@ local function compile(text)
   return compile_for(text, "@user_script", environment)
 end
 
--- Has a library register its functions; returns what is wrong, if anything.
+-- Runs a library so that it registers its functions; returns an error message, if any.
 local function load_library(text)
   local code, problem = compile_for(text, "@user_function", library_environment)
   if not code then
@@ -96,7 +96,7 @@ local function load_library(text)
   return problem and "ERR Error registering functions: " .. problem
 end
 
-local many -- keys and arguments, where they come in portions
+local many -- keys and arguments, if they arrive in batches
 
 local function add(...)
   many = many or {}
@@ -123,7 +123,7 @@ local function set_arguments(count, ...)
   globals.KEYS, globals.ARGV = keys, arguments
 end
 
--- Returns what Python needs to know of a result that is no plain value: its kind, and more.
+-- Describes a result that is not a plain value to Python: its kind, then its data.
 local function finish(ok, result)
   if ok then
     return replies.result(result)
@@ -179,7 +179,7 @@ local function run(script, count, ...)
   return end_finish(pcall(finish, ok, result))
 end
 
--- Collects garbage for a while; returns whether all is collected.
+-- Runs a bounded amount of garbage collection; returns whether it is complete.
 local function collect()
   replies.forget()
   searching.forget()
@@ -192,7 +192,7 @@ local function collect()
   return false
 end
 
-collectgarbage("setstepmul", 10000) -- few large texts are garbage as soon as many small ones
+collectgarbage("setstepmul", 10000) -- collect a few large strings as promptly as many small ones
 guard.watch()
 
 for name in next, private do

@@ -1,4 +1,4 @@
--- struct of scripts: numbers and strings as bytes, as Redis' library packs and reads them.
+-- The `struct` library: packs and unpacks binary data as in Redis.
 
 local guard, binary = ...
 
@@ -9,10 +9,10 @@ local complain, wrong, wrong_type = guard.complain, guard.wrong, guard.wrong_typ
 
 local SIZES = {b = 1, B = 1, h = 2, H = 2, l = 8, L = 8, T = 8, f = 4, d = 8}
 local INTEGER_SIZE_MAX = 32
-local RESULTS_MAX = 5000 -- of one call; Lua's stack ends at 8,000
+local RESULTS_MAX = 5000 -- per call; Lua's stack is limited to 8,000
 
--- Returns an iterator over a format's items: their code, size, whether the least byte is first, and the
--- alignment that they ask for.
+-- Returns an iterator over a format's items: their code, size, whether they are little-endian, and
+-- their alignment.
 local function items_of(form)
   local at, is_little, alignment = 1, true, 1
   local function number_or(default)
@@ -56,7 +56,7 @@ local function items_of(form)
   return advance
 end
 
--- Returns how many bytes are left out before an item at an offset.
+-- Returns the number of padding bytes before an item at an offset.
 local function padding(at, alignment)
   if alignment > 1 and find("2 4 8 16 32 ", alignment .. " ", 1, true) then
     return -at % alignment
@@ -70,10 +70,10 @@ local function form_of(name, given, form)
   elseif type(form) ~= "string" then
     wrong_type(1, name, "string", form, given)
   end
-  return match(form, "^%Z*") -- to C it ends there
+  return match(form, "^%Z*") -- a C string ends at the first NUL
 end
 
--- --- writing ------------------------------------------------------------------------------------------
+-- --- packing ------------------------------------------------------------------------------------------
 
 local function packed_text(code, size, value, place)
   if type(value) == "number" then
@@ -133,7 +133,7 @@ local function pack(...)
   return concat(out)
 end
 
--- --- reading ------------------------------------------------------------------------------------------
+-- --- unpacking ----------------------------------------------------------------------------------------
 
 local function value_of(code, piece, is_little)
   piece = is_little and reverse(piece) or piece
