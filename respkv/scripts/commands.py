@@ -1,10 +1,11 @@
-"""EVAL and its kin (as in Redis 7.0). SCRIPT is in respkv.node, which keeps the known scripts.
+"""EVAL, EVALSHA and their _RO variants. SCRIPT is in `respkv.node`, which owns the script cache.
 
 Only the leader runs a script, and the log holds the commands it called; see `keyspace/effects.py`.
 """
 
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import (
+    INTERNAL,
     NO_MANDATORY_KEYS,
     NOSCRIPT,
     READONLY,
@@ -19,15 +20,33 @@ from respkv.errors import NoScript
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts.engine import engine
 from respkv.scripts.invoke import call, count_of_keys
-from respkv.scripts.legacy import commands as released
 from respkv.wire.reply import Reply
 
 
+def _evaluate_legacy(keyspace: Keyspace, argv: Argv, read_only: bool, mode: int = 0) -> Reply:
+    from respkv.scripts.legacy.commands import evaluate  # only logs of release 0.1.0 need it
+
+    return evaluate(keyspace, argv, read_only, mode)
+
+
 def _evaluate(keyspace: Keyspace, argv: Argv, read_only: bool) -> Reply:
-    if keyspace.effects is None and keyspace.applying:  # an entry that holds the script itself
-        return released.evaluate(keyspace, argv, read_only)
+    if keyspace.effects is None and keyspace.applying:  # a legacy entry that holds the script
+        return _evaluate_legacy(keyspace, argv, read_only)
     count = count_of_keys(argv)
     return call(keyspace, engine().script(argv[1]), count, argv, read_only)
+
+
+@command(name="RESPKV.EVAL", arity=-4, flags=INTERNAL | WRITE | SCRIPT, group="scripting",
+         specs=(KeySpec("RW access update", (3, 0, 1), counted=True),))  # fmt: skip
+def eval_in_mode(keyspace: Keyspace, argv: Argv) -> Reply:
+    """Replay an EVAL of release 0.1.0; argv[1] holds the mode bits of `legacy/commands.py`."""
+    return _evaluate_legacy(keyspace, argv[1:], read_only=False, mode=int(argv[1]))
+
+
+@command(name="RESPKV.EVAL_RO", arity=-4, flags=INTERNAL | READONLY | SCRIPT, group="scripting",
+         specs=(KeySpec("RO access", (3, 0, 1), counted=True),))  # fmt: skip
+def eval_ro_in_mode(keyspace: Keyspace, argv: Argv) -> Reply:
+    return _evaluate_legacy(keyspace, argv[1:], read_only=True, mode=int(argv[1]))
 
 
 _FLAGS = NOSCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS
@@ -44,7 +63,7 @@ def eval_(keyspace: Keyspace, argv: Argv) -> Reply:
 @command(name="EVALSHA_RO", arity=-3, flags=_FLAGS | READONLY | SCRIPT, group="scripting",
          specs=(KeySpec("RO access", (2, 0, 1), counted=True),))  # fmt: skip
 def evalsha(_: Keyspace, argv: Argv) -> Reply:
-    """Answer for an unknown script; for a known one the node runs EVAL or EVAL_RO instead."""
+    """Reply NOSCRIPT; for a cached script the node runs EVAL or EVAL_RO instead."""
     count_of_keys(argv)
     raise NoScript
 

@@ -1,21 +1,9 @@
-"""EVAL of an entry that holds the script itself, with what its leader knew of memory and cluster."""
+"""Replays a legacy EVAL entry, under the memory and cluster conditions that its leader logged."""
 
 from typing import Final
 
 from respkv.commands.arguments import parse_int64
-from respkv.commands.key_specs import KeySpec
-from respkv.commands.table import (
-    INTERNAL,
-    NO_MANDATORY_KEYS,
-    NOSCRIPT,
-    READONLY,
-    SCRIPT,
-    SKIP_MONITOR,
-    STALE,
-    WRITE,
-    Argv,
-    command,
-)
+from respkv.commands.table import Argv
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.slots import slot_of
@@ -24,15 +12,15 @@ from respkv.scripts.legacy.caller import Caller
 from respkv.scripts.shebang import ALLOW_OOM, COMPATIBLE, NO_CLUSTER, NO_WRITES
 from respkv.wire.reply import Reply
 
-IN_CLUSTER: Final = 1  # its keys are those of one slot
-OUT_OF_MEMORY: Final = 2  # what needs memory is refused
+IN_CLUSTER: Final = 1  # mode bit: all keys must be in one slot
+OUT_OF_MEMORY: Final = 2  # mode bit: commands that need memory are refused
 
 
 def keys_and_arguments(argv: Argv) -> tuple[list[bytes], list[bytes]]:
-    """Return what the script gets as KEYS and ARGV.
+    """Return the script's KEYS and ARGV.
 
     Raises:
-        CommandError: the number of keys is none, or larger than what follows.
+        CommandError: `numkeys` is not an integer, is negative, or exceeds the number of arguments.
     """
     number = parse_int64(argv[2])
     if number > len(argv) - 3:
@@ -44,10 +32,10 @@ def keys_and_arguments(argv: Argv) -> tuple[list[bytes], list[bytes]]:
 
 def evaluate(keyspace: Keyspace, argv: Argv, read_only: bool, mode: int = 0) -> Reply:
     keys, arguments = keys_and_arguments(argv)
-    if keyspace.effects is not None:  # run by the leader, before it is logged
+    if keyspace.effects is not None:  # speculative execution on the leader
         mode |= IN_CLUSTER if keyspace.limits.in_cluster else 0
         mode |= OUT_OF_MEMORY if keyspace.effects.refuses_growth else 0
-    from respkv.scripts.legacy.engine import engine  # few logs need it, and it loads slowly
+    from respkv.scripts.legacy.engine import engine  # slow to import
 
     lua = engine()
     script = lua.script(argv[1])
@@ -63,19 +51,3 @@ def evaluate(keyspace: Keyspace, argv: Argv, read_only: bool, mode: int = 0) -> 
         slot = slot_of(keys[0]) if keys else -1
     caller = Caller(keyspace, read_only or script.flags & NO_WRITES != 0, refuses_growth, slot)
     return lua.run(script, keyspace, keys, arguments, caller)
-
-
-_FLAGS = NOSCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS
-
-
-@command(name="RESPKV.EVAL", arity=-4, flags=INTERNAL | WRITE | SCRIPT, group="scripting",
-         specs=(KeySpec("RW access update", (3, 0, 1), counted=True),))  # fmt: skip
-def eval_in_mode(keyspace: Keyspace, argv: Argv) -> Reply:
-    """EVAL as its leader logged it: argv[1] is IN_CLUSTER and OUT_OF_MEMORY, if so."""
-    return evaluate(keyspace, argv[1:], read_only=False, mode=int(argv[1]))
-
-
-@command(name="RESPKV.EVAL_RO", arity=-4, flags=INTERNAL | READONLY | SCRIPT, group="scripting",
-         specs=(KeySpec("RO access", (3, 0, 1), counted=True),))  # fmt: skip
-def eval_ro_in_mode(keyspace: Keyspace, argv: Argv) -> Reply:
-    return evaluate(keyspace, argv[1:], read_only=True, mode=int(argv[1]))
