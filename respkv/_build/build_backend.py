@@ -1,8 +1,8 @@
-"""The build backend: setuptools, and mypyc over the modules on a request's path.
+"""The build backend: setuptools, plus mypyc for the modules on the request path.
 
-Without a C compiler and Python's headers, or with RESPKV_COMPILE=0, the wheel has only the source.
-With RESPKV_COMPILE=1 it is an error when that cannot be compiled. The backend stands in a folder of
-its own so that the project's top level needs no setup.py.
+Without a C compiler and Python's headers, or with RESPKV_COMPILE=0, the wheel is pure Python. With
+RESPKV_COMPILE=1 a failed compilation is an error. The backend has its own folder so that the
+project's top level needs no setup.py.
 """
 
 import os
@@ -13,25 +13,27 @@ import sysconfig
 from setuptools import build_meta
 from setuptools.build_meta import *  # noqa: F403  (PEP 517 hooks)
 
-WISH = os.environ.get("RESPKV_COMPILE", "")
+COMPILE_SETTING = os.environ.get("RESPKV_COMPILE", "")
 HEADER = os.path.join(sysconfig.get_path("include"), "Python.h")
 
 
 def _compiles():  # type: ignore[no-untyped-def]
     compiler = os.environ.get("CC", "cc").split()[0]
-    return WISH != "0" and (WISH == "1" or bool(shutil.which(compiler) and os.path.exists(HEADER)))
+    return COMPILE_SETTING != "0" and (
+        COMPILE_SETTING == "1" or bool(shutil.which(compiler) and os.path.exists(HEADER))
+    )
 
 
 def get_requires_for_build_wheel(config_settings=None):  # type: ignore[no-untyped-def]
-    """Ask for mypy only when it compiles."""
+    """Require mypy only for a compiled build."""
     return ["mypy>=2.5"] if _compiles() else []
 
 
 def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):  # type: ignore[no-untyped-def]
-    """Build a wheel, compiled where that can be done."""
+    """Build a wheel, compiled if possible."""
 
     def build():  # type: ignore[no-untyped-def]
-        shutil.rmtree("build", ignore_errors=True)  # else it brings back modules that are gone
+        shutil.rmtree("build", ignore_errors=True)  # stale output would restore deleted modules
         return build_meta.build_wheel(wheel_directory, config_settings, metadata_directory)
 
     if not _compiles():
@@ -41,7 +43,7 @@ def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
     try:
         return with_library(build)
     except (Exception, SystemExit) as error:
-        if WISH == "1":
+        if COMPILE_SETTING == "1":
             raise
         print(f"not compiled, so respkv will be slower: {error}", file=sys.stderr)
         return build()

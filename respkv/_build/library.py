@@ -1,7 +1,7 @@
-"""Compiles the hot modules into one library, from several C files side by side.
+"""Compiles the hot modules into one shared library, building several C files in parallel.
 
-mypyc would make a library of each module beside it; `respkv/compiled.py` needs only the first. One
-library starts faster, and takes a third of the time to build.
+mypyc would also build a shim library for each module; `respkv/compiled.py` needs only the shared
+one. A single library loads faster, and takes a third of the time to build.
 """
 
 import gc
@@ -14,16 +14,20 @@ from hot_modules import EACH_COMMAND, files_of, hot_modules
 from mypyc.build import mypycify
 from setuptools.command.build_ext import build_ext
 
-# Sums and products of floats are state: none may be fused, as some processors would.
+# Float results are replicated state, so fused multiply-add is disabled: it would make them differ
+# between processors.
 FLAGS = ("-g0", "-w", "-pipe", "-fno-plt", "-ffp-contract=off", "-fvisibility=hidden")
 LEVELS = {"command": "-O1", "other": "-Og"}  # -O2 is no faster
-FILES = 2  # of each level
-RUNTIME = ("bytes_ops.c", "dict_ops.c", "int_ops.c", "list_ops.c")  # mypyc's, used by each command
-TOP_LEVEL = re.compile(r"^char CPyDef_\w+___top_level__\(void\)", re.MULTILINE)  # long, and runs once
+FILES = 2  # per optimization level
+# mypyc's runtime, used by every command
+RUNTIME = ("bytes_ops.c", "dict_ops.c", "int_ops.c", "list_ops.c")
+TOP_LEVEL = re.compile(
+    r"^char CPyDef_\w+___top_level__\(void\)", re.MULTILINE
+)  # long, and runs once
 
 
 class BuildLibrary(build_ext):
-    """Compiles as many files at once as there are cores."""
+    """A `build_ext` that compiles one file per core in parallel."""
 
     def build_extensions(self):  # type: ignore[no-untyped-def]
         """Build the only extension."""
@@ -42,7 +46,7 @@ class BuildLibrary(build_ext):
 
 
 def with_library(build):  # type: ignore[no-untyped-def]
-    """Call `build` while the project has the library as an extension."""
+    """Call `build` with the library registered as an extension module."""
     plain_setup = setuptools.setup
 
     def setup(**arguments):  # type: ignore[no-untyped-def]
@@ -58,21 +62,21 @@ def with_library(build):  # type: ignore[no-untyped-def]
 
 
 def _library():  # type: ignore[no-untyped-def]
-    # The build environment has no dependencies; types were checked before, in one that has.
+    # The build environment lacks the dependencies; types are checked separately, with them.
     options = ["--config-file=", "--ignore-missing-imports", "--follow-imports=silent"]
     options.append(f"--cache-dir={os.devnull}")
-    gc.disable()  # looking through mypy's objects takes seconds, also at the exit
-    made, *_ = mypycify([*options, *hot_modules()], multi_file=True, group_name="respkv")
+    gc.disable()  # collecting mypy's objects takes seconds, also at exit
+    extension, *_ = mypycify([*options, *hot_modules()], multi_file=True, group_name="respkv")
     gc.freeze()
-    made.name = "respkv." + made.name
-    made.extra_compile_args = list(FLAGS)
-    made.include_dirs.append("build")
-    made.sources = _joined(made.sources)
-    return made
+    extension.name = "respkv." + extension.name
+    extension.extra_compile_args = list(FLAGS)
+    extension.include_dirs.append("build")
+    extension.sources = _joined(extension.sources)
+    return extension
 
 
 def _joined(sources):  # type: ignore[no-untyped-def]
-    """Write a few files that include the sources, those of one level of about the same length."""
+    """Group the C sources into a few unity build files of similar size per optimization level."""
     each_command = {
         f"__native_{file.removesuffix('.py').replace('/', '___')}.c"
         for file in files_of(EACH_COMMAND)

@@ -1,1 +1,1 @@
-"""A cluster's genesis, ring and members, the leaders of its slots, and redirects (sans-io)."""
+"""Cluster membership (sans-io): bootstrap, join, topology, the hash ring and redirects."""

@@ -1,4 +1,4 @@
-"""The addresses under which the cluster view shows a member."""
+"""Fills in the addresses that the cluster view reports for a member."""
 
 from typing import Any
 
@@ -6,19 +6,22 @@ from respkv.cluster.initial_cluster import Member
 from respkv.cluster.view import NodeInfo
 
 
-def set_addresses(node: NodeInfo, member: Member, said: dict[str, Any], seen_at: str = "") -> None:
-    """Set a node's addresses to those it has announced, or else to those it joined with.
+def set_addresses(
+    node: NodeInfo, member: Member, announced: dict[str, Any], seen_at: str = ""
+) -> None:
+    """Set a node's addresses from its announcement, falling back to those it joined with.
 
-    A node that formed a cluster alone may not have known its own: it is where it connects from.
+    A node that bootstrapped alone may not know its own host. `seen_at`, the source address of its
+    connection, is used then.
     """
-    node.host = said.get("host") or member.host or seen_at
-    node.port = said.get("port") or member.port
-    node.bus_port = said.get("bus_port") or member.bus_port
-    node.hostname = said.get("hostname", "")
-    node.tls_port = said.get("tls_port", 0)
-    node.listeners = [(host, port) for host, port in said.get("listeners", ())]
+    node.host = announced.get("host") or member.host or seen_at
+    node.port = announced.get("port") or member.port
+    node.bus_port = announced.get("bus_port") or member.bus_port
+    node.hostname = announced.get("hostname", "")
+    node.tls_port = announced.get("tls_port", 0)
+    node.listeners = [(host, port) for host, port in announced.get("listeners", ())]
 
 
 def node_info(member: Member) -> NodeInfo:
-    """Return a member with the addresses that it joined with."""
+    """Return the `NodeInfo` of a member, with the addresses that it joined with."""
     return NodeInfo(member.node_id, member.host, member.port, member.bus_port, "", member.zone)

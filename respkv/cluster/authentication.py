@@ -8,9 +8,9 @@ nodes may have different ones, as they do while a password is being changed.
 from typing import Final
 
 REQUIREPASS: Final = b"requirepass"
-ACL: Final = b"acl"  # rules of `default` ask for a password, or switch the user off
+ACL: Final = b"acl"  # the ACL rules of `default` require a password, or disable the user
 OPEN: Final = b"open"
-OPEN_BY_FILE: Final = b"open-by-file"  # and the node's file is about to replace all users
+OPEN_BY_FILE: Final = b"open-by-file"  # open, and the node's ACL file is about to replace all users
 
 
 def join_refusal(own: bytes, members: dict[str, bytes]) -> str:
@@ -31,7 +31,7 @@ def join_refusal(own: bytes, members: dict[str, bytes]) -> str:
 
 
 def bootstrap_refusal(nodes: dict[str, bytes]) -> str:
-    """Return why nodes must not form a cluster; empty if they may."""
+    """Return why the nodes must not bootstrap a cluster; empty if they may."""
     closed = [address for address, answer in nodes.items() if answer == REQUIREPASS]
     opened = [address for address, answer in nodes.items() if answer in (OPEN, OPEN_BY_FILE)]
     if not (closed and opened):

@@ -1,8 +1,8 @@
-"""One node's part in forming the cluster: what it asks the others, and what it answers (sans-io).
+"""The cluster bootstrap protocol: one node's requests to its peers, and its replies (sans-io).
 
-The questions are RESPKV.FORM commands, signed with the cluster's secret. A node answers them in any
-state, so after a crash it is enough to ask again. `genesis` has the rule that they follow.
-If the others have formed their cluster already, the node is a newcomer (`joining.py`).
+Requests are RESPKV.FORM commands, signed with the cluster secret. They are idempotent and a node
+answers them in any state, so recovery from a crash is a retry. `initial_cluster.py` states the
+safety rule. If the peers already belong to a cluster, this node asks to join it (`join.py`).
 """
 
 import hmac
@@ -27,60 +27,60 @@ GENESIS: Final = b"GENESIS"
 CONFIRM: Final = b"CONFIRM"
 JOIN: Final = b"JOIN"
 AUTHENTICATION: Final = b"AUTHENTICATION"  # releases before 0.3.0 answer with an error
-# How many fields the replies have that are not a plain OK. To a node that says what it knows, STATUS
-# has two more: what the answering node knows, and its databases if the nodes are to look like one
-# server.
+# Field counts of the replies other than +OK. If a STATUS request carries the sender's semantics,
+# the reply has two more fields: the responder's semantics, and its database count in replicated
+# mode.
 FIELDS: Final = {STATUS: (7, 9), JOIN: (JOINED_FIELDS,)}
 
-NOT_NAMED: Final = "cluster-peers names others, but not this node"
+NOT_NAMED: Final = "cluster-peers does not include this node"
 NOT_A_MEMBER: Final = (
-    "a node with an empty directory is not the one in whose place it is, whose votes and entries "
-    "it does not remember; it joins with respkv cluster replace"
+    "a node with an empty directory has lost its Raft state; add it with respkv cluster replace"
 )
 
-Question = tuple[bytes, bytes]  # what is asked, and the genesis or description that goes with it
+Question = tuple[bytes, bytes]  # request kind and payload (initial cluster or member)
 
 
 class FormingNode:
-    """Decides what to ask and answer; its owner sends both."""
+    """Bootstrap and join state machine. The caller sends the requests and replies."""
 
     def __init__(
-        self, kept: Kept, config: Config, authentication: Callable[[], bytes] = lambda: OPEN
+        self, store: Kept, config: Config, authentication: Callable[[], bytes] = lambda: OPEN
     ) -> None:
         """`authentication` returns one of the constants in `authentication.py` for this node."""
         self._authentication = authentication
-        self.kept = kept
-        self.is_newcomer = False  # to a cluster that has formed
+        self.kept = store
+        self.is_newcomer = False  # the peers already belong to a cluster
         self.missing: list[str] = []  # addresses that did not answer in the last round
         self.peers: list[tuple[str, int]] = sorted(set(config["cluster-peers"]))
         self._joins: list[tuple[str, int]] = list(config["cluster-join"])
         self._config = config
         self._secret: bytes = config["cluster-secret"].encode()
         self._digest = peers_digest(self.peers).encode()
-        self.newcomers = Newcomers(kept, self._sign)
-        self._joining = Joining(kept, self._sign, databases_of(config))
+        self.newcomers = Newcomers(store, self._sign)
+        self._join_client = Joining(store, self._sign, databases_of(config))
         if self._joins:
             self.peers = list(self._joins)
 
-    # --- asking ------------------------------------------------------------------------------
+    # --- requests ----------------------------------------------------------------------------
 
-    def command(self, question: Question) -> list[bytes]:
-        """Return the command for a question, signed to prove that this node knows the secret."""
-        what, data = question
-        digest = b"%d" % SEMANTICS if what == JOIN else self._digest
-        return [b"RESPKV.FORM", what, digest, data, self._sign(what, digest, data)]
+    def command(self, request: Question) -> list[bytes]:
+        """Return the RESPKV.FORM command for a request, signed with the cluster secret."""
+        kind, data = request
+        digest = b"%d" % SEMANTICS if kind == JOIN else self._digest
+        return [b"RESPKV.FORM", kind, digest, data, self._sign(kind, digest, data)]
 
     def form_alone(self) -> None:
-        """Form a cluster of this node alone, as it has no peers."""
+        """Bootstrap a single-node cluster."""
         member = self._as_announced()
-        self.kept.accept(self._genesis([member], SEMANTICS))
+        self.kept.accept(self._initial_cluster([member], SEMANTICS))
         self.kept.confirm()
 
     def round(self) -> Generator[Question, list[Answer], list[str]]:
-        """Yield questions for all `peers`, this node included; be sent their answers in order.
+        """Run one bootstrap round: yield requests for all `peers`, and receive their replies.
 
-        The generator returns the problems that waiting will not solve. If `kept` is not confirmed
-        by then, the caller starts another round.
+        `peers` includes this node, and replies come in the same order. The generator returns the
+        problems that a retry will not solve. If `store` is still unconfirmed, the caller starts
+        another round.
         """
         if self._joins and self.kept.genesis is None:
             return (yield from self._join())
@@ -90,79 +90,80 @@ class FormingNode:
             own = self._own_description(answers)
             if own is not None:
                 refusal, replies = yield from self._ask_to_join(own)
-                ways_in = [refusal] if refusal else self._joining.take(own, replies)
-                self.is_newcomer = bool(ways_in)
-                if ways_in or self.kept.is_confirmed:
-                    return ways_in
-        complaints = self._complaints(STATUS, answers)
-        if complaints:
-            return complaints
+                instructions = [refusal] if refusal else self._join_client.take(own, replies)
+                self.is_newcomer = bool(instructions)
+                if instructions or self.kept.is_confirmed:
+                    return instructions
+        problems = self._reply_errors(STATUS, answers)
+        if problems:
+            return problems
         statuses = [answer for answer in answers if isinstance(answer, list)]
-        kept = self.kept
+        store = self.kept
         node_ids = [status[0].decode() for status in statuses]
-        is_named = kept.node_id in node_ids
+        is_named = store.node_id in node_ids
         for peer, answer in zip(self.peers, answers, strict=True):
             if not isinstance(answer, list) or answer[6] != b"1":
                 continue
-            if kept.genesis is None:
-                # All members kept the genesis before one was confirmed, so this is a newcomer.
+            if store.genesis is None:
+                # All members persisted the initial cluster before any confirmed it, so this node is
+                # not one of them and has to join.
                 return [] if is_named else [NOT_NAMED]
-            if answer[5] != kept.genesis.encode():
+            if answer[5] != store.genesis.encode():
                 return [
-                    f"{_shown(peer)} is in another cluster: this node's directory is of an "
-                    f"earlier one"
+                    f"{_shown(peer)} is in another cluster: this node's directory belongs to an "
+                    "earlier one"
                 ]
-            kept.confirm()
-        if kept.is_confirmed or len(statuses) < len(self.peers):
+            store.confirm()
+        if store.is_confirmed or len(statuses) < len(self.peers):
             return []  # done, or some peers have not answered
-        complaint = self._different_kinds(statuses)
-        if complaint:
-            return [complaint]
+        problem = self._mode_mismatch(statuses)
+        if problem:
+            return [problem]
         if not is_named:
             return [NOT_NAMED]
         replies = yield AUTHENTICATION, b""
-        complaint = bootstrap_refusal(self._by_address(replies))
-        if complaint or None in replies:
-            return [complaint] if complaint else []
-        if node_ids[0] != kept.node_id:
-            return []  # the node with the first address does the rest
-        complaint = self._disagreement(statuses)
-        if complaint:
-            return [complaint]
+        problem = bootstrap_refusal(self._by_address(replies))
+        if problem or None in replies:
+            return [problem] if problem else []
+        if node_ids[0] != store.node_id:
+            return []  # the node with the lowest address proposes
+        problem = self._disagreement(statuses)
+        if problem:
+            return [problem]
         held = [status[5] for status in statuses if status[5]]
         data = held[0] if held else self._propose(statuses).encode()
-        for what in (GENESIS, CONFIRM):
-            answers = yield what, data
-            complaints = self._complaints(what, answers)
-            if complaints or None in answers:
+        for kind in (GENESIS, CONFIRM):
+            answers = yield kind, data
+            problems = self._reply_errors(kind, answers)
+            if problems or None in answers:
                 break
-        return complaints
+        return problems
 
-    def _complaints(self, what: bytes, answers: list[Answer]) -> list[str]:
-        complaints = []
+    def _reply_errors(self, kind: bytes, answers: list[Answer]) -> list[str]:
+        problems = []
         for peer, answer in zip(self.peers, answers, strict=True):
             if isinstance(answer, bytes) and answer[:1] == b"-":
                 refusal = answer[1:].decode(errors="replace")
-                complaints.append(f"{_shown(peer)} refuses: {refusal}")
+                problems.append(f"{_shown(peer)} refuses: {refusal}")
                 continue
-            if answer is not None and not _is_understood(what, answer):
-                complaints.append(f"what answers at {_shown(peer)} is no respkv")
-        return complaints
+            if answer is not None and not _is_well_formed(kind, answer):
+                problems.append(f"the server at {_shown(peer)} is not respkv")
+        return problems
 
     # --- joining -----------------------------------------------------------------------------
 
     def _join(self) -> Generator[Question, list[Answer], list[str]]:
-        """Ask the nodes of `cluster-join`, and all that they name."""
+        """Ask the `cluster-join` nodes, and every member that they list, to add this node."""
         member = self._as_announced()
         refusal, answers = yield from self._ask_to_join(member)
         self.is_newcomer = True
         if refusal:
             return [refusal]
         self._note_missing(answers)
-        complaints = self._complaints(JOIN, answers)
-        ways_in = self._joining.take(member, answers)
-        self.peers = list(dict.fromkeys([*self._joins, *self._joining.members]))
-        return ways_in or complaints
+        problems = self._reply_errors(JOIN, answers)
+        instructions = self._join_client.take(member, answers)
+        self.peers = list(dict.fromkeys([*self._joins, *self._join_client.members]))
+        return instructions or problems
 
     def _ask_to_join(
         self, own: Member
@@ -175,7 +176,7 @@ class FormingNode:
         refusal = join_refusal(self._authentication(), self._by_address(replies))
         if refusal or all(reply is None for reply in replies):
             return refusal, replies
-        answers = yield _join_question(own)
+        answers = yield _join_request(own)
         pairs = zip(replies, answers, strict=True)
         return "", [None if reply is None else answer for reply, answer in pairs]
 
@@ -196,27 +197,27 @@ class FormingNode:
         return Member(own.node_id, own.host, port, own.bus_port, own.zone)
 
     def _own_description(self, answers: list[Answer]) -> Member | None:
-        """Return this newcomer's description of itself, None if nobody has formed a cluster yet."""
+        """Return this node's `Member` record for JOIN; None if no peer is in a cluster yet."""
         config = self._config
         own = announced_node(self.kept.node_id, config)
         described = None
-        has_formed = False
+        is_bootstrapped = False
         for (host, port), answer in zip(self.peers, answers, strict=True):
             if isinstance(answer, list) and len(answer) in FIELDS[STATUS]:
-                has_formed = has_formed or answer[6] == b"1"
+                is_bootstrapped = is_bootstrapped or answer[6] == b"1"
                 if answer[0].decode() == own.node_id:
                     port = self._announced_port() or port
                     described = Member(
                         own.node_id, own.host or host, port, own.bus_port, own.zone, host
                     )
             elif isinstance(answer, bytes) and answer[:1] == b"-":
-                has_formed = True  # with another list of peers, perhaps long ago
-        return described if has_formed else None
+                is_bootstrapped = True  # with a different peer list, perhaps long ago
+        return described if is_bootstrapped else None
 
-    # --- agreeing ----------------------------------------------------------------------------
+    # --- agreement ---------------------------------------------------------------------------
 
     def _disagreement(self, statuses: list[list[bytes]]) -> str:
-        """Return why the nodes cannot all keep one genesis; empty if they can."""
+        """Return why the nodes cannot agree on one initial cluster; empty if they can."""
         held: dict[bytes, tuple[str, int]] = {}
         hosts: dict[bytes, str] = {}
         for (host, port), status in zip(self.peers, statuses, strict=True):
@@ -228,26 +229,29 @@ class FormingNode:
                 held[status[5]] = (host, port)
         if len(held) > 1:
             shown = " and ".join([_shown(peer) for peer in held.values()])
-            return f"{shown} keep different geneses: some directory is of an earlier cluster"
+            return (
+                f"{shown} have different initial clusters: one of the data directories belongs to "
+                "an earlier cluster"
+            )
         for data in held:
-            genesis = Genesis.decode(data)
+            initial_cluster = Genesis.decode(data)
             for peer, status in zip(self.peers, statuses, strict=True):
-                if not genesis.number_of(status[0].decode()):
+                if not initial_cluster.number_of(status[0].decode()):
                     return (
-                        f"at {_shown(peer)} is a new node, and the cluster had not formed yet: give "
-                        "it its directory back, or start all nodes with empty ones"
+                        f"the node at {_shown(peer)} lost its data directory during bootstrap: "
+                        "restore the directory, or start all nodes with empty ones"
                     )
         return ""
 
-    def _different_kinds(self, statuses: list[list[bytes]]) -> str:
-        """Return which nodes would form another kind of cluster; empty if all want the same."""
+    def _mode_mismatch(self, statuses: list[list[bytes]]) -> str:
+        """Return an error if the nodes differ in mode or database count; empty if they agree."""
         kinds: dict[int, list[str]] = {}
         for peer, status in zip(self.peers, statuses, strict=True):
             kinds.setdefault(_databases_in(status), []).append(_shown(peer))
         if len(kinds) == 1:
             return ""
         shown = [
-            f"{' and '.join(peers)} {_kind(databases)}"
+            f"{' and '.join(peers)} {_mode_options(databases)}"
             for databases, peers in sorted(kinds.items())
         ]
         return f"the nodes have different options: {', '.join(shown)}. Give all of them the same"
@@ -260,85 +264,93 @@ class FormingNode:
                 Member(node_id, announced or host, int(own_port) or port, int(bus), zone, host)
             )
         known = [int(status[7]) if len(status) > 7 else UNTOLD_SEMANTICS for status in statuses]
-        return self._genesis(members, min(known))
+        return self._initial_cluster(members, min(known))
 
-    def _genesis(self, members: list[Member], semantics: int) -> Genesis:
-        # The same in each life of this node: a genesis of the last one may still be on its way.
+    def _initial_cluster(self, members: list[Member], semantics: int) -> Genesis:
+        # The id must be stable across restarts: a proposal from before a crash may still be in
+        # flight.
         cluster_id = blake2b(self.kept.node_id.encode(), digest_size=16).hexdigest()
         databases = databases_of(self._config)
-        copies = self._config["cluster-replication-factor"]  # as soon as there are so many nodes
-        if semantics == UNTOLD_SEMANTICS:  # that release has as many from the start
-            copies = min(copies, len(members))
-        if databases:  # every node holds everything
-            return Genesis(cluster_id, 1, max(copies, len(members)), members, semantics, databases)
+        # Reached once there are enough nodes
+        replication_factor = self._config["cluster-replication-factor"]
+        if semantics == UNTOLD_SEMANTICS:  # that release needs all replicas from the start
+            replication_factor = min(replication_factor, len(members))
+        if databases:  # replicated mode: one partition, on every node
+            return Genesis(
+                cluster_id, 1, max(replication_factor, len(members)), members, semantics, databases
+            )
         partitions = self._config["cluster-partitions"] or partitions_for(len(members))
-        return Genesis(cluster_id, partitions, copies, members, semantics)
+        return Genesis(cluster_id, partitions, replication_factor, members, semantics)
 
-    def _sign(self, what: bytes, digest: bytes, data: bytes) -> bytes:
-        text = b"\n".join((b"respkv forming", what, digest, data))
-        return hmac.new(self._secret, text, "sha256").hexdigest().encode()
+    def _sign(self, kind: bytes, digest: bytes, data: bytes) -> bytes:
+        signed = b"\n".join((b"respkv forming", kind, digest, data))
+        return hmac.new(self._secret, signed, "sha256").hexdigest().encode()
 
-    # --- answering ---------------------------------------------------------------------------
+    # --- replies -----------------------------------------------------------------------------
 
     def answer(self, argv: list[bytes], now_ms: int, host: str = "") -> list[bytes]:
-        """Answer a question that a peer asks from `host`; an empty list means OK.
+        """Handle a RESPKV.FORM request from a peer at `host`; an empty list means +OK.
 
         `now_ms` is monotonic.
 
         Raises:
-            CommandError: the peer has another secret, list of peers or genesis.
+            CommandError: the peer's secret, peer list or initial cluster differs from ours.
         """
-        _, what, digest, data, signature = argv
-        if not hmac.compare_digest(signature, self._sign(what, digest, data)):
-            raise CommandError(b"ERR its cluster-secret is another one")
-        if what == JOIN:
+        _, kind, digest, data, signature = argv
+        if not hmac.compare_digest(signature, self._sign(kind, digest, data)):
+            raise CommandError(b"ERR cluster-secret does not match")
+        if kind == JOIN:
             return self.newcomers.answer(data, digest, now_ms, host)
-        if what == AUTHENTICATION:
+        if kind == AUTHENTICATION:
             return [self._authentication()]
         if digest != self._digest:
             shown = " ".join([_shown(peer) for peer in self.peers])
-            raise CommandError(b"ERR its cluster-peers are %b" % shown.encode())
-        kept = self.kept
-        if what == STATUS:
+            raise CommandError(
+                b"ERR cluster-peers does not match; that node has %b" % shown.encode()
+            )
+        store = self.kept
+        if kind == STATUS:
             if not data:
                 return self._status()
             return [*self._status(), b"%d" % SEMANTICS, b"%d" % databases_of(self._config)]
         try:
-            genesis = Genesis.decode(data)
+            initial_cluster = Genesis.decode(data)
         except ValueError as error:
             raise CommandError(b"ERR %b" % str(error).encode()) from None
         databases = databases_of(self._config)
-        if genesis.databases != databases:
-            raise CommandError(b"ERR it has %b" % _kind(databases).encode())
-        if not genesis.number_of(kept.node_id):
-            raise CommandError(b"ERR it is another node than before: " + NOT_A_MEMBER.encode())
-        if not kept.accept(genesis):
-            raise CommandError(b"ERR it keeps another genesis: its directory is of another cluster")
-        if what == CONFIRM:
-            kept.confirm()
+        if initial_cluster.databases != databases:
+            raise CommandError(
+                b"ERR the mode does not match; that node has %b" % _mode_options(databases).encode()
+            )
+        if not initial_cluster.number_of(store.node_id):
+            raise CommandError(b"ERR the node id has changed: " + NOT_A_MEMBER.encode())
+        if not store.accept(initial_cluster):
+            raise CommandError(b"ERR that node's data directory belongs to another cluster")
+        if kind == CONFIRM:
+            store.confirm()
         return []
 
     def _announced_port(self) -> int:
-        """Return where peers find this node's clients' port; 0: where they are told to look."""
+        """Return the announced client port; 0: peers use the port in `cluster-peers`."""
         kind = "tls-port" if has_tls_links(self._config) else "port"
         return int(self._config[f"cluster-announce-{kind}"])
 
     def _status(self) -> list[bytes]:
-        kept = self.kept
-        own = announced_node(kept.node_id, self._config)
+        store = self.kept
+        own = announced_node(store.node_id, self._config)
         return [
-            kept.node_id.encode(),
+            store.node_id.encode(),
             own.host.encode(),
             b"%d" % self._announced_port(),
             b"%d" % own.bus_port,
             own.zone.encode(),
-            b"" if kept.genesis is None else kept.genesis.encode(),
-            b"%d" % kept.is_confirmed,
+            b"" if store.genesis is None else store.genesis.encode(),
+            b"%d" % store.is_confirmed,
         ]
 
 
 def databases_of(config: Config) -> int:
-    """Return how many databases nodes have that look like one server; 0 in cluster mode."""
+    """Return the database count in replicated mode; 0 in cluster mode."""
     return 0 if config["cluster-enabled"] else int(config["databases"])
 
 
@@ -346,18 +358,18 @@ def _databases_in(status: list[bytes]) -> int:
     return int(status[8]) if len(status) > 8 else 0
 
 
-def _kind(databases: int) -> str:
+def _mode_options(databases: int) -> str:
     return f"cluster-enabled no and databases {databases}" if databases else "cluster-enabled yes"
 
 
-def _is_understood(what: bytes, answer: Answer) -> bool:
-    """Return whether the answer has the form that this question calls for."""
-    if what not in FIELDS:
+def _is_well_formed(kind: bytes, answer: Answer) -> bool:
+    """Return whether a reply has the shape that this kind of request expects."""
+    if kind not in FIELDS:
         return answer == b"+OK"
-    return isinstance(answer, list) and len(answer) in FIELDS[what]
+    return isinstance(answer, list) and len(answer) in FIELDS[kind]
 
 
-def _join_question(own: Member) -> Question:
+def _join_request(own: Member) -> Question:
     return JOIN, json.dumps(own.fields()).encode()
 
 

@@ -1,4 +1,4 @@
-"""Ids of clients where nodes look like one server: no two nodes give the same one."""
+"""Client ids in replicated mode, unique across the cluster."""
 
 from collections.abc import Iterator
 from itertools import count
@@ -8,14 +8,14 @@ STEP: Final = 1 << 24  # JavaScript needs ids below 2**53: that is 500 million c
 
 
 def client_ids(node_id: str) -> Iterator[int]:
-    """Return the ids for a node's clients.
+    """Return an iterator over the ids for a node's clients.
 
-    They are needed before the nodes have formed, and so have numbers. That two of three nodes use
-    the same happens once in five million times.
+    Ids derive from the node id because clients connect before bootstrap assigns node numbers. The
+    chance that two of three nodes get the same sequence is one in five million.
     """
     return count(STEP + int(node_id[:6], 16), STEP)
 
 
 def may_be_of(client_id: int, node_id: str) -> bool:
-    """Return whether a node may have given a client this id; each node lists all clients."""
+    """Return whether a node may have issued this client id; every node lists all clients."""
     return client_id < STEP or client_id % STEP == int(node_id[:6], 16)

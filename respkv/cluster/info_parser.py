@@ -1,4 +1,4 @@
-"""Reads what nodes report about themselves and each other in INFO and CLUSTER NODES."""
+"""Parsers for the replies to INFO, CLUSTER INFO and CLUSTER NODES."""
 
 from typing import Any
 
@@ -10,13 +10,13 @@ def fields_told(info: str) -> dict[str, str]:
 
 
 def parts_of(value: str) -> dict[str, str]:
-    """Return the parts of a field that has several, such as `calls=3,usec=554`."""
+    """Parse a compound INFO value, such as `calls=3,usec=554`."""
     parts = [part.partition("=") for part in value.split(",")]
     return {name: text for name, equals, text in parts if equals}
 
 
 def nodes_told(nodes: str) -> list[dict[str, Any]]:
-    """Return what CLUSTER NODES says about each node, in the order of addresses."""
+    """Parse a CLUSTER NODES reply into one record per node, sorted by address."""
     found = []
     for line in nodes.splitlines():
         node_id, address, flags, _, _, _, term, link, *words = line.split(" ")
@@ -41,7 +41,7 @@ def nodes_told(nodes: str) -> list[dict[str, Any]]:
 
 
 def partitions_told(info: str) -> list[dict[str, Any]]:
-    """Return what INFO partitions says about each partition that the node votes in."""
+    """Parse INFO partitions into one record per partition that the node votes in."""
     partitions = []
     for name, value in fields_told(info).items():
         number = name.removeprefix("partition")

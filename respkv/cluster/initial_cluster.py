@@ -1,9 +1,9 @@
-"""How a cluster comes to be: one genesis, agreed on once and never again (sans-io).
+"""The initial cluster: the member list and layout, agreed on once at bootstrap (sans-io).
 
-Each node first writes its own id to disk. The node with the first address in the sorted list of
-peers collects all ids and sends out one genesis. Each node keeps the first genesis it sees for ever
-and refuses any other. It takes part in elections only once it knows that all nodes keep the same
-one. So one list of peers never forms two clusters, whatever crashes on the way.
+Each node first persists its own id. The node with the lowest address in the peer list collects all
+ids and proposes one initial cluster. Each node persists the first proposal that it receives and
+refuses any other. It takes part in elections only once it knows that all nodes have persisted the
+same one. So one peer list never produces two clusters, whichever nodes crash during bootstrap.
 """
 
 import json
@@ -14,14 +14,14 @@ from respkv.cluster.ring import RingNode, place
 from respkv.entry import UNTOLD_SEMANTICS
 
 FORMAT = 1
-ONE_SERVER_FORMAT = 2  # the same with `databases`
+ONE_SERVER_FORMAT = 2  # FORMAT plus the field `databases`
 
 
 class Member:
-    """A node as the genesis names it; its number is its place in the list, from 1.
+    """A node's id, addresses and zone. Initial members are numbered by list position, from 1.
 
-    Clients are told `host`. Nodes use `peer_host`, the name in cluster-peers: all of them have
-    reached the node by it while forming.
+    `host` is announced to clients. Peers use `peer_host`, the name in `cluster-peers`, which all of
+    them resolved during bootstrap. The parameter names are JSON keys on disk and between nodes.
     """
 
     def __init__(
@@ -35,7 +35,7 @@ class Member:
         self.peer_host = peer_host
 
     def fields(self) -> dict[str, Any]:
-        """Return the fields that are written as JSON."""
+        """Return the member as a JSON object."""
         return {
             "node_id": self.node_id,
             "host": self.host,
@@ -47,10 +47,11 @@ class Member:
 
 
 class Genesis:
-    """Everything that is decided when a cluster forms.
+    """The immutable settings and members with which a cluster was bootstrapped.
 
-    `databases` is 0 in cluster mode. Otherwise the nodes look like one server with as many.
-    `semantics` is what all members knew then; the semantics in use may have risen since.
+    `databases` is the database count in replicated mode, and 0 in cluster mode. `semantics` is the
+    highest version that all members supported at bootstrap; the version in use may be higher by
+    now.
     """
 
     def __init__(
@@ -71,7 +72,7 @@ class Genesis:
         self._placement: tuple[list[tuple[int, ...]], list[int]] | None = None
 
     def encode(self) -> bytes:
-        """Return the genesis as JSON, the same bytes on every node."""
+        """Return canonical JSON: nodes compare the bytes."""
         fields: dict[str, Any] = {
             "format": FORMAT,
             "cluster_id": self.cluster_id,
@@ -81,21 +82,21 @@ class Genesis:
         }
         if self.databases:
             fields |= {"format": ONE_SERVER_FORMAT, "databases": self.databases}
-        if self.semantics > UNTOLD_SEMANTICS:  # else a member may not know this field
+        if self.semantics > UNTOLD_SEMANTICS:  # older releases do not know this field
             fields["semantics"] = self.semantics
         return json.dumps(fields, sort_keys=True, separators=(",", ":")).encode()
 
     @staticmethod
     def decode(data: bytes) -> "Genesis":
-        """Return what `encode` wrote.
+        """Parse the output of `encode`.
 
         Raises:
-            ValueError: this is not a genesis, or it has a newer format.
+            ValueError: the data is malformed, or has a newer format.
         """
         try:
             fields = json.loads(data)
             if fields["format"] not in (FORMAT, ONE_SERVER_FORMAT):
-                raise ValueError(f"a genesis of format {fields['format']}")
+                raise ValueError(f"unsupported initial cluster format {fields['format']}")
             members = [Member(**member) for member in fields["members"]]
             return Genesis(
                 fields["cluster_id"],
@@ -106,7 +107,7 @@ class Genesis:
                 fields.get("databases", 0),
             )
         except (KeyError, TypeError) as error:
-            raise ValueError(f"not a genesis: {error}") from None
+            raise ValueError(f"invalid initial cluster: {error}") from None
 
     def number_of(self, node_id: str) -> int:
         """Return a member's number, 0 if no member has this id."""
@@ -116,7 +117,7 @@ class Genesis:
         return 0
 
     def placement(self) -> tuple[list[tuple[int, ...]], list[int]]:
-        """Return each partition's voters and who should lead it, as numbers: always the same lists."""
+        """Return each partition's voters and preferred leader, as node numbers. Cached."""
         if self._placement is None:
             nodes = [RingNode(member.node_id, member.zone) for member in self.members]
             placed = place(nodes, self.partitions, self.replication_factor)
@@ -126,5 +127,5 @@ class Genesis:
 
 
 def peers_digest(peers: list[tuple[str, int]]) -> str:
-    """Return a short digest of a list of peers, to compare lists by."""
+    """Return a short digest by which nodes compare their peer lists."""
     return blake2b(repr(peers).encode(), digest_size=8).hexdigest()

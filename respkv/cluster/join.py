@@ -1,8 +1,8 @@
-"""How a node joins a cluster that has formed: it asks the members until they have let it in.
+"""Joining an existing cluster: a node sends JOIN to the members until they list it (sans-io).
 
-A node without a genesis whose peers have formed their cluster is a *newcomer*. It knows nothing of
-the promises made by a node that was in its place before. So it waits until an operator adds it, or
-gives it the place of a lost node.
+A node that has no initial cluster, but whose peers have one, is a *joining node*. It has none of
+the Raft state of a node that may have had its address before, so it must not take that node's place
+by itself. It waits until an operator adds it, or replaces a lost node with it.
 """
 
 import hmac
@@ -17,124 +17,131 @@ from respkv.cluster.topology import Register, first_register
 from respkv.entry import UNTOLD_SEMANTICS
 from respkv.errors import CommandError
 
-JOINED: Final = b"JOINED"  # signed by the node that answers a newcomer
-FIELDS: Final = 3  # of that answer
+JOINED: Final = b"JOINED"  # request kind under which a member signs its reply to JOIN
+FIELDS: Final = 3  # in that reply
 NEWCOMERS_MAX: Final = 64
-NEWCOMER_MS: Final = 10_000  # a newcomer that has not asked for so long is forgotten
-DIGEST_DIGITS: Final = 16  # of a list of peers, which the release before sends with its question
+NEWCOMER_MS: Final = 10_000  # a joining node is forgotten this long after its last JOIN
+DIGEST_DIGITS: Final = 16  # length of the peer list digest, which older releases send in JOIN
 
-# A peer's answer: the fields of its reply, an error line, or None if it did not answer in time.
+# A peer's reply: its fields, a status or error line, or None after a timeout.
 Answer = list[bytes] | bytes | None
 Sign = Callable[[bytes, bytes, bytes], bytes]
 
 
 class Newcomers:
-    """Those that have asked this node lately."""
+    """The member's side of JOIN: tracks the nodes that have recently asked to join."""
 
-    def __init__(self, kept: Kept, sign: Sign) -> None:
-        self._kept = kept
+    def __init__(self, store: Kept, sign: Sign) -> None:
+        self._store = store
         self._sign = sign
-        self._asked: dict[tuple[str, int], tuple[Member, int]] = {}  # and when each asked last
+        # With the time of the last JOIN
+        self._requests: dict[tuple[str, int], tuple[Member, int]] = {}
 
-    def answer(self, data: bytes, knows: bytes, now_ms: int, host: str) -> list[bytes]:
-        """Note a newcomer, which asks from `host`, and tell it who the members are.
+    def answer(self, data: bytes, supported: bytes, now_ms: int, host: str) -> list[bytes]:
+        """Record a JOIN request from `host`, and return the signed member list.
 
         Raises:
-            CommandError: there is no cluster yet, or the newcomer's release is too old for it.
+            CommandError: there is no cluster yet, or the joining node's release is too old for it.
         """
-        kept = self._kept
-        if kept.genesis is None or not kept.is_confirmed:
-            raise CommandError(b"ERR it has not formed its cluster yet")
+        store = self._store
+        if store.genesis is None or not store.is_confirmed:
+            raise CommandError(b"ERR the cluster is not bootstrapped yet")
         try:
             member = Member(**json.loads(data))
-            semantics = int(knows) if len(knows) < DIGEST_DIGITS else UNTOLD_SEMANTICS
+            semantics = int(supported) if len(supported) < DIGEST_DIGITS else UNTOLD_SEMANTICS
         except (ValueError, TypeError):
-            raise CommandError(b"ERR this is no description of a node") from None
-        if semantics < kept.semantics:
+            raise CommandError(b"ERR invalid node description") from None
+        if semantics < store.semantics:
             raise CommandError(
-                b"ERR its cluster uses semantics %d: start this node with the release that the "
-                b"cluster runs" % kept.semantics
+                b"ERR the cluster uses semantics %d: start this node with the release that the "
+                b"cluster runs" % store.semantics
             )
         member.host = member.host or host
         member.peer_host = member.peer_host or host
         address = (member.peer_host, member.port)  # only one node at a time can have this address
-        if len(self._asked) < NEWCOMERS_MAX or address in self._asked:
-            self._asked[address] = (member, now_ms)
-        genesis = kept.genesis.encode()
-        members = (kept.register or encode_replacements(kept.replacements)).encode()
-        return [genesis, members, self._sign(JOINED, genesis, members)]
+        if len(self._requests) < NEWCOMERS_MAX or address in self._requests:
+            self._requests[address] = (member, now_ms)
+        initial_cluster = store.genesis.encode()
+        members = (store.register or encode_replacements(store.replacements)).encode()
+        return [initial_cluster, members, self._sign(JOINED, initial_cluster, members)]
 
     def waiting(self, now_ms: int) -> list[Member]:
-        """Return the nodes that asked within the last `NEWCOMER_MS`."""
-        self._asked = {
+        """Return the nodes that sent JOIN within the last `JOINING_NODE_TTL_MS`."""
+        self._requests = {
             address: (member, asked_ms)
-            for address, (member, asked_ms) in self._asked.items()
+            for address, (member, asked_ms) in self._requests.items()
             if asked_ms > now_ms - NEWCOMER_MS
         }
-        return [member for member, _ in self._asked.values()]
+        return [member for member, _ in self._requests.values()]
 
 
 class Joining:
-    """A newcomer's side. `members` are the addresses of all nodes that it has heard of."""
+    """The joining node's side of JOIN. `members` has the addresses of the known members."""
 
-    def __init__(self, kept: Kept, sign: Sign, databases: int) -> None:
-        """`databases`: how many this node has if it is to look like a server with others, else 0."""
+    def __init__(self, store: Kept, sign: Sign, databases: int) -> None:
+        """`databases` is this node's database count in replicated mode, and 0 in cluster mode."""
         self.members: list[tuple[str, int]] = []
-        self._kept = kept
+        self._store = store
         self._sign = sign
         self._databases = databases
 
     def take(self, own: Member, answers: list[Answer]) -> list[str]:
-        """Join if a peer lists this node as a member; else return the ways to become one."""
-        ways_in: list[str] = []
+        """Join if a peer lists this node as a member; else return instructions for the operator."""
+        instructions: list[str] = []
         for answer in answers:
             if not isinstance(answer, list) or len(answer) != FIELDS:
                 continue
             data, members, signature = answer
             if not hmac.compare_digest(signature, self._sign(JOINED, data, members)):
                 continue
-            genesis = Genesis.decode(data)
-            way_in = self._join(genesis, members.decode(), own)
-            if not way_in:
+            initial_cluster = Genesis.decode(data)
+            instruction = self._join(initial_cluster, members.decode(), own)
+            if not instruction:
                 return []
-            if way_in not in ways_in:
-                ways_in.append(way_in)
-        return ways_in
+            if instruction not in instructions:
+                instructions.append(instruction)
+        return instructions
 
-    def _join(self, genesis: Genesis, members: str, own: Member) -> str:
-        """Join if the members include this node; else return what to do."""
-        if (genesis.databases > 0) != (self._databases > 0):
-            wanted = "no" if genesis.databases else "yes"
-            return f"the nodes of that cluster have cluster-enabled {wanted}: start this one so too"
+    def _join(self, initial_cluster: Genesis, members: str, own: Member) -> str:
+        """Join if the members include this node; else return an instruction for the operator."""
+        if (initial_cluster.databases > 0) != (self._databases > 0):
+            wanted = "no" if initial_cluster.databases else "yes"
+            return (
+                f"the nodes of that cluster have cluster-enabled {wanted}: start this node with "
+                "the same setting"
+            )
         if members.startswith("{"):
-            register, replacements = Register.decode(members), []
+            topology, replacements = Register.decode(members), []
         else:
             replacements = decode_replacements(members)
-            register, members = first_register(genesis, Roster(genesis, replacements), []), ""
-        if register.number_of(own.node_id):
-            self._kept.join(genesis, replacements, members)
+            topology, members = (
+                first_register(initial_cluster, Roster(initial_cluster, replacements), []),
+                "",
+            )
+        if topology.number_of(own.node_id):
+            self._store.join(initial_cluster, replacements, members)
             return ""
-        known = [each.member for each in register.members.values()]
+        known = [each.member for each in topology.members.values()]
         self.members = [(member.peer_host or member.host, member.port) for member in known]
-        return _way_in(genesis, known, own)
+        return _join_instruction(initial_cluster, known, own)
 
 
-def _way_in(genesis: Genesis, members: list[Member], own: Member) -> str:
-    text = (
-        f"this node, {own.node_id}, is no member of cluster {genesis.cluster_id}, and "
-        "takes no part until it is. "
+def _join_instruction(initial_cluster: Genesis, members: list[Member], own: Member) -> str:
+    prefix = (
+        f"this node, {own.node_id}, is not a member of cluster {initial_cluster.cluster_id}, and "
+        "is waiting to be added. "
     )
     for member in members:
         if (member.peer_host or member.host) == own.peer_host and (
             member.port == own.port or member.bus_port == own.bus_port
         ):
-            return text + (
-                f"Its directory is not that of node {member.node_id}, whose place this is. If the "
-                "data of the old node is lost for ever, run this against any running node: "
-                f"respkv cluster replace {member.node_id} --with {own.node_id}"
+            return prefix + (
+                f"Its address belongs to node {member.node_id}, but it does not have that node's "
+                "data directory. If the data is permanently lost, run this against any running "
+                f"node: respkv cluster replace {member.node_id} --with {own.node_id}"
             )
-    return text + (
-        f"Run this against any running node: respkv cluster add {own.node_id}, or, in the place "
-        f"of a node whose data is lost for ever: respkv cluster replace OLD_NODE_ID --with "
+    return prefix + (
+        f"Run this against any running node: respkv cluster add {own.node_id}, or, to replace a "
+        "node whose data is permanently lost: respkv cluster replace OLD_NODE_ID --with "
         f"{own.node_id}"
     )

@@ -1,4 +1,4 @@
-"""Where clients are sent: a node's address as a client can use it, and the error that names it."""
+"""Client redirection: the address to advertise for a node, and the MOVED error."""
 
 from typing import NamedTuple
 
@@ -8,47 +8,47 @@ from respkv.errors import CommandError, Moved, SlotNotServed
 
 
 class Entrance(NamedTuple):
-    """Where a client has come in. It is told addresses that can be used from there."""
+    """The local endpoint that a client connected to, which selects the addresses it is given."""
 
-    host: str  # this node's address, as the client has reached it
+    host: str  # the local address of the client's connection
     listener: int = 0  # 1: this node's first client-listener; 0: its ordinary port
     has_tls: bool = False
 
 
 class Address(NamedTuple):
-    """Where a node is reached."""
+    """A node's address as advertised to clients."""
 
     host: str
     port: int
     hostname: str = ""
 
 
-def address_of(node: NodeInfo, entrance: Entrance) -> Address:
-    """Return where a client reaches a node: all that tells clients of addresses asks this.
+def address_of(node: NodeInfo, endpoint: Entrance) -> Address:
+    """Return the address of a node for this client. Every reply with an address uses this.
 
-    The first client-listeners of all nodes are for the same clients, and so are the second ones. A
-    node without one is reached at what it announces for its ordinary port. If it announces no host,
-    it is taken to run where this one does. Who comes by TLS is told the port for that.
+    Listeners are matched by position across nodes. A node without a matching listener is advertised
+    with its ordinary port, or its TLS port for a TLS client. A node that announces no host is
+    assumed to run on the same host as this one.
     """
-    if 0 < entrance.listener <= len(node.listeners):
-        host, port = node.listeners[entrance.listener - 1]
+    if 0 < endpoint.listener <= len(node.listeners):
+        host, port = node.listeners[endpoint.listener - 1]
         return Address(host, port)
-    port = (node.tls_port if entrance.has_tls else 0) or node.port
-    return Address(node.host or entrance.host, port, node.hostname)
+    port = (node.tls_port if endpoint.has_tls else 0) or node.port
+    return Address(node.host or endpoint.host, port, node.hostname)
 
 
 def listeners_doubt(own: NodeInfo, other: NodeInfo) -> str:
-    """Return what is probably wrong with the client-listeners of two nodes, empty for nothing."""
+    """Return a warning if two nodes' `client-listener` settings conflict; else empty."""
     for address in own.listeners:
         if address in other.listeners:
             return (
                 f"node {other.node_id} announces {shown_address(*address)} by client-listener, and "
-                "so does this node: clients reach only one of them there"
+                "so does this node: clients can reach only one of them at that address"
             )
     if len(other.listeners) < len(own.listeners):
         return (
-            f"node {other.node_id} has fewer client-listeners than this node: where it has none, "
-            "clients are told the address of its ordinary port"
+            f"node {other.node_id} has fewer client-listeners than this node: its ordinary port is "
+            "advertised for the missing ones"
         )
     return ""
 
@@ -68,19 +68,19 @@ def endpoint_of(address: Address, preferred: str) -> str:
 def redirect(
     view: ClusterView,
     slot: int,
-    entrance: Entrance,
+    endpoint: Entrance,
     preferred: str = "ip",
     to_itself: bool = False,
 ) -> CommandError:
-    """Return the error for a client whose command this node cannot serve.
+    """Return the error for a command whose slot this node cannot serve.
 
     `Moved` names the leader. `SlotNotServed` means that no leader is known, or that this node has
-    just lost the leadership and does not know to which node. The caller may hold the command
-    for a while before it sends this. With `to_itself` the error may name this node: the client is
-    to send the command again.
+    just lost leadership and does not know its successor. The caller may hold the command for a
+    while before it replies. With `to_itself` the error may name this node, which makes the client
+    retry.
     """
     leader = view.leader_of_slot(slot)
     if leader == 0 or (leader == view.own_number and not to_itself):
         return SlotNotServed()
-    address = address_of(view.nodes[leader], entrance)
+    address = address_of(view.nodes[leader], endpoint)
     return Moved(slot, endpoint_of(address, preferred).encode(), address.port)

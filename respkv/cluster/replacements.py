@@ -1,8 +1,8 @@
-"""The members before a cluster has a metadata group: those of the genesis, and who replaced some.
+"""Membership before a cluster has a metadata group: the initial members and their replacements.
 
-A member that has lost its data comes back with a new node id, in the place of its old self. The
-ring does not move, and the old id is no longer a member. Numbers are never used twice: a newcomer's
-number is computed from its node id, so all nodes find the same one without asking.
+A member that has lost its data returns with a new node id, and replaces the old id for good. It
+inherits the ring position, so no other data moves. Node numbers are never reused: a joining node's
+number is derived from its id, so all nodes compute the same one without coordination.
 """
 
 import json
@@ -10,17 +10,17 @@ from typing import Any, Final
 
 from respkv.cluster.initial_cluster import Genesis, Member
 
-_NEWCOMERS_FROM: Final = 1 << 48
-_NEWCOMER_DIGITS: Final = 12  # of the node id
+_JOINED_NUMBER_BASE: Final = 1 << 48
+_JOINED_NUMBER_DIGITS: Final = 12  # leading hex digits of the node id
 
 
 def newcomer_number(node_id: str) -> int:
-    """Return the number of a node that joined after the genesis."""
-    return _NEWCOMERS_FROM + int(node_id[:_NEWCOMER_DIGITS], 16)
+    """Return the number of a node that joined after bootstrap."""
+    return _JOINED_NUMBER_BASE + int(node_id[:_JOINED_NUMBER_DIGITS], 16)
 
 
 class Replacement:
-    """A member that has replaced the node `old_id` for good."""
+    """A member that has permanently replaced the node `old_id`."""
 
     def __init__(self, old_id: str, member: Member) -> None:
         self.old_id = old_id
@@ -28,9 +28,10 @@ class Replacement:
 
 
 def encode_replacements(replacements: list[Replacement], founders: list[int] | None = None) -> str:
-    """Return the replacements as JSON, in the order in which they were decided.
+    """Return the replacements as JSON, in commit order.
 
-    The last list names the `founders` of the metadata group, which decides from then on.
+    The final list also names the `founders` of the metadata group, which manages membership from
+    then on.
     """
     rows: list[dict[str, Any]] = [
         {"old_id": each.old_id, "member": each.member.fields()} for each in replacements
@@ -40,36 +41,36 @@ def encode_replacements(replacements: list[Replacement], founders: list[int] | N
     return json.dumps(rows, sort_keys=True, separators=(",", ":"))
 
 
-def decode_replacements(text: str) -> list[Replacement]:
-    """Return what `encode_replacements` wrote; nothing for an empty text.
+def decode_replacements(encoded: str) -> list[Replacement]:
+    """Parse the output of `encode_replacements`; an empty string is an empty list.
 
     Raises:
-        ValueError: the text is something else.
+        ValueError: the data is malformed.
     """
     try:
         return [
             Replacement(fields["old_id"], Member(**fields["member"]))
-            for fields in json.loads(text or "[]")
+            for fields in json.loads(encoded or "[]")
             if "founders" not in fields
         ]
     except (KeyError, TypeError) as error:
         raise ValueError(f"not a list of replacements: {error!r}") from None
 
 
-def decode_founders(text: str) -> list[int]:
-    """Return the founders of the metadata group, if this is the last list."""
-    rows = json.loads(text or "[]")
+def decode_founders(encoded: str) -> list[int]:
+    """Return the founders of the metadata group; empty unless this is the final list."""
+    rows = json.loads(encoded or "[]")
     founders: list[int] = rows[-1].get("founders", []) if rows else []
     return founders
 
 
 class Roster:
-    """The genesis and the replacements since, in the order in which they were decided."""
+    """The initial cluster plus all replacements since, in commit order."""
 
-    def __init__(self, genesis: Genesis, replacements: list[Replacement]) -> None:
-        self.genesis = genesis
+    def __init__(self, initial_cluster: Genesis, replacements: list[Replacement]) -> None:
+        self.genesis = initial_cluster
         self.replacements: list[Replacement] = []
-        self._ever: dict[int, Member] = dict(enumerate(genesis.members, 1))
+        self._ever: dict[int, Member] = dict(enumerate(initial_cluster.members, 1))
         self._successor: dict[int, int] = {}
         self.merge(replacements)
 
@@ -77,20 +78,20 @@ class Roster:
         """Add replacements; return whether any of them was new.
 
         Raises:
-            ValueError: one contradicts an earlier one, or replaces a node that is no member.
+            ValueError: a replacement contradicts an earlier one, or replaces a non-member.
         """
-        news = False
+        changed = False
         for each in replacements:
             old = self.number_ever(each.old_id)
             new = newcomer_number(each.member.node_id)
             if not old or self._successor.get(old, new) != new:
-                raise ValueError(f"node {each.member.node_id} cannot stand in for {each.old_id}")
+                raise ValueError(f"node {each.member.node_id} cannot replace {each.old_id}")
             if old not in self._successor:
                 self._successor[old] = new
                 self._ever[new] = each.member
                 self.replacements.append(each)
-                news = True
-        return news
+                changed = True
+        return changed
 
     def members(self) -> dict[int, Member]:
         """Return the current members by their numbers."""
@@ -111,13 +112,13 @@ class Roster:
         return 0 if number in self._successor else number
 
     def successor(self, number: int) -> int:
-        """Return the number that now has this member's place: its own, unless it was replaced."""
+        """Follow the chain of replacements from a node number to the current member's."""
         while number in self._successor:
             number = self._successor[number]
         return number
 
     def ring_id(self, number: int) -> str:
-        """Return the node id that fixes a member's place on the ring: that of its first node."""
+        """Return the id that fixes a member's ring position: that of its initial predecessor."""
         for first, member in enumerate(self.genesis.members, 1):
             if self.successor(first) == number:
                 return member.node_id

@@ -1,17 +1,16 @@
-"""Which nodes hold which partition: virtual nodes on a ring, with bounded load. A pure function.
+"""Replica placement by consistent hashing with virtual nodes and bounded load. A pure function.
 
 Every node's *tokens* (virtual nodes) and every partition's point lie on a ring of 64-bit numbers. A
 partition's voters are the next distinct nodes clockwise from its point. They are in distinct zones
-if nodes have zones, and nodes that already hold their share are passed over (consistent hashing
-with bounded loads, Mirrokni, Thorup and Zadimoghaddam 2017). Tokens are 64-bit numbers because
-tokens hashed straight to the 16,384 slots would be spread unevenly.
+if nodes have zones, and nodes that already hold their share are skipped (consistent hashing with
+bounded loads, Mirrokni, Thorup and Zadimoghaddam 2017). Tokens are 64-bit numbers because tokens
+hashed straight to the 16,384 slots would be spread unevenly.
 """
 
-from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from hashlib import blake2b
-from itertools import islice
+from itertools import chain, islice
 from math import ceil
 from typing import Final
 
@@ -20,7 +19,7 @@ LOAD_FACTOR: Final = 1.25  # the most replicas a node may hold, as a multiple of
 
 
 class RingNode:
-    """A node as the ring sees it; `zone` may be empty, `weight` is relative to the others'."""
+    """A node on the ring. `zone` may be empty; `weight` is relative to the other nodes'."""
 
     def __init__(self, node_id: str, zone: str = "", weight: float = 1.0) -> None:
         self.node_id = node_id
@@ -29,7 +28,7 @@ class RingNode:
 
 
 class Placement:
-    """For each partition its voters in ring order, and the one that should lead."""
+    """Each partition's voters in ring order, and its preferred leader."""
 
     def __init__(self, voters: list[list[str]], leaders: list[str]) -> None:
         self.voters = voters
@@ -49,20 +48,20 @@ def place(nodes: Sequence[RingNode], partitions: int, replication_factor: int) -
 
     No node holds more than ceil(1.25 × mean) replicas, or leads more than ceil(mean) partitions, in
     proportion to its weight. Leadership has the tighter bound because it can move without moving
-    data. Distinct zones come before both bounds: if zones differ much in size, the nodes of a small
-    zone hold and lead more.
+    data. Distinct zones take precedence over both bounds: if zones differ much in size, the nodes
+    of a small zone hold and lead more.
     """
     ordered = sorted(nodes, key=lambda node: node.node_id)
-    copies = min(replication_factor, len(ordered))
+    replicas = min(replication_factor, len(ordered))
     ring = _Ring(ordered)
     total_weight = sum(node.weight for node in ordered)
-    replicas_max = _shares(ordered, partitions * copies / total_weight, LOAD_FACTOR)
+    replicas_max = _shares(ordered, partitions * replicas / total_weight, LOAD_FACTOR)
     load = dict.fromkeys(replicas_max, 0)
     voters: list[list[str]] = [[] for _ in range(partitions)]
     points = [point_of(partition) for partition in range(partitions)]
-    # In ring order: in the order of the numbers, one partition could push many others along.
+    # Place in ring order: in numeric order, one partition could displace many others.
     for partition in sorted(range(partitions), key=points.__getitem__):
-        chosen = ring.next_nodes(points[partition], copies, load, replicas_max)
+        chosen = ring.next_nodes(points[partition], replicas, load, replicas_max)
         for node_id in chosen:
             load[node_id] += 1
         voters[partition] = chosen
@@ -70,10 +69,10 @@ def place(nodes: Sequence[RingNode], partitions: int, replication_factor: int) -
 
 
 def balance_leaders(voters: list[list[int]], leaders: list[int], slack: int = 0) -> list[int]:
-    """Return who should lead each partition: as many for each node as can be, and few changed.
+    """Return each partition's preferred leader, evenly spread and with few changes.
 
-    A node with at least two and `slack` fewer than another takes one from it, if need be along a
-    chain of nodes that each take one from the next.
+    A node that leads at least `2 + slack` fewer partitions than another takes one over, if
+    necessary along a chain of nodes that each take one from the next.
     """
     leads = dict.fromkeys([number for by in voters for number in by], 0)
     chosen = [leader if leader in by else 0 for leader, by in zip(leaders, voters, strict=True)]
@@ -88,22 +87,22 @@ def balance_leaders(voters: list[list[int]], leaders: list[int], slack: int = 0)
         for number in by:
             votes_in[number].append(partition)
     for number in sorted(leads, key=leads.__getitem__):
-        while chain := _chain(number, votes_in, chosen, leads, slack):
-            leads[chosen[chain[-1][0]]] -= 1
+        while transfers := _transfer_chain(number, votes_in, chosen, leads, slack):
+            leads[chosen[transfers[-1][0]]] -= 1
             leads[number] += 1
-            for partition, taker in chain:
+            for partition, taker in transfers:
                 chosen[partition] = taker
     return chosen
 
 
-def _chain(
+def _transfer_chain(
     number: int,
     votes_in: dict[int, list[int]],
     chosen: list[int],
     leads: dict[int, int],
     slack: int,
 ) -> list[tuple[int, int]]:
-    """Return partitions and who takes them, the first one `number`; the last giver has too many."""
+    """Return a chain of (partition, new leader) from `number` to an overloaded node, or []."""
     chains: dict[int, list[tuple[int, int]]] = {number: []}
     last = [number]
     while last:
@@ -128,40 +127,40 @@ def _shares(
 
 
 class _Ring:
-    """The tokens of all nodes, sorted."""
+    """The hash ring: the tokens of all nodes, sorted by point and then by node id."""
 
     def __init__(self, nodes: Sequence[RingNode]) -> None:
+        from sortedcontainers import SortedList  # imported late: standalone servers build no ring
+
         mean_weight = sum(node.weight for node in nodes) / len(nodes)
-        tokens = [
-            (point, node) for node in nodes for point in tokens_of(node, node.weight / mean_weight)
-        ]
-        tokens.sort(key=lambda token: (token[0], token[1].node_id))
-        self._points = [point for point, _ in tokens]
-        self._owners = [node for _, node in tokens]
-        self._nodes = len(nodes)
+        self._nodes = {node.node_id: node for node in nodes}
+        self._tokens = SortedList(
+            (point, node.node_id)
+            for node in nodes
+            for point in tokens_of(node, node.weight / mean_weight)
+        )
 
     def clockwise(self, point: int) -> Iterator[RingNode]:
         """Yield all nodes, in the order of their first tokens clockwise from `point`."""
-        start = bisect_left(self._points, point)
         seen: set[str] = set()
-        for at in range(start, start + len(self._owners)):
-            node = self._owners[at % len(self._owners)]
-            if node.node_id not in seen:
-                seen.add(node.node_id)
-                yield node
-                if len(seen) == self._nodes:
+        # The second pass wraps around, and ends at the last node that the first one missed.
+        for _, node_id in chain(self._tokens.irange(minimum=(point, "")), self._tokens):
+            if node_id not in seen:
+                seen.add(node_id)
+                yield self._nodes[node_id]
+                if len(seen) == len(self._nodes):
                     return
 
     def next_nodes(
-        self, point: int, copies: int, load: dict[str, int], load_max: dict[str, int]
+        self, point: int, count: int, load: dict[str, int], load_max: dict[str, int]
     ) -> list[str]:
-        """Return `copies` node ids clockwise from `point`.
+        """Return `count` node ids clockwise from `point`.
 
-        If there are too few candidates, `load_max` is given up first, then the distinct zones.
+        If there are too few candidates, `load_max` is relaxed first, then the distinct zones.
         """
         chosen: list[RingNode] = []
         for distinct_zones, bounded in ((True, True), (True, False), (False, True), (False, False)):
-            for node in self.clockwise(point):  # a few of them are mostly enough
+            for node in self.clockwise(point):  # usually stops after a few nodes
                 full = load[node.node_id] >= load_max[node.node_id]
                 zones = [_zone(other) for other in chosen]
                 if not (
@@ -170,9 +169,9 @@ class _Ring:
                     or (distinct_zones and _zone(node) in zones)
                 ):
                     chosen.append(node)
-                    if len(chosen) == copies:
+                    if len(chosen) == count:
                         break
-            if len(chosen) == copies:
+            if len(chosen) == count:
                 break
         in_order = (node.node_id for node in self.clockwise(point) if node in chosen)
         return list(islice(in_order, len(chosen)))
@@ -183,15 +182,15 @@ def _zone(node: RingNode) -> str:
 
 
 def _leaders(voters: list[list[str]], leaders_max: dict[str, int]) -> list[str]:
-    """Choose one voter of each partition, none more often than its share: a matching.
+    """Choose one voter of each partition as leader, within each node's share (bipartite matching).
 
-    Each partition asks its voters in ring order. If all of them are full, one hands a partition on
+    Each partition tries its voters in ring order. If all of them are full, one passes a partition
     to another voter of that partition (an augmenting path, found breadth first).
     """
     leaders = [""] * len(voters)
     led: dict[str, list[int]] = {node_id: [] for node_id in leaders_max}
     for partition in range(len(voters)):
-        came_from: dict[str, tuple[int, str]] = {}  # node → (partition it would take, from whom)
+        came_from: dict[str, tuple[int, str]] = {}  # node → (partition to take, its holder)
         queue = [(partition, "")]
         free = ""
         while queue and not free:
@@ -205,7 +204,7 @@ def _leaders(voters: list[list[str]], leaders_max: dict[str, int]) -> list[str]:
                     break
                 queue += [(other, node_id) for other in led[node_id]]
         if not free:
-            # If zones differ much in size, some partition may find no voter with room.
+            # If zones differ much in size, all voters of a partition may be full.
             free = min(voters[partition], key=lambda node_id: len(led[node_id]))
             came_from = {free: (partition, "")}
         while free:
@@ -219,7 +218,7 @@ def _leaders(voters: list[list[str]], leaders_max: dict[str, int]) -> list[str]:
 
 
 def tokens_of(node: RingNode, relative_weight: float = 1.0) -> list[int]:
-    """Return where a node's virtual nodes lie; its weight is relative to the mean."""
+    """Return the points of a node's virtual nodes; the weight is relative to the mean."""
     return _tokens(node.node_id, max(1, round(TOKENS_PER_WEIGHT * relative_weight)))
 
 

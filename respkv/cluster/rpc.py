@@ -1,19 +1,19 @@
-"""Questions between nodes, as bytes: a command for all keys asks each partition's leader.
+"""Wire format of RPCs between nodes: to a partition's leader, or to a specific node.
 
-A question may carry a command in RESP form, which the leader runs. Without one it asks for the
-index that a read has to see, and the asking node then reads its own copy. An answer's text is an
-error, or empty.
+Commands that cover all keys send a request to each partition's leader. A request may carry a
+command in RESP form, which the leader runs. Without one it is a ReadIndex request, and the sender
+then reads its own replica. The reply's payload is an error, or empty.
 
-Where the nodes look like one server they also ask each other as nodes, whoever leads. Then the text
-is a command and its reply.
+In replicated mode nodes also call each other directly, regardless of leadership. The payloads are
+then a command and its reply.
 """
 
 import struct
 from typing import Final
 
-ASKED: Final = 192  # kinds of messages; those of all other messages between nodes are lower
+ASKED: Final = 192  # message kinds; those of all other peer messages are lower
 ANSWERED: Final = 193
-OUTCOME_UNKNOWN: Final = 194  # nobody can say whether the command ran
+OUTCOME_UNKNOWN: Final = 194  # the command may or may not have run
 NODE_ASKED: Final = 195
 NODE_ANSWERED: Final = 196
 NODE_KINDS: Final = frozenset((NODE_ASKED, NODE_ANSWERED))
@@ -23,23 +23,29 @@ _HEAD: Final = struct.Struct("<BIQQQQ")  # kind, partition, sender, recipient, n
 
 
 class LeaderCall:
-    """A question or its answer, which has the question's `number`; each sender counts upwards."""
+    """An RPC request or reply. A reply repeats the request's `number`, a per-sender counter."""
 
     __slots__ = ("index", "kind", "number", "recipient", "sender", "text")
 
     def __init__(
-        self, kind: int, sender: int, recipient: int, number: int, index: int = 0, text: bytes = b""
+        self,
+        kind: int,
+        sender: int,
+        recipient: int,
+        number: int,
+        index: int = 0,
+        payload: bytes = b"",
     ) -> None:
         self.kind = kind
         self.sender = sender
         self.recipient = recipient
         self.number = number
         self.index = index
-        self.text = text
+        self.text = payload
 
 
 def encode_call(partition: int, call: LeaderCall) -> list[bytes]:
-    """Return the bytes of a call, in buffers to join."""
+    """Return the encoded message as a list of buffers."""
     head: bytes = _HEAD.pack(
         call.kind, partition, call.sender, call.recipient, call.number, call.index
     )
@@ -47,13 +53,13 @@ def encode_call(partition: int, call: LeaderCall) -> list[bytes]:
 
 
 def decode_call(data: bytes, start: int, end: int) -> tuple[int, LeaderCall]:
-    """Return (partition, call) of the bytes from `start` to `end`.
+    """Return (partition, message) decoded from `data[start:end]`.
 
     Raises:
-        ValueError: there are too few bytes.
+        ValueError: the message is truncated.
     """
     if end - start < _HEAD.size:
-        raise ValueError("a question to a leader is cut short")
+        raise ValueError("truncated RPC message")
     kind, partition, sender, recipient, number, index = _HEAD.unpack_from(data, start)
-    text = data[start + _HEAD.size : end]
-    return partition, LeaderCall(kind, sender, recipient, number, index, text)
+    payload = data[start + _HEAD.size : end]
+    return partition, LeaderCall(kind, sender, recipient, number, index, payload)

@@ -1,11 +1,11 @@
-"""Decides whether a data directory has everything that its node once had on disk (sans-io).
+"""Rollback detection: checks that a data directory has all that its node once synced (sans-io).
 
-A *run* is one life of a node's process. The directory lists its latest runs, each with the log
-sequence number (LSN) that recovery found when the run began. Peers remember the last `Position`
-that the node reported: a run, and an LSN that was synced in it.
+A *run* lasts from one start of a node's process to its exit. The directory lists its latest runs,
+each with the log sequence number (LSN) that recovery found when the run began. Peers remember the
+last `Position` that the node reported: a run, and an LSN that was synced in it.
 
-The true directory lists that run, and its next run began at that LSN or later. An older copy fails
-one of the two tests, and starting it again changes neither. Only synced LSNs are reported, so a
+The current directory lists that run, and its next run began at that LSN or later. A stale copy
+fails one of the two tests, and restarting it changes neither. Only synced LSNs are reported, so a
 node that lost an unsynced tail (`appendfsync everysec` or `no`) passes.
 """
 
@@ -23,10 +23,10 @@ class Position(NamedTuple):
 
 
 def decode_positions(rows: list[list[int | str]]) -> list[Position]:
-    """Return positions that were written as JSON.
+    """Parse positions from their JSON rows.
 
     Raises:
-        ValueError, TypeError: a row is something else.
+        ValueError, TypeError: a row is malformed.
     """
     return [Position(int(start), str(run_id), int(lsn)) for start, run_id, lsn in rows]
 

@@ -1,4 +1,4 @@
-"""What a node remembers for ever of its cluster, as forming and joining ask for it."""
+"""Durable cluster identity, as bootstrap and join need it."""
 
 from typing import Protocol
 
@@ -7,20 +7,22 @@ from respkv.cluster.replacements import Replacement
 
 
 class Kept(Protocol):
-    """Each change is durable once the method returns."""
+    """A node's persistent membership state. Each change is durable once the method returns."""
 
     node_id: str
     genesis: Genesis | None
     is_confirmed: bool
     replacements: list[Replacement]
-    register: str  # the newest version that the node has heard of; empty without a metadata group
-    semantics: int  # those in use
+    register: str  # the newest known version, encoded; empty without a metadata group
+    semantics: int  # the version in use
 
-    def accept(self, genesis: Genesis) -> bool:
-        """Keep a genesis if it is the first one; return whether the node now keeps this one."""
+    def accept(self, initial_cluster: Genesis) -> bool:
+        """Persist the first initial cluster offered; return whether the stored one equals this."""
 
     def confirm(self) -> None:
-        """Note that all members keep the genesis: elections may begin."""
+        """Record that all members have persisted the initial cluster, so elections may begin."""
 
-    def join(self, genesis: Genesis, replacements: list[Replacement], register: str) -> None:
-        """Become a member of a cluster that has formed before."""
+    def join(
+        self, initial_cluster: Genesis, replacements: list[Replacement], topology: str
+    ) -> None:
+        """Become a member of an existing cluster."""

@@ -1,7 +1,8 @@
-"""The register: a cluster's members, and where the copies of its partitions are and are to be.
+"""The cluster topology: the members, and each partition's current and target replicas.
 
-The metadata group keeps it (`node/cluster/metadata_group.py`). All nodes act by the newest version that they have
-heard of: a partition's leader moves its copies to where they are wanted, and tells where they are.
+The metadata group replicates the topology (`node/cluster/metadata_group.py`). Every node acts on
+the newest version that it has received: a partition's leader moves the replicas to their targets,
+and reports the resulting Raft configuration.
 """
 
 import json
@@ -14,70 +15,74 @@ from respkv.cluster.ring import RingNode, balance_leaders, place
 from respkv.config.tokenizer import to_bytes
 from respkv.errors import CommandError
 
-METADATA: Final = 1 << 16  # the metadata group's number among the partitions
+METADATA: Final = 1 << 16  # the metadata group's partition number
 METADATA_VOTERS_MAX: Final = 5
 INDEX_BITS: Final = 64
-LEADS_PER_SLACK: Final = 6  # for so many that nodes lead on average, they may differ by one more
+# Allowed leader imbalance grows by one per this many partitions led per node
+LEADS_PER_SLACK: Final = 6
 
-# What members do, besides serving clients.
-HOLDING: Final = "holding"  # copies, and leading some of them
-DRAINED: Final = "drained"  # or being drained
-LEAVING: Final = "leaving"  # it is no member any more once it has no copies
+# Member states. The values are stored on disk and shown in `--json` output.
+HOLDING: Final = "holding"  # holds replicas, and leads some partitions
+DRAINED: Final = "drained"  # drained, or being drained
+LEAVING: Final = "leaving"  # removed from the cluster once it has no replicas
 
 
 class Registered:
-    """A member; `ring_id` fixes its place on the ring: a replaced node's place goes on."""
+    """A member and its state. `ring_id` fixes its ring position, which a replacement inherits."""
 
-    def __init__(self, member: Member, ring_id: str, duty: str = HOLDING) -> None:
+    def __init__(self, member: Member, ring_id: str, state: str = HOLDING) -> None:
         self.member = member
         self.ring_id = ring_id
-        self.duty = duty
+        self.duty = state
 
 
 def stamp_of(term: int, index: int) -> int:
-    """Return a number that is greater for later news of a configuration.
+    """Return the config epoch, which orders reports of a partition's Raft configuration.
 
-    An index alone would not do: the log of a deposed leader may be longer than its successor's.
+    The index alone is not enough: the log of a deposed leader may be longer than its successor's.
     """
     return term << INDEX_BITS | index
 
 
 class Place:
-    """Where the copies of one partition are.
+    """The current and target replicas of one partition.
 
-    `voters` are those that a leader has told, with its `stamp`. `wanted` are the voters to come;
-    empty: it stays as it is. `others` may have data as well: 0 for one that may still be a member
-    of the partition, else the latest stamp by which it is none and deletes its data.
-    `leader` is who should lead: one of those who are to vote.
+    - `voters`: the voters that a leader last reported, at `config_epoch`.
+    - `wanted`: the target voters; empty if no move is planned.
+    - `others`: non-voters that may hold data. The value is 0 while the node may still be in the
+      Raft configuration. Otherwise the node is *released*: the value is the latest config epoch
+      that excludes it, and the node deletes its replica.
+    - `leader`: the preferred leader, one of the target voters.
     """
 
     def __init__(
         self,
         voters: list[int],
-        stamp: int = 0,
+        config_epoch: int = 0,
         wanted: list[int] | None = None,
         others: dict[int, int] | None = None,
         leader: int = 0,
     ) -> None:
         self.voters = voters
-        self.stamp = stamp
+        self.stamp = config_epoch
         self.wanted = wanted or []
         self.others = others or {}
         self.leader = leader
 
     def target(self) -> list[int]:
-        """Return who is to vote in the end."""
+        """Return the voters after any planned move."""
         return self.wanted or self.voters
 
     @property
     def may_move(self) -> bool:
-        """Whether its voters may yet change: a move that was cancelled may have been done already."""
+        """Whether the voters may still change: a cancelled move may already have been applied."""
         return bool(self.wanted) or 0 in self.others.values()
 
     def want(self, wanted: list[int]) -> None:
-        """Have the copies moved there.
+        """Set the target voters.
 
-        While others may be members, the partition may have moved on, and has to come back.
+        The target is recorded even if it equals `voters` while any of `others` may be in the Raft
+        configuration: an unreported move may have completed, and would have to be reversed.
         """
         is_settled = 0 not in self.others.values()
         self.wanted = [] if is_settled and set(wanted) == set(self.voters) else wanted
@@ -86,47 +91,59 @@ class Place:
                 self.others.setdefault(number, 0)
 
     def holds(self, number: int) -> bool:
-        """Return whether a node votes, or is to learn: it then has a copy."""
+        """Return whether a node should have a replica: as a voter, or as a learner."""
         return number in self.voters or (number in self.wanted and self.others.get(number) == 0)
 
-    def is_news(self, stamp: int, voters: list[int], learners: Collection[int]) -> bool:
-        """Return whether `take_told` would change anything."""
-        if (voters == self.voters and not (self.others or self.wanted)) or stamp < self.stamp:
+    def is_news(self, config_epoch: int, voters: list[int], learners: Collection[int]) -> bool:
+        """Return whether `apply_report` would change anything."""
+        if (
+            voters == self.voters and not (self.others or self.wanted)
+        ) or config_epoch < self.stamp:
             return False
         return (
             set(voters) != set(self.voters)
             or set(voters) == set(self.wanted)
-            or any([self._released(at, stamp, learners) != self.others[at] for at in self.others])
+            or any(
+                [
+                    self._released(at, config_epoch, learners) != self.others[at]
+                    for at in self.others
+                ]
+            )
         )
 
     def take_told(
-        self, stamp: int, voters: list[int], members: list[int], learners: Collection[int] = ()
+        self,
+        config_epoch: int,
+        voters: list[int],
+        members: list[int],
+        learners: Collection[int] = (),
     ) -> None:
-        """Take a leader's word on who votes and who learns."""
-        if not self.is_news(stamp, voters, learners):
+        """Apply a leader's configuration report, unless its epoch is older."""
+        if not self.is_news(config_epoch, voters, learners):
             return
         before = [*self.voters, *self.others]
-        self.voters, self.stamp = voters, stamp
+        self.voters, self.stamp = voters, config_epoch
         if set(self.wanted) == set(voters):
             self.wanted = []
         self.others = {
-            number: self._released(number, stamp, learners)
+            number: self._released(number, config_epoch, learners)
             for number in before
             if number in members and number not in voters
         }
 
-    def _released(self, number: int, stamp: int, learners: Collection[int]) -> int:
-        """Return what `others` is to say of a node that does not vote.
+    def _released(self, number: int, config_epoch: int, learners: Collection[int]) -> int:
+        """Return the new value in `others` for a non-voter.
 
-        A release is renewed: a leader with an older register may have had the node learn meanwhile.
+        A release is renewed with each report: a leader with an older topology may have added the
+        node as a learner in the meantime.
         """
         released = self.others.get(number, 0)
         if number in learners or (number in self.wanted and not released):
             return released
-        return stamp
+        return config_epoch
 
     def take_deleted(self, number: int, released: int) -> None:
-        """A node has deleted its data as it was told; from now on it may learn anew."""
+        """Record that a released node has deleted its replica, so it may become a learner again."""
         if released and self.others.get(number) == released:
             del self.others[number]
             if number in self.wanted:
@@ -134,34 +151,35 @@ class Place:
 
 
 class Register:
-    """One version of it. Changes raise `CommandError` if they cannot be, with the reason.
+    """One version of the cluster topology. An invalid change raises `CommandError`.
 
-    `founders` were the metadata group's first voters. `copies` is how many there are to be of each
-    partition, as far as there are nodes; of one that looks like a server's, each node has a copy.
+    `founders` were the metadata group's first voters. `replication_factor` is capped by the number
+    of active nodes. With `on_every_node` (replicated mode) it is ignored, and every node has a
+    replica.
     """
 
     def __init__(
         self,
         version: int,
-        copies: int,
+        replication_factor: int,
         on_every_node: bool,
         founders: list[int],
         members: dict[int, Registered],
         gone: dict[str, str],
-        places: dict[int, Place],
+        placements: dict[int, Place],
     ) -> None:
         self.version = version
-        self.copies = copies
+        self.copies = replication_factor
         self.on_every_node = on_every_node
         self.founders = founders
         self.members = members
-        self.gone = gone  # ids of nodes that are refused for good, and who has their place
-        self.places = places
+        self.gone = gone  # permanently removed node id → its replacement's id, or empty
+        self.places = placements
 
-    # --- as text -----------------------------------------------------------------------------
+    # --- serialization -----------------------------------------------------------------------
 
     def encode(self) -> str:
-        """Return it as JSON."""
+        """Return the topology as JSON. The keys are a format on disk and between nodes."""
         fields = {
             "version": self.version,
             "copies": self.copies,
@@ -180,27 +198,29 @@ class Register:
         return json.dumps(fields, separators=(",", ":"))
 
     @staticmethod
-    def decode(text: str) -> "Register":
-        """Return what `encode` wrote.
+    def decode(encoded: str) -> "Register":
+        """Parse the output of `encode`.
 
         Raises:
-            ValueError: the text is something else.
+            ValueError: the data is malformed.
         """
         try:
-            fields: dict[str, Any] = json.loads(text)
+            fields: dict[str, Any] = json.loads(encoded)
             members = {
-                int(number): Registered(Member(**member), ring_id, duty)
-                for number, (member, ring_id, duty) in fields["members"].items()
+                int(number): Registered(Member(**member), ring_id, state)
+                for number, (member, ring_id, state) in fields["members"].items()
             }
-            places = {
+            placements = {
                 int(partition): Place(
                     voters,
-                    stamp,
+                    config_epoch,
                     wanted,
                     {int(number): at for number, at in others.items()},
                     leader,
                 )
-                for partition, (voters, stamp, wanted, others, leader) in fields["places"].items()
+                for partition, (voters, config_epoch, wanted, others, leader) in fields[
+                    "places"
+                ].items()
             }
             return Register(
                 fields["version"],
@@ -209,34 +229,35 @@ class Register:
                 fields["founders"],
                 members,
                 fields["gone"],
-                places,
+                placements,
             )
         except (KeyError, TypeError, AttributeError) as error:
-            raise ValueError(f"not a register: {error!r}") from None
+            raise ValueError(f"invalid topology: {error!r}") from None
 
-    # --- what is asked -----------------------------------------------------------------------
+    # --- queries -----------------------------------------------------------------------------
 
     def number_of(self, node_id: str) -> int:
-        """Return a member's number, 0 if the node is none."""
+        """Return a member's number, 0 if the node is not a member."""
         for number, each in self.members.items():
             if each.member.node_id == node_id:
                 return number
         return 0
 
     def placement(self) -> tuple[list[tuple[int, ...]], list[int]]:
-        """Return each partition's voters who are members, and who should lead."""
-        places = [self.places[partition] for partition in range(len(self.places) - 1)]
+        """Return each partition's voters that are still members, and its preferred leader."""
+        placements = [self.places[partition] for partition in range(len(self.places) - 1)]
         voters = [
-            tuple([number for number in each.voters if number in self.members]) for each in places
+            tuple([number for number in each.voters if number in self.members])
+            for each in placements
         ]
-        return voters, [each.leader for each in places]
+        return voters, [each.leader for each in placements]
 
     def moving(self) -> dict[int, Place]:
-        """Return the places of the partitions that move."""
+        """Return the placements of the partitions that are moving."""
         return {partition: each for partition, each in self.places.items() if each.wanted}
 
     def plan(self) -> dict[str, Any]:
-        """Return which partitions are to move, to whom, and who leaves, by node ids."""
+        """Return the planned moves with their destinations, and the leaving nodes, by node id."""
         node_ids = {number: each.member.node_id for number, each in self.members.items()}
         return {
             "moves": {
@@ -252,9 +273,9 @@ class Register:
         }
 
     def crowded(self) -> int:
-        """Return how many partitions have copies in fewer zones than they could."""
+        """Return how many partitions span fewer zones than they could."""
         zone_of = {number: each.member.zone or str(number) for number, each in self.members.items()}
-        zones = len({zone_of[number] for number in self._holding()})
+        zones = len({zone_of[number] for number in self._active()})
         targets = [each.target() for at, each in self.places.items() if at != METADATA]
         taken = [{zone_of[number] for number in by if number in zone_of} for by in targets]
         return sum(
@@ -265,17 +286,17 @@ class Register:
         members = [self.members[number] for number in numbers]
         return [RingNode(each.ring_id, each.member.zone) for each in members]
 
-    def _holding(self) -> list[int]:
+    def _active(self) -> list[int]:
         return [number for number, each in self.members.items() if each.duty == HOLDING]
 
     # --- changes -----------------------------------------------------------------------------
 
     def add(self, member: Member) -> None:
-        """Take a node in, or back after it was drained, with its fair share of the copies."""
+        """Add a node, or reactivate a drained one, and assign it its share of the replicas."""
         if member.node_id in self.gone:
             raise refusal(
-                f"node {member.node_id} was removed from this cluster: it can come back with an "
-                "empty directory"
+                f"node {member.node_id} was removed from this cluster: it can rejoin with an empty "
+                "directory"
             )
         number = self.number_of(member.node_id) or newcomer_number(member.node_id)
         known = self.members.get(number)
@@ -286,10 +307,10 @@ class Register:
         self.rebalance(number)
 
     def replace(self, old: int, member: Member) -> None:
-        """Give a lost node's place to a new one."""
+        """Replace a lost node: the new member inherits its ring position, state and replicas."""
         number = newcomer_number(member.node_id)
-        registered = self.members[old]
-        self.members[number] = Registered(member, registered.ring_id, registered.duty)
+        record = self.members[old]
+        self.members[number] = Registered(member, record.ring_id, record.duty)
         for each in self.places.values():
             if old in each.target():
                 each.want([number if voter == old else voter for voter in each.target()])
@@ -298,9 +319,9 @@ class Register:
         self._forget(old, member.node_id)
 
     def remove(self, number: int, is_lost: bool) -> None:
-        """Take a node out for good: at once if it is lost, else once others have its copies.
+        """Remove a node permanently: at once if it is lost, else after its replicas have moved.
 
-        A lost node has no live copies, so there are no fewer without it.
+        A lost node has no live replicas, so removing it does not reduce redundancy.
         """
         if is_lost:
             self._refuse_last(number)
@@ -310,24 +331,24 @@ class Register:
             self._release(number, LEAVING)
 
     def drain(self, number: int) -> None:
-        """Have others take a node's copies; it stays a member."""
+        """Move all replicas off a node, which stays a member."""
         self._release(number, DRAINED)
 
     def _refuse_last(self, number: int) -> int:
-        """Return how many nodes with copies there are without this one."""
-        left = len([other for other in self._holding() if other != number])
+        """Return how many active nodes remain without this one; raise if there are none."""
+        left = len([other for other in self._active() if other != number])
         if not left:
-            raise refusal("this is the last node that holds copies")
+            raise refusal("this is the last node that holds replicas")
         return left
 
-    def _release(self, number: int, duty: str) -> None:
+    def _release(self, number: int, state: str) -> None:
         left = self._refuse_last(number)
         if left < self.copies and not self.on_every_node:
             raise refusal(
-                f"there would be {left} nodes for {self.copies} copies of everything: add a node "
-                f"first, or run respkv cluster copies {left}"
+                f"only {left} nodes would remain for a replication factor of {self.copies}: add a "
+                f"node first, or run respkv cluster replication-factor {left}"
             )
-        self.members[number].duty = duty
+        self.members[number].duty = state
         self.rebalance()
 
     def _forget(self, number: int, successor: str = "") -> None:
@@ -335,47 +356,54 @@ class Register:
         for each in self.places.values():
             each.others.pop(number, None)
 
-    def set_copies(self, copies: int) -> None:
-        """Have as many copies of each partition from now on."""
-        nodes = len(self._holding())
+    def set_copies(self, replication_factor: int) -> None:
+        """Change the replication factor, and rebalance."""
+        nodes = len(self._active())
         if self.on_every_node:
-            raise refusal("every node has a copy of everything here: add or remove nodes")
-        if not 0 < copies <= nodes:
-            raise refusal(f"{copies} copies of everything do not fit on {nodes} nodes")
-        self.copies = copies
+            raise refusal(
+                "in replicated mode every node holds all data: add or remove nodes instead"
+            )
+        if not 0 < replication_factor <= nodes:
+            raise refusal(
+                f"the replication factor must be between 1 and {nodes}, the number of active nodes"
+            )
+        self.copies = replication_factor
         self.rebalance()
 
-    def rebalance(self, newcomer: int = 0) -> None:
-        """Want the copies where the ring places them.
+    def rebalance(self, joining: int = 0) -> None:
+        """Set each partition's target voters from the ring.
 
-        With a `newcomer`, partitions stay as they are that have all their copies and none for it.
+        With `joining`, a fully replicated partition moves only if that node gets one of its
+        replicas.
         """
-        numbers = self._holding()
+        numbers = self._active()
         nodes = self._ring_nodes(numbers)
         number_of = {self.members[number].ring_id: number for number in numbers}
-        copies = len(numbers) if self.on_every_node else self.copies
-        placed = place(nodes, len(self.places) - 1, copies).voters
+        replication_factor = len(numbers) if self.on_every_node else self.copies
+        placed = place(nodes, len(self.places) - 1, replication_factor).voters
         for partition, ring_ids in enumerate(placed):
             wanted = [number_of[ring_id] for ring_id in ring_ids]
             target = self.places[partition].target()
-            is_whole = len(target) == len(wanted) and set(target) <= set(numbers)
-            if not (newcomer and is_whole and newcomer not in wanted):
+            is_fully_replicated = len(target) == len(wanted) and set(target) <= set(numbers)
+            if not (joining and is_fully_replicated and joining not in wanted):
                 self.places[partition].want(wanted)
         self.places[METADATA].want(_metadata_voters(nodes, number_of))
 
     def move(self, partition: int, to: int) -> int:
-        """Want one copy elsewhere; return whose it is, 0 if that is wanted already.
+        """Plan to move one replica to node `to`; return the source node, 0 if already planned.
 
-        It is taken from a node of the same zone, or else from the one with the most copies.
+        The source is a node in the same zone if there is one, and otherwise the most loaded node.
         """
         moved = self.places.get(partition)
         if moved is None or partition == METADATA:
             raise refusal(f"there is no partition {partition}")
         target = moved.target()
         if to in moved.wanted and to not in moved.voters:
-            return 0  # it is on its way
+            return 0  # the move is in flight
         if to in target:
-            raise refusal(f"node {self.members[to].member.node_id} has, or will have, a copy")
+            raise refusal(
+                f"node {self.members[to].member.node_id} already has, or will have, a replica"
+            )
         if self.members[to].duty != HOLDING:
             raise refusal(f"node {self.members[to].member.node_id} is {self.members[to].duty}")
         zone = self.members[to].member.zone
@@ -393,38 +421,39 @@ class Register:
         return left
 
     def cancel(self) -> None:
-        """Leave the copies where they are, also those of nodes that were to be emptied."""
-        for registered in self.members.values():
-            registered.duty = HOLDING
+        """Cancel all planned moves, including those of draining and leaving nodes."""
+        for record in self.members.values():
+            record.duty = HOLDING
         for each in self.places.values():
             each.wanted = []
         if self.on_every_node:
             self.rebalance()
 
     def choose_leaders(self) -> None:
-        """Spread leading evenly over those who are to vote; few partitions change their leader.
+        """Spread the preferred leaders evenly over the target voters, with few changes.
 
-        Those that move anyway are first. Others change it only where leading stays too uneven.
+        Partitions that move anyway are reassigned first. Others change their leader only if the
+        spread stays too uneven.
         """
-        places = [self.places[partition] for partition in range(len(self.places) - 1)]
+        placements = [self.places[partition] for partition in range(len(self.places) - 1)]
         voters = [
             [number for number in each.target() if number in self.members] or each.target()
-            for each in places
+            for each in placements
         ]
         candidates = [
             by if each.wanted or each.leader not in by else [each.leader]
-            for each, by in zip(places, voters, strict=True)
+            for each, by in zip(placements, voters, strict=True)
         ]
-        leaders = balance_leaders(candidates, [each.leader for each in places])
-        slack = len(places) // len(self.members) // LEADS_PER_SLACK
+        leaders = balance_leaders(candidates, [each.leader for each in placements])
+        slack = len(placements) // len(self.members) // LEADS_PER_SLACK
         leaders = balance_leaders(voters, leaders, slack)
-        for each, leader in zip(places, leaders, strict=True):
+        for each, leader in zip(placements, leaders, strict=True):
             each.leader = leader
 
     def settle(self) -> None:
-        """Let those go who have nothing left."""
-        for number, registered in list(self.members.items()):
-            if registered.duty == LEAVING and not any(
+        """Remove the leaving members that no longer hold any replica."""
+        for number, record in list(self.members.items()):
+            if record.duty == LEAVING and not any(
                 [
                     number in each.voters or number in each.wanted or number in each.others
                     for each in self.places.values()
@@ -433,46 +462,46 @@ class Register:
                 self._forget(number)
 
 
-def first_register(genesis: Genesis, roster: Roster, founders: list[int]) -> Register:
-    """Return the register before any change: what the genesis and the replacements since say.
+def first_register(initial_cluster: Genesis, member_list: Roster, founders: list[int]) -> Register:
+    """Return the first topology, derived from the initial cluster and its replacements.
 
-    Without `founders` there is no metadata group yet, and partition 0 decides on replacements.
+    Without `founders` there is no metadata group yet, and partition 0 commits replacements.
     """
     members = {
-        number: Registered(member, roster.ring_id(number))
-        for number, member in roster.members().items()
+        number: Registered(member, member_list.ring_id(number))
+        for number, member in member_list.members().items()
     }
-    places = {}
-    for partition, (voters, leader) in enumerate(zip(*genesis.placement(), strict=True)):
-        places[partition] = each = Place(list(voters), leader=roster.successor(leader))
-        each.want(list(map(roster.successor, voters)))
-    places[METADATA] = Place(founders)
+    placements = {}
+    for partition, (voters, leader) in enumerate(zip(*initial_cluster.placement(), strict=True)):
+        placements[partition] = each = Place(list(voters), leader=member_list.successor(leader))
+        each.want(list(map(member_list.successor, voters)))
+    placements[METADATA] = Place(founders)
     return Register(
         int(bool(founders)),
-        genesis.replication_factor,
-        genesis.databases > 0,
+        initial_cluster.replication_factor,
+        initial_cluster.databases > 0,
         founders,
         members,
-        {each.old_id: each.member.node_id for each in roster.replacements},
-        places,
+        {each.old_id: each.member.node_id for each in member_list.replacements},
+        placements,
     )
 
 
-def founders_of(register: Register) -> list[int]:
-    """Return who is to begin the metadata group."""
-    numbers = list(register.members)
-    number_of = {register.members[number].ring_id: number for number in numbers}
-    return _metadata_voters(register._ring_nodes(numbers), number_of)
+def founders_of(topology: Register) -> list[int]:
+    """Return the first voters of the metadata group."""
+    numbers = list(topology.members)
+    number_of = {topology.members[number].ring_id: number for number in numbers}
+    return _metadata_voters(topology._ring_nodes(numbers), number_of)
 
 
 def _metadata_voters(nodes: list[RingNode], number_of: dict[str, int]) -> list[int]:
-    """Return up to five nodes, of different zones: one fewer than an even number above 2."""
+    """Return up to five voters, in different zones if possible; three if there are four nodes."""
     voters = min(len(nodes), METADATA_VOTERS_MAX)
     if voters == 4:
         voters = 3
     return [number_of[ring_id] for ring_id in place(nodes, 1, voters).voters[0]]
 
 
-def refusal(text: str) -> CommandError:
-    """Return why a change of the members cannot be."""
-    return CommandError(b"ERR " + to_bytes(text))
+def refusal(reason: str) -> CommandError:
+    """Return the error for a refused membership change."""
+    return CommandError(b"ERR " + to_bytes(reason))

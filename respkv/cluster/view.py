@@ -1,7 +1,7 @@
-"""What one node knows of its cluster: the nodes, and each partition's leader with its term.
+"""A node's local view of the cluster: the nodes, and each partition's leader and term.
 
-Every node has its own view, which may be out of date. A client that was sent to the wrong node gets
-MOVED from there. Only Raft decides who leads, never a view.
+A view may be stale. A client that is redirected to the wrong node gets another MOVED there. Only
+Raft decides leadership, never a view.
 """
 
 from collections.abc import Sequence
@@ -13,10 +13,11 @@ from respkv.keyspace.slots import SLOTS
 
 BUS_PORT_OFFSET: Final = 10_000
 PORT_MAX: Final = 65_535
+KEY_REPORTER_SEMANTICS: Final = 4  # a fixed node reports each partition's keys, not its leader
 
 
 class NodeInfo:
-    """A node as the others see it; `host` is empty if the node announces none."""
+    """A node's id, announced addresses and liveness; `host` is empty if it announces none."""
 
     def __init__(
         self,
@@ -35,18 +36,18 @@ class NodeInfo:
         self.bus_port = bus_port or port + BUS_PORT_OFFSET
         self.hostname = hostname
         self.zone = zone
-        self.listeners = listeners  # what it announces for each client-listener, in their order
-        self.tls_port = tls_port  # 0: it has none
+        self.listeners = listeners  # the announced address of each client-listener, in order
+        self.tls_port = tls_port  # 0: no TLS port
         self.up = True
 
 
 def has_others(config: Config) -> bool:
-    """Return whether these options make a node one of several, or of a cluster by itself."""
+    """Return whether the options select cluster or replicated mode, rather than standalone."""
     return bool(config["cluster-enabled"] or config["cluster-peers"] or config["cluster-join"])
 
 
 def has_tls_links(config: Config) -> bool:
-    """Return whether a node wants TLS between it and its peers."""
+    """Return whether a node requires TLS on its peer links."""
     return bool(config["tls-cluster"] or config["tls-replication"])
 
 
@@ -58,7 +59,7 @@ def bus_port(config: Config) -> int:
 
 
 def announced_node(node_id: str, config: Config) -> NodeInfo:
-    """Return what a node with these options announces about itself."""
+    """Return the `NodeInfo` that a node with these options announces."""
     tls_port = config["cluster-announce-tls-port"] or config["tls-port"]
     return NodeInfo(
         node_id,
@@ -78,7 +79,7 @@ def first_slot(partition: int, partitions: int) -> int:
 
 
 class ClusterView:
-    """Nodes have numbers from 1 (0: nobody), partitions from 0.
+    """The slot map and node table. Nodes are numbered from 1 (0: none), partitions from 0.
 
     `partition_of_slot`, `leaders` and `terms` are read directly for every command. Only methods of
     this class change them.
@@ -92,24 +93,24 @@ class ClusterView:
         self.semantics: int = SEMANTICS  # the semantics in use, see replica/DESIGN.md
         self.leaders: list[int] = [0] * partitions
         self.terms: list[int] = [0] * partitions
-        # The leader that clients are shown. During an election it is still the last known one: a
-        # client that sees a slot without a node takes the cluster for broken.
+        # The leader reported to clients. During an election it is still the last known one: client
+        # libraries treat an unassigned slot as a broken cluster.
         self.shown: list[int] = [0] * partitions
         self.voters: list[tuple[int, ...]] = [()] * partitions
-        self.preferred: list[int] = [0] * partitions  # the voter that should lead, by the ring
+        self.preferred: list[int] = [0] * partitions  # the preferred leader of each partition
         self.partition_of_slot: list[int] = []
         for partition in range(partitions):
             slots = first_slot(partition + 1, partitions) - first_slot(partition, partitions)
             self.partition_of_slot += [partition] * slots
         self._ranges: list[tuple[int, int, int]] | None = None
 
-    # --- what is learned ---------------------------------------------------------------------
+    # --- updates -----------------------------------------------------------------------------
 
     def set_leader(self, partition: int, leader: int, term: int) -> bool:
-        """Learn who leads a partition in a term (0: nobody known); return whether that was new.
+        """Record a partition's leader (0: unknown) in a term; return whether the view changed.
 
-        News of an earlier term is ignored. Within one term the leader may change: a voter presumes
-        that the target of a leadership transfer wins, and another node may win instead.
+        Updates from an earlier term are ignored. Within one term the leader may change: a voter
+        presumes that the target of a leadership transfer wins, and another node may win instead.
         """
         if term < self.terms[partition]:
             return False
@@ -123,11 +124,11 @@ class ClusterView:
         return True
 
     def show(self, partition: int, leader: int) -> None:
-        """Show a node as the leader until one is known: clients refuse a map that lacks slots."""
+        """Report a node as leader until one is known: clients reject an incomplete slot map."""
         self.shown[partition] = leader
         self._ranges = None
 
-    # --- what is asked -----------------------------------------------------------------------
+    # --- queries -----------------------------------------------------------------------------
 
     @property
     def own(self) -> NodeInfo:
@@ -139,7 +140,7 @@ class ClusterView:
         return self.live_leader(self.partition_of_slot[slot])
 
     def others_reached(self) -> list[int]:
-        """Return the other nodes that this one has a connection with."""
+        """Return the numbers of the other nodes that are up."""
         return [
             number for number, node in self.nodes.items() if node.up and number != self.own_number
         ]
@@ -162,10 +163,10 @@ class ClusterView:
         return [(first, last, leader) for first, last, leader in self._ranges if leader in nodes]
 
     def teller(self, partition: int, voters: Sequence[int]) -> int:
-        """Return the node that lists a partition's keys when a client asks for all keys, or 0.
+        """Return the node that reports a partition's keys in KEYS, SCAN and DBSIZE, or 0.
 
-        It is the node that should lead the partition, or else the first other voter that is up and
-        has a copy. The current leader plays no part: it may change between two calls of a client.
+        This is the preferred leader, or else the first other voter that is up. The current leader
+        plays no part: it may change between two calls of a client.
         """
         nodes = self.nodes
         for number in (self.preferred[partition], *voters):
@@ -174,29 +175,31 @@ class ClusterView:
         return 0
 
     def telling(self) -> frozenset[int]:
-        """Return the nodes that list keys of any partition: together they list all keys."""
-        return frozenset(self._tellers()) - {0}
+        """Return the nodes that report the keys of some partition; together they cover all keys."""
+        return frozenset(self._key_reporters()) - {0}
 
-    def _tellers(self) -> list[int]:
-        if self.semantics < 4:  # each node tells of what it leads
+    def _key_reporters(self) -> list[int]:
+        if (
+            self.semantics < KEY_REPORTER_SEMANTICS
+        ):  # each node reports the partitions that it leads
             return self.shown
         return [self.teller(partition, by) for partition, by in enumerate(self.voters)]
 
     def shown_ranges(self, followers: bool) -> list[tuple[int, int, tuple[int, ...]]]:
-        """Return (first slot, last slot, the nodes shown there: the master, then its replicas).
+        """Return the rows of CLUSTER SLOTS: (first slot, last slot, (master, *replicas)).
 
         Clients keep one role for each address: the first they see, or that of a master. So a master
-        that is also shown as a replica comes first, with one slot of its own and no replicas. A
-        node may lead nothing and still list a partition's keys, for instance just after it came
-        back. It is then shown with one slot of that partition: it redirects commands, and clients
-        learn to ask it for all keys.
+        that is also listed as a replica comes first, with one slot of its own and no replicas. A
+        node may lead nothing and still report a partition's keys, for instance just after a
+        restart. It is then listed with one slot of that partition: it redirects commands, and
+        clients learn to include it in commands that cover all keys.
         """
         ranges = self.ranges_with_followers(followers)
-        tellers = self._tellers()
+        reporters = self._key_reporters()
         alone: dict[int, int] = {}
-        for number in sorted({*tellers, *self.shown} & set(self.nodes)):
+        for number in sorted({*reporters, *self.shown} & set(self.nodes)):
             if number not in self.shown:
-                partition = tellers.index(number)
+                partition = reporters.index(number)
                 alone[first_slot(partition + 1, self.partitions) - 1] = number
             elif followers:
                 alone[first_slot(self.shown.index(number), self.partitions)] = number
@@ -234,7 +237,7 @@ class ClusterView:
         return self._merged(served_by)
 
     def _merged(self, served_by: list[tuple[int, ...]]) -> list[tuple[int, int, tuple[int, ...]]]:
-        """Return the longest ranges that the same nodes serve; `served_by` is per partition."""
+        """Merge adjacent partitions that the same nodes serve into slot ranges."""
         ranges: list[tuple[int, int, tuple[int, ...]]] = []
         for partition, by in enumerate(served_by):
             first = first_slot(partition, self.partitions)
@@ -269,11 +272,11 @@ class ClusterView:
         return max(led, default=0)
 
     def slots_led(self) -> int:
-        """Return how many slots are shown with a leader."""
+        """Return how many slots are reported with a leader."""
         return sum([last - first + 1 for first, last, _ in self.ranges()])
 
     def slots_down(self) -> int:
-        """Return how many of those slots have a leader that is down, or none at the moment."""
+        """Return how many reported slots have no live leader at the moment."""
         return sum(
             [
                 first_slot(partition + 1, self.partitions) - first_slot(partition, self.partitions)
@@ -283,7 +286,7 @@ class ClusterView:
         )
 
     def is_ok(self) -> bool:
-        """Return whether every slot has a known leader; one that is only shown does not count."""
+        """Return whether every slot has a known leader; a merely reported one does not count."""
         return all(leader in self.nodes for leader in self.leaders)
 
     def leading_nodes(self) -> int:

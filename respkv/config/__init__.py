@@ -1,7 +1,8 @@
-"""The options in force; `options.py` declares ours, `kept.py` those of Redis that do nothing here.
+"""The server configuration.
 
-A value comes from the default, RESPKV_DEFAULTS, the file, the environment (`RESPKV_MAXCLIENTS`) or
-the command line; later ones win. CONFIG SET changes it while the node runs.
+`options.py` declares the options, and `inert_directives.py` the Redis options that have no effect
+here. A value comes from the default, RESPKV_DEFAULTS, the file, the environment
+(`RESPKV_MAXCLIENTS`) or the command line; later sources win. CONFIG SET changes values at run time.
 """
 
 import os
@@ -23,7 +24,7 @@ __all__ = ["BufferLimit", "Config", "ConfigError", "InvalidArgument", "option_of
 
 
 def option_of(name: str) -> Option | None:
-    """Return the option of this name, in any case, or of an older name that Redis still knows."""
+    """Return the option with this name or legacy alias, ignoring case."""
     name = name.lower()
     return OPTIONS.get(ALIASES.get(name, name))
 
@@ -31,44 +32,48 @@ def option_of(name: str) -> Option | None:
 # Characters that are probably a mistake. Redis accepts them as they are, and so does this server.
 _DOUBTFUL: Final = {
     "typographic quotes in it, which are part of it": re.compile("[\u2018-\u201f\xab\xbb]"),
-    "blanks in it that separate nothing": re.compile("[\xa0\u2000-\u200d\u202f\u3000\ufeff]"),
-    "bytes in it that are no UTF-8: clients have to send the same": re.compile("[\udc80-\udcff]"),
+    "Unicode spaces in it, which do not separate arguments": re.compile(
+        "[\xa0\u2000-\u200d\u202f\u3000\ufeff]"
+    ),
+    "invalid UTF-8 in it: clients must send the same bytes": re.compile("[\udc80-\udcff]"),
 }
 
 
 class Config:
-    """The options in force; attribute access by directive name through `get`."""
+    """The current option values, indexed by directive name."""
 
     def __init__(self) -> None:
         self._texts = {option.name: option.default for option in OPTIONS.values()}
         self._values = {option.name: option.default_value() for option in OPTIONS.values()}
         self.path: str | None = None  # the file that the options were read from
         self.included: set[str] = set()  # options set in files that the main file includes
-        self.hidden: dict[str, str] = {}  # secrets from files of their own, or the environment
+        self.hidden: dict[str, str] = {}  # secrets read from a secret file or the environment
         self.user_lines: list[Line] = []  # `is_included`: anywhere but in the main file
-        self.declares_users = False  # by such lines; one that only gives a password does not
+        self.declares_users = False  # False if the only `user` line just sets a password
         self._has_dir = False
         self._warnings: list[str] = []
-        self._without_meaning: dict[str, None] = {}  # to be named in the log
-        self._told: set[str] = set()
+        self._ignored: dict[str, None] = {}  # ordered set of ignored options to log
+        self._reported: set[str] = set()
 
     def __getitem__(self, name: str) -> Any:
         """Return the parsed value of a directive."""
         return self._values[name]
 
     def set(self, name: str, text: str, where: str) -> None:
-        """Take one directive with its arguments in one text, as on a command line.
+        """Apply one directive whose arguments are a single string, as on a command line.
 
         Raises:
-            ConfigError: it is unknown, or its argument is wrong; the text names `where`.
+            ConfigError: the directive is unknown or its argument invalid; the message names
+                `where`.
         """
         self.read([name, text], where)
 
     def read(self, words: list[str], where: str) -> None:
-        """Take one directive, by the rules of a file.
+        """Apply one directive, with the rules of a configuration file.
 
         Raises:
-            ConfigError: it is unknown, or its arguments are wrong; the text names `where`.
+            ConfigError: the directive is unknown or its arguments invalid; the message names
+                `where`.
         """
         name, arguments = words[0].lower(), words[1:]
         if name == "user":
@@ -88,11 +93,11 @@ class Config:
             value = option.value_of(arguments)
         except ValueError as error:
             raise ConfigError(f"{where}: '{name}': {error}") from None
-        self._take({option: value}, {option: " ".join(arguments)})
+        self._store({option: value}, {option: " ".join(arguments)})
 
     @property
     def acl_path(self) -> str:
-        """Where the aclfile is: as in Redis, a relative path starts at a `dir` that was given."""
+        """The absolute path of `aclfile`. As in Redis, it is relative to `dir` if that was set."""
         directory: str = self["dir"] if self._has_dir else ""
         return os.path.abspath(os.path.join(directory, self["aclfile"]))
 
@@ -103,18 +108,18 @@ class Config:
         return self.declares_users and self.path is not None and not is_elsewhere
 
     def add_user(self, line: Line) -> None:
-        """Take a `user` line; what its rules mean is not known here.
+        """Record a `user` line without interpreting its rules.
 
         Raises:
-            ConfigError: its user has a line already.
+            ConfigError: the user is already declared.
         """
         for other in self.user_lines:
             if other.words[1:2] == line.words[1:2]:
-                raise ConfigError(f"{line.where}: this user is declared at {other.where} already")
+                raise ConfigError(f"{line.where}: this user is already declared at {other.where}")
         self.user_lines.append(line)
 
     def read_users(self) -> None:
-        """Decide what the `user` lines mean, once all options are known.
+        """Interpret the `user` lines, once all options are known.
 
         Raises:
             ConfigError: other options contradict them.
@@ -123,7 +128,10 @@ class Config:
             return
         first, *others = self.user_lines
         if self["aclfile"]:
-            raise ConfigError(f"{first.where}: there is an aclfile as well: move this line there")
+            raise ConfigError(
+                f"{first.where}: user lines cannot be combined with aclfile; move this line to the "
+                "ACL file"
+            )
         password = None
         if not (others or first.is_included):
             try:
@@ -136,17 +144,15 @@ class Config:
             self.set("requirepass", password, first.where)
 
     def read_secrets(self) -> None:
-        """Take the secrets that lie in files of their own.
+        """Load the secrets that are stored in separate files.
 
         Raises:
-            ConfigError: one is also given as such, or its file does not hold it.
+            ConfigError: a secret is also set directly, or its file is invalid.
         """
         for name in SECRETS:
             path = secret_file(name, self._values[f"{name}-file"])
             if path and self._values[name]:
-                raise ConfigError(
-                    f"{name} is given, and {path} holds it as well: remove one of them"
-                )
+                raise ConfigError(f"{name} is set both directly and in {path}: remove one of them")
             if path:
                 self._values[name] = read_secret(path)
                 self.hide(name)
@@ -164,7 +170,7 @@ class Config:
     def _read_unknown(self, name: str, arguments: list[str], where: str) -> None:
         if name in ELSEWHERE:
             if arguments != ELSEWHERE[name]:
-                self._without_meaning[name] = None
+                self._ignored[name] = None
             return
         why = REFUSED.get(name) or module_setting(name)
         if why is None:
@@ -175,10 +181,10 @@ class Config:
         raise ConfigError(f"{where}: {name!a}: {why}")
 
     def take(self, changes: list[tuple[Option, str]]) -> None:
-        """Change all of these options, or none if one is refused, by the rules of CONFIG SET.
+        """Apply all of these changes or none, with the rules of CONFIG SET.
 
         Raises:
-            InvalidArgument: an option does not accept its text.
+            InvalidArgument: an option rejects its value.
         """
         values: dict[Option, Any] = {}
         for option, text in changes:
@@ -188,56 +194,57 @@ class Config:
             except ValueError as error:
                 raise InvalidArgument(option.name, str(error)) from None
         self.check_replicas({option.name: value for option, value in values.items()})
-        self._take(values, dict(changes))
+        self._store(values, dict(changes))
 
     def check_replicas(self, changes: dict[str, Any]) -> None:
-        """Check that enough nodes hold a write for min-replicas-to-write after these changes.
+        """Check that `min-replicas-to-write` can be satisfied after these changes.
 
         Raises:
-            InvalidArgument: there are not enough.
+            InvalidArgument: a quorum has fewer replicas than that.
         """
         values = {**self._values, **changes}
         others = values["cluster-replication-factor"] // 2 if values["cluster-enabled"] else 0
         if values["min-replicas-max-lag"] and values["min-replicas-to-write"] > others:
             raise InvalidArgument(
                 "min-replicas-to-write",
-                f"{others} other nodes hold a write when it is acknowledged, so it cannot be more"
+                f"must be at most {others}, the number of other nodes that hold a write when it is "
+                "acknowledged"
                 if others
-                else "there are no replicas: set it to 0, or make this server a node of a cluster",
+                else "there are no replicas: set it to 0, or run this server in a cluster",
             )
 
-    def _take(self, values: dict[Option, Any], texts: dict[Option, str]) -> None:
+    def _store(self, values: dict[Option, Any], texts: dict[Option, str]) -> None:
         for option, value in values.items():
             name = option.name
             if isinstance(value, dict):  # classes that are not named keep their limits
                 value = {**self._values[name], **value}
             self._values[name] = value
             self._texts[name] = texts[option]
-            if option.is_kept:
-                self._without_meaning[name] = None
+            if option.is_inert:
+                self._ignored[name] = None
 
     def take_warnings(self) -> list[str]:
-        """Return new warnings for the log; options that do nothing here share one line, once."""
+        """Return and clear pending log warnings; each ignored option is reported only once."""
         warnings, self._warnings = self._warnings, []
         names = [
             name
-            for name in self._without_meaning
-            if name not in self._told
+            for name in self._ignored
+            if name not in self._reported
             and (name in ELSEWHERE or self[name] != OPTIONS[name].default_value())
         ]
-        self._told.update(names)
-        self._without_meaning.clear()
+        self._reported.update(names)
+        self._ignored.clear()
         if names:
-            warnings.append(f"these options have no meaning here: {', '.join(names)}")
+            warnings.append(f"these options are ignored: {', '.join(names)}")
         return warnings
 
     def matching(
         self, patterns: list[bytes], matcher: Callable[[bytes], Callable[[bytes], object]]
     ) -> dict[str, str]:
-        """Return name and text of the directives that CONFIG GET patterns match.
+        """Return the names and values of the directives that match CONFIG GET patterns.
 
-        A name without wildcards is returned in the case in which it was asked for. `matcher` turns
-        a glob pattern into a function that tells whether a name matches.
+        A name without wildcards is returned in the case in which it was requested. `matcher`
+        compiles a glob pattern into a predicate.
         """
         found: dict[str, str] = {}
         for pattern in dict.fromkeys(patterns):
@@ -254,12 +261,12 @@ class Config:
         return found
 
     def text(self, name: str) -> str:
-        """Return a directive's value as CONFIG GET prints it; nothing for a hidden secret."""
+        """Return a directive's value as CONFIG GET prints it; empty for a hidden secret."""
         text = self.true_text(name)
         return "" if text == self.hidden.get(name) else text
 
     def true_text(self, name: str) -> str:
-        """Return the text with which CONFIG SET would give a directive its value."""
+        """Return a directive's value in CONFIG SET syntax, even if it is a hidden secret."""
         value = self._values[name]
         if isinstance(value, bool):
             return "yes" if value else "no"

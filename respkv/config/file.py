@@ -1,4 +1,4 @@
-"""Reads configuration files as Redis does: lines of words, with included files in their place."""
+"""Reads configuration files in redis.conf syntax, and expands `include` directives."""
 
 import codecs
 import glob
@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from respkv.config.option import ConfigError
 from respkv.config.tokenizer import split_words, to_text
 
-_MARKS: Final = (
+_BYTE_ORDER_MARKS: Final = (
     (codecs.BOM_UTF32_LE, "utf-32-le"),
     (codecs.BOM_UTF32_BE, "utf-32-be"),
     (codecs.BOM_UTF16_LE, "utf-16-le"),
@@ -31,8 +31,8 @@ class Reader:
     """Reads one file and the files that it includes."""
 
     def __init__(self) -> None:
-        self._open: list[str] = []  # the files being read, each included by the one before
-        self._directory = ""  # Redis changes to `dir` when it reads it, so later paths start there
+        self._open: list[str] = []  # the include stack
+        self._directory = ""  # as in Redis, paths after a `dir` line are relative to it
 
     def lines(self, path: str) -> Iterator[Line]:
         """Yield the directives of a file, without its comments.
@@ -42,19 +42,21 @@ class Reader:
         """
         real_path = os.path.realpath(path)
         if real_path in self._open:
-            raise ConfigError(f"{path}: it includes itself")
+            raise ConfigError(f"{path}: the file includes itself")
         self._open.append(real_path)
         for number, line in enumerate(file_text(path).split(b"\n"), 1):
             where = f"{path} line {number}"
             words = line_words(line)
             if words is None:
-                raise ConfigError(f"{where}: a quotation has no end, or no blank behind it")
+                raise ConfigError(f"{where}: unbalanced quotes, or no space after a closing quote")
             if not words:
                 continue
             name = words[0].lower()
             if name == "include":
                 if len(words) != 2:
-                    raise ConfigError(f"{where}: include takes the path of one file, in quotes")
+                    raise ConfigError(
+                        f"{where}: include takes one path; quote it if it contains spaces"
+                    )
                 for included in self._included(words[1]):
                     yield from self.lines(included)
                 continue
@@ -69,7 +71,7 @@ class Reader:
 
 
 def file_text(path: str) -> bytes:
-    """Return a file's bytes (of standard input for `-`), in UTF-8 if a mark says it is Unicode.
+    """Return a file's bytes (standard input for `-`), transcoded to UTF-8 if it has a BOM.
 
     Raises:
         ConfigError: the file cannot be read, or is not text.
@@ -83,25 +85,28 @@ def file_text(path: str) -> bytes:
     except OSError as error:
         raise ConfigError(f"{path}: {error.strerror}") from None
     data = data.removeprefix(codecs.BOM_UTF8)
-    for mark, encoding in _MARKS:
+    for mark, encoding in _BYTE_ORDER_MARKS:
         if data.startswith(mark):
             try:
                 data = data.removeprefix(mark).decode(encoding).encode()
             except UnicodeError:
-                raise ConfigError(f"{path}: it begins as {encoding} text, and is none") from None
+                raise ConfigError(
+                    f"{path}: the file has a {encoding} byte order mark, but is not valid "
+                    f"{encoding}"
+                ) from None
             break
     if b"\0" in data:
         line = data.count(b"\n", 0, data.index(b"\0")) + 1
-        raise ConfigError(f"{path} line {line}: there is a zero byte; save the file as UTF-8 text")
+        raise ConfigError(f"{path} line {line}: unexpected NUL byte; save the file as UTF-8 text")
     if b"\n" not in data and b"\r" in data.strip():
         raise ConfigError(
-            f"{path}: its lines end in carriage returns alone; save it with line feeds"
+            f"{path}: lines end in carriage returns alone; save the file with line feeds"
         )
     return data
 
 
 def line_words(line: bytes) -> list[str] | None:
-    """Return the words of a line, none for a comment; None if its quotes do not match."""
+    """Return the words of a line; [] for a comment, None for unbalanced quotes."""
     line = line.strip(b" \t\r\n")
     if line.startswith(b"#"):
         return []

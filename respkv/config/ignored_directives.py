@@ -1,7 +1,7 @@
-"""Directives of other versions of Redis, and of Valkey, that do nothing here.
+"""Directives of other Redis versions, and of Valkey, that are accepted and ignored.
 
-A file may contain them, and they are ignored. Unlike those of `kept.py`, CONFIG does not know them.
-A line has the name and its default there. Any other value is mentioned in the log.
+Unlike those of `inert_directives.py`, they are unknown to CONFIG GET and CONFIG SET. Each line has
+a name and its upstream default. Any other value causes a log warning.
 """
 
 from typing import Final
@@ -75,7 +75,7 @@ _DIRECTIVES: Final = """
     watchdog-period 0
 """
 
-# Name → the words of its default. Without a default, any value is mentioned in the log.
+# Name → the words of its default. Without a default, any value causes a log warning.
 ELSEWHERE: Final[dict[str, list[str]]] = {
     name: [word.strip('"') for word in words]
     for name, *words in map(str.split, _DIRECTIVES.strip().splitlines())

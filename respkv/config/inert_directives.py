@@ -1,4 +1,4 @@
-"""Parameters of Redis 7.0 that do nothing here: checked as Redis does, kept and reported.
+"""Redis 7.0 parameters that have no effect here, but are validated, stored and reported.
 
 A line has the name, the kind (with its choices or its range), `=` and the default. They were
 checked against CONFIG GET and CONFIG SET of redis-server 7.0.15
@@ -136,7 +136,7 @@ _KINDS: Final[dict[str, Callable[[str], Any]]] = {
     "frequency": parsers.frequency,
     "backlog": parsers.at_least(16_384, parsers.size(1, parsers.INT64_MAX)),
 }
-_OF_MANY_WORDS: Final = ("no-leader", "scores", "shutdown")
+_MULTI_WORD_KINDS: Final = ("no-leader", "scores", "shutdown")
 _BOUNDS: Final = {
     "max": parsers.INT64_MAX,
     "int32": parsers.INT32_MAX,
@@ -155,14 +155,14 @@ def _kind(words: list[str]) -> Callable[[str], Any]:
 
 
 def kept_options() -> list[Option]:
-    """Return the parameters as options; none has a text for --help."""
+    """Return the parameters as options, without a description for --help."""
     options = []
     for lines, mutable in ((_MUTABLE, True), (_IMMUTABLE, False)):
         for line in lines.strip().splitlines():
             words, default = line.split(" = ")
             name, *kind = words.split()
-            many = kind[0] in _OF_MANY_WORDS
+            many = kind[0] in _MULTI_WORD_KINDS
             options.append(
-                Option(name, default.strip('"'), _kind(kind), mutable, "", is_kept=True, many=many)
+                Option(name, default.strip('"'), _kind(kind), mutable, "", is_inert=True, many=many)
             )
     return options

@@ -1,4 +1,4 @@
-"""One directive of the configuration."""
+"""The `Option` type and the configuration errors."""
 
 from collections.abc import Callable
 from typing import Any
@@ -7,15 +7,17 @@ from respkv.config.tokenizer import split_words, to_bytes, to_text
 
 
 class ConfigError(Exception):
-    """A directive that cannot be accepted; the text names it and where it was found."""
+    """An invalid directive; the message names it and its location."""
 
 
 class Option:
-    """One option: if `parse` raises a ValueError, its text is the answer.
+    """One configuration option. A ValueError from `parse` becomes the error message.
 
-    `mutable`: CONFIG SET may change it. `is_kept`: it does nothing here, and is only kept. `many`:
-    it takes any number of words, each passed to `parse` as an argument; others take one. `adds`: a
-    further line adds to the ones before it, unless it is empty; other options take the last line.
+    - `mutable`: CONFIG SET may change the option.
+    - `is_inert`: the value is stored but has no effect.
+    - `many`: the option takes any number of words, each passed to `parse` as an argument.
+    - `adds`: a repeated line appends to the earlier ones, unless it is empty. For other options the
+      last line wins.
     """
 
     def __init__(
@@ -24,8 +26,8 @@ class Option:
         default: str,
         parse: Callable[..., Any],
         mutable: bool,
-        text: str,
-        is_kept: bool = False,
+        description: str,
+        is_inert: bool = False,
         many: bool = False,
         adds: bool = False,
     ) -> None:
@@ -33,39 +35,39 @@ class Option:
         self.default = default
         self.parse = parse
         self.mutable = mutable
-        self.text = text
-        self.is_kept = is_kept
+        self.text = description
+        self.is_inert = is_inert
         self.many = many
         self.adds = adds
 
     def value_of(self, words: list[str]) -> Any:
-        """Return the value that a directive's words stand for.
+        """Parse a directive's arguments.
 
         Raises:
-            ValueError: there are too many or too few words, or `parse` refuses them.
+            ValueError: there are too many or too few words, or `parse` rejects them.
         """
         if not self.many and not words:
-            raise ValueError('its value is missing; an empty one is written ""')
+            raise ValueError('the value is missing; write an empty value as ""')
         if not self.many and len(words) > 1:
             raise ValueError(
-                "it takes one value: write one with blanks in quotes, and a comment in a line of "
-                "its own"
+                "expected one value: quote a value that contains spaces, and put comments on a "
+                "line of their own"
             )
         return self.parse(*words)
 
     def default_value(self) -> Any:
-        """Return the value that holds if no directive sets another."""
+        """Return the parsed default value."""
         return self.value_of(self.words_of(self.default))
 
     def words_of(self, text: str) -> list[str]:
-        """Split a value that was given as a single text into words, as Redis does."""
+        """Split a value that was given as a single string into words, as Redis does."""
         if not self.many or not text:
             return [text]
         return list(map(to_text, split_words(to_bytes(text)) or []))
 
 
 class InvalidArgument(Exception):
-    """An option does not accept this text; the error says why in Redis' words."""
+    """An option rejects a value; the message is the reason, worded as in Redis."""
 
     def __init__(self, name: str, why: str) -> None:
         super().__init__(why)

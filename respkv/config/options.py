@@ -1,4 +1,4 @@
-"""Every option, declared once and named like the redis.conf directive that it is or resembles."""
+"""Declares every option, named after the matching redis.conf directive where there is one."""
 
 from typing import Final
 
@@ -11,16 +11,19 @@ _POLICIES: Final = (
     "volatile-lru volatile-lfu volatile-random volatile-ttl allkeys-lru allkeys-lfu allkeys-random "
     "noeviction"
 ).split()
-_ENCODING: Final = "what OBJECT ENCODING calls small, as Redis does; nothing else depends on it"
+_ENCODING: Final = (
+    "threshold for the encoding that OBJECT ENCODING reports; does not affect storage"
+)
 
 _OPTIONS: Final = (
-    Option("port", "6379", parsers.number(0, 65535), True, "TCP port; 0: none"),
+    Option("port", "6379", parsers.number(0, 65535), True, "TCP port for clients; 0 disables it"),
     Option(
         "bind",
         "127.0.0.1",
         parsers.bind,
         True,
-        "addresses to listen on, blank between; *, ::* and a - in front as in Redis",
+        "addresses to listen on, separated by spaces; * is all IPv4, ::* all IPv6, and a leading "
+        "- makes an address optional",
         many=True,
     ),
     Option(
@@ -28,7 +31,7 @@ _OPTIONS: Final = (
         "",
         parsers.client_listeners,
         True,
-        "port to listen on as well, and the host:port of this node that clients there are told",
+        "additional port to listen on, followed by the host:port to advertise to its clients",
         many=True,
         adds=True,
     ),
@@ -37,79 +40,115 @@ _OPTIONS: Final = (
         "0",
         parsers.number(0, 65535),
         True,
-        "TCP port of REST, dashboard and metrics, served by a process beside this one; 0: none",
+        "TCP port for the REST API, dashboard and metrics, served by a child process; 0 disables "
+        "it",
     ),
-    Option("http-tls", "no", parsers.yes_no, True, "http-port has HTTPS, with tls-cert-file"),
-    Option("unixsocket", "", parsers.plain, False, "path of a Unix socket to listen on as well"),
-    Option("unixsocketperm", "700", parsers.octal, False, "its permissions, octal"),
-    Option("protected-mode", "yes", parsers.yes_no, True, "without a password, loopback only"),
-    Option("requirepass", "", str, True, "password that AUTH asks for"),
-    Option("requirepass-file", "", parsers.plain, False, "file that holds it"),
-    Option("aclfile", "", parsers.plain, False, "file of users, for the start, ACL LOAD and SAVE"),
+    Option("http-tls", "no", parsers.yes_no, True, "serve HTTPS on http-port, using tls-cert-file"),
+    Option("unixsocket", "", parsers.plain, False, "path of a Unix socket to listen on"),
     Option(
-        "acllog-max-len", "128", parsers.number(0, parsers.INT64_MAX), True, "entries of ACL LOG"
+        "unixsocketperm", "700", parsers.octal, False, "permissions of the Unix socket, in octal"
     ),
     Option(
-        "dir", "respkv-data", parsers.directory, False, "directory of the log and its snapshots"
+        "protected-mode",
+        "yes",
+        parsers.yes_no,
+        True,
+        "accept only local connections while no password is set",
+    ),
+    Option("requirepass", "", str, True, "password of the default user"),
+    Option("requirepass-file", "", parsers.plain, False, "file from which to read requirepass"),
+    Option(
+        "aclfile",
+        "",
+        parsers.plain,
+        False,
+        "ACL file, used at startup and by ACL LOAD and ACL SAVE",
+    ),
+    Option(
+        "acllog-max-len",
+        "128",
+        parsers.number(0, parsers.INT64_MAX),
+        True,
+        "maximum number of entries in ACL LOG",
+    ),
+    Option(
+        "dir",
+        "respkv-data",
+        parsers.directory,
+        False,
+        "data directory for the write-ahead log and snapshots",
     ),
     Option(
         "appendfsync",
         "always",
         parsers.one_of("everysec", "always", "no"),
         True,
-        "when the log is synced; always: before a write is acknowledged",
+        "when to fsync the write-ahead log; only always syncs before a write is acknowledged",
     ),
     Option("databases", "16", parsers.number(1, 1 << 16), False, "number of databases"),
-    Option("maxclients", "10000", parsers.number(1, (1 << 32) - 1), True, "connections at most"),
+    Option(
+        "maxclients",
+        "10000",
+        parsers.number(1, (1 << 32) - 1),
+        True,
+        "maximum number of client connections",
+    ),
     Option(
         "timeout",
         "0",
         parsers.number(0, parsers.INT32_MAX),
         True,
-        "close idle clients after seconds; 0: no",
+        "disconnect clients that are idle for this many seconds; 0 disables it",
     ),
     Option(
         "busy-reply-threshold",
         "5000",
         parsers.number(0, parsers.INT64_MAX),
         True,
-        "answer BUSY once a script has run for so many ms; 0: never",
+        "milliseconds a script may run before other clients get BUSY; 0 disables it",
     ),
     Option(
         "refuse-huge-commands",
         "no",
         parsers.yes_no,
         True,
-        "refuse what works on more than 20,000 elements in one go",
+        "refuse commands that would process more than 20,000 elements without yielding",
     ),
-    Option("tcp-keepalive", "300", parsers.number(0, parsers.INT32_MAX), True, "seconds; 0: off"),
+    Option(
+        "tcp-keepalive",
+        "300",
+        parsers.number(0, parsers.INT32_MAX),
+        True,
+        "idle seconds before TCP keepalive probes are sent; 0 disables them",
+    ),
     Option(
         "tcp-backlog",
         "511",
         parsers.number(0, parsers.INT32_MAX),
         False,
-        "connections waiting for accept",
+        "length of the TCP listen queue",
     ),
     Option(
         "proto-max-bulk-len",
         "512mb",
         parsers.size(1 << 20, parsers.INT64_MAX),
         True,
-        "longest argument, bytes",
+        "maximum size of one command argument, in bytes",
     ),
     Option(
         "client-query-buffer-limit",
         "1gb",
         parsers.size(1 << 20, parsers.INT64_MAX),
         True,
-        "longest request, bytes",
+        "maximum size of a client's query buffer, in bytes",
     ),
     Option(
         "client-output-buffer-limit",
         "normal 0 0 0 slave 256mb 64mb 60 pubsub 32mb 8mb 60",
         parsers.buffer_limits,
         True,
-        "class, hard and soft limit, seconds: close clients that let more wait for them",
+        "disconnect clients whose output buffer exceeds the limit: class, hard limit, soft limit, "
+        "seconds",
         many=True,
     ),
     Option(
@@ -117,125 +156,148 @@ _OPTIONS: Final = (
         "",
         parsers.event_classes,
         True,
-        "which keyspace notifications there are, in Redis' letters; empty: none",
+        "keyspace notifications to publish, as Redis event flags; empty disables them",
     ),
     Option(
         "slowlog-log-slower-than",
         "10000",
         parsers.number(-1, parsers.INT64_MAX),
         True,
-        "microseconds from which SLOWLOG has a command; 0: all; -1: none",
+        "record commands in SLOWLOG that take at least this many microseconds; 0 records all, -1 "
+        "none",
     ),
     Option(
-        "slowlog-max-len", "128", parsers.number(0, parsers.INT64_MAX), True, "commands it keeps"
+        "slowlog-max-len",
+        "128",
+        parsers.number(0, parsers.INT64_MAX),
+        True,
+        "maximum number of entries in SLOWLOG",
     ),
     Option(
         "latency-monitor-threshold",
         "0",
         parsers.number(0, parsers.INT64_MAX),
         True,
-        "milliseconds from which LATENCY has an event; 0: none",
+        "record LATENCY events that take at least this many milliseconds; 0 disables it",
     ),
     Option(
         "latency-tracking",
         "yes",
         parsers.yes_no,
         True,
-        "count how long commands take, for LATENCY HISTOGRAM and INFO latencystats",
+        "track per-command latency for LATENCY HISTOGRAM and INFO latencystats",
     ),
     Option(
         "latency-tracking-info-percentiles",
         "50 99 99.9",
         parsers.percentiles,
         True,
-        "those that INFO latencystats has",
+        "percentiles to report in INFO latencystats",
         many=True,
     ),
     Option(
-        "snapshot-log-bytes", "128mb", parsers.size(), True, "log growth between snapshots, bytes"
+        "snapshot-log-bytes",
+        "128mb",
+        parsers.size(),
+        True,
+        "growth of the write-ahead log that triggers a snapshot, in bytes",
     ),
     Option(
         "log-bytes-max",
         "4gb",
         parsers.size(),
         True,
-        "writes slow down at half of it, and stop at it",
+        "size limit of the write-ahead log; writes are throttled at half of it and stop at the "
+        "limit",
     ),
     Option(
         "tracking-table-max-keys",
         "1000000",
         parsers.number(0, 1 << 40),
         True,
-        "keys remembered for CLIENT TRACKING; 0: any number",
+        "maximum number of keys tracked for CLIENT TRACKING; 0 means no limit",
     ),
     Option(
         "loglevel",
         "notice",
         parsers.one_of("debug", "verbose", "notice", "warning"),
         True,
-        "how much the log says",
+        "verbosity of the server log",
     ),
-    Option("log-format", "text", parsers.one_of("text", "json"), False, "lines of the log"),
-    Option("logfile", "", parsers.plain, False, "log file; empty: standard error"),
-    Option("daemonize", "no", parsers.yes_no, False, "go on in the background, as in Redis"),
+    Option("log-format", "text", parsers.one_of("text", "json"), False, "format of the server log"),
     Option(
-        "pidfile", "", parsers.plain, False, "file that names the process while the server runs"
+        "logfile", "", parsers.plain, False, "path of the server log; empty means standard error"
+    ),
+    Option("daemonize", "no", parsers.yes_no, False, "run in the background"),
+    Option(
+        "pidfile", "", parsers.plain, False, "file that holds the process id while the server runs"
     ),
     Option(
         "supervised",
         "no",
         parsers.one_of("upstart", "systemd", "auto", "no"),
         False,
-        "systemd, or auto: tell systemd when the server is ready (Type=notify)",
+        "with systemd or auto, notify systemd when the server is ready (Type=notify)",
     ),
     Option(
         "save",
         "",
         parsers.save_points,
         True,
-        "accepted for clients that ask: snapshots follow the log",
-        is_kept=True,
+        "accepted and ignored; snapshots are triggered by snapshot-log-bytes",
+        is_inert=True,
         many=True,
         adds=True,
     ),
     Option(
-        "appendonly", "yes", parsers.yes_no, True, "accepted: the log is always on", is_kept=True
+        "appendonly",
+        "yes",
+        parsers.yes_no,
+        True,
+        "accepted and ignored; the write-ahead log is always enabled",
+        is_inert=True,
     ),
-    Option("maxmemory", "0", parsers.size(), True, "bytes of data at most; 0: no limit"),
+    Option(
+        "maxmemory",
+        "0",
+        parsers.size(),
+        True,
+        "memory limit for the dataset, in bytes; 0 means no limit",
+    ),
     Option(
         "maxmemory-policy",
         "noeviction",
         parsers.one_of(*_POLICIES),
         True,
-        "what goes when maxmemory is reached",
+        "eviction policy that applies when maxmemory is reached",
     ),
     Option(
         "maxmemory-samples",
         "5",
         parsers.number(1, parsers.INT32_MAX),
         True,
-        "keys looked at for each that is evicted",
+        "number of keys sampled for each eviction",
     ),
     Option(
         "lfu-log-factor",
         "10",
         parsers.number(0, parsers.INT32_MAX),
         True,
-        "how slowly OBJECT FREQ grows",
+        "logarithmic factor of the LFU counter; higher values make it grow more slowly",
     ),
     Option(
         "lfu-decay-time",
         "1",
         parsers.number(0, parsers.INT32_MAX),
         True,
-        "minutes until OBJECT FREQ falls by one",
+        "idle minutes after which a key's LFU counter decreases by one",
     ),
     Option(
         "enable-debug-command",
         "no",
         parsers.one_of("no", "yes", "local"),
         False,
-        "who may use DEBUG",
+        "allow the DEBUG command; local allows it for local connections only",
     ),
     Option(
         "hash-max-listpack-entries", "512", parsers.number(0, parsers.INT64_MAX), True, _ENCODING
@@ -246,13 +308,19 @@ _OPTIONS: Final = (
         "zset-max-listpack-entries", "128", parsers.number(0, parsers.INT64_MAX), True, _ENCODING
     ),
     Option("zset-max-listpack-value", "64", parsers.size(0, parsers.INT64_MAX), True, _ENCODING),
-    Option("cluster-enabled", "no", parsers.yes_no, False, "be a node of a cluster"),
+    Option(
+        "cluster-enabled",
+        "no",
+        parsers.yes_no,
+        False,
+        "run in cluster mode, with keys sharded across the nodes",
+    ),
     Option(
         "cluster-peers",
         "",
         parsers.addresses,
         False,
-        "host:port of all nodes that form the cluster, this one too; comma or blank between",
+        "host:port of every initial node, including this one, separated by commas or spaces",
         many=True,
     ),
     Option(
@@ -260,7 +328,7 @@ _OPTIONS: Final = (
         "",
         parsers.addresses,
         False,
-        "host:port of any node of a cluster that this one is to join; see respkv cluster add",
+        "host:port of any node of an existing cluster to join; see respkv cluster add",
         many=True,
     ),
     Option(
@@ -268,115 +336,142 @@ _OPTIONS: Final = (
         "no",
         parsers.yes_no,
         True,
-        "take every node in that knows the secret and asks; else respkv cluster add does",
+        "add joining nodes that know cluster-secret automatically, without respkv cluster add",
     ),
     Option(
         "cluster-move-bytes-per-second",
         "0",
         parsers.size(0),
         True,
-        "the most that leaves this node for copies that move; 0: as fast as it goes",
+        "rate limit for the data that this node sends when replicas move; 0 means no limit",
     ),
-    Option("cluster-secret", "", str, False, "what nodes prove to each other that they know"),
-    Option("cluster-secret-file", "", parsers.plain, False, "file that holds it"),
+    Option(
+        "cluster-secret", "", str, False, "shared secret with which nodes authenticate each other"
+    ),
+    Option(
+        "cluster-secret-file", "", parsers.plain, False, "file from which to read cluster-secret"
+    ),
     Option(
         "cluster-replication-factor",
         "3",
         parsers.number(1, 9),
         False,
-        "copies of each partition when the cluster forms, as far as there are nodes",
+        "number of replicas of each partition, set at bootstrap and capped by the number of nodes",
     ),
     Option(
         "cluster-partitions",
         "0",
         parsers.partitions,
         False,
-        "a power of two, decided when the cluster forms; 0: by the number of nodes",
+        "number of partitions, a power of two, fixed at bootstrap; 0 chooses it from the number "
+        "of nodes",
     ),
-    Option("cluster-zone", "", str, False, "where this node is; copies go to several zones"),
+    Option(
+        "cluster-zone",
+        "",
+        str,
+        False,
+        "availability zone of this node; replicas are spread across zones",
+    ),
     Option(
         "cluster-election-timeout-ms",
         "600",
         parsers.number(600, 60_000),
         True,
-        "milliseconds without a leader's heartbeat before an election; raise it on slow disks or links",
+        "milliseconds without a leader's heartbeat before an election; raise it on slow disks or "
+        "networks",
     ),
     Option(
         "cluster-hold-ms",
         "1500",
         parsers.number(0, 3_600_000),
         True,
-        "milliseconds a command waits for a leader before it is refused",
+        "milliseconds a command waits for a leader before it fails",
     ),
     Option(
         "read-consistency",
         "readindex",
         parsers.one_of("readindex", "lease"),
         False,
-        "how a leader knows that it leads: readindex asks a majority; lease trusts its clock for "
-        "400 ms after one has answered; both are linearizable, lease while clocks run alike",
+        "how a leader serves linearizable reads: readindex confirms leadership with a quorum; "
+        "lease skips that for 400 ms after a confirmation, and requires clock drift under 10%",
     ),
     Option(
         "cluster-peer-queue-bytes",
         "64mb",
         parsers.size(1 << 20),
         False,
-        "bytes that may wait for one other node, at least 1mb; beyond, entries are sent later",
+        "size of the send queue for each peer, at least 1mb; entries that do not fit are sent "
+        "later",
     ),
     Option(
         "replica-reads",
         "no",
         parsers.yes_no,
         True,
-        "a follower answers reads from its own copy, which may be old; where nodes look like one "
-        "server",
+        "in replicated mode, let followers serve reads locally; the results may be stale",
     ),
     Option(
         "sentinel-port",
         "0",
         parsers.number(0, 65535),
         False,
-        "where clients can ask for the master as they ask Redis Sentinel; 0: nowhere",
+        "TCP port for Redis Sentinel clients to discover the master; 0 disables it",
     ),
-    Option("sentinel-master-name", "mymaster", str, False, "the name under which they ask for it"),
     Option(
-        "cluster-port", "0", parsers.number(0, 65535), False, "for other nodes; 0: port + 10000"
+        "sentinel-master-name", "mymaster", str, False, "master name that Sentinel clients ask for"
+    ),
+    Option(
+        "cluster-port",
+        "0",
+        parsers.number(0, 65535),
+        False,
+        "TCP port for traffic between nodes; 0 means port + 10000",
     ),
     Option(
         "cluster-announce-ip",
         "",
         parsers.host,
         True,
-        "address told to clients; nodes use cluster-peers",
+        "IP address to advertise to clients; nodes use the addresses in cluster-peers",
     ),
-    Option("cluster-announce-hostname", "", parsers.hostname, True, "name told to clients"),
-    Option("cluster-announce-port", "0", parsers.number(0, 65535), True, "told; 0: that of port"),
+    Option(
+        "cluster-announce-hostname", "", parsers.hostname, True, "host name to advertise to clients"
+    ),
+    Option(
+        "cluster-announce-port",
+        "0",
+        parsers.number(0, 65535),
+        True,
+        "client port to advertise; 0 means the value of port",
+    ),
     Option(
         "cluster-announce-bus-port",
         "0",
         parsers.number(0, 65535),
         True,
-        "told to nodes; 0: that of cluster-port",
+        "port to advertise to other nodes; 0 means the value of cluster-port",
     ),
     Option(
         "cluster-announce-replicas",
         "no",
         parsers.yes_no,
         True,
-        "name followers in CLUSTER SLOTS as well, for READONLY clients that can take it",
+        "list all followers in CLUSTER SLOTS, for READONLY clients that accept a node as both "
+        "master and replica",
     ),
     Option(
         "cluster-preferred-endpoint-type",
         "ip",
         parsers.one_of("ip", "hostname", "unknown-endpoint"),
         True,
-        "what redirects and CLUSTER SLOTS name; unknown-endpoint: only the port",
+        "kind of address in redirects and CLUSTER SLOTS; unknown-endpoint gives only the port",
     ),
 )
 
 OPTIONS: Final = {option.name: option for option in (*_OPTIONS, *TLS_OPTIONS, *kept_options())}
 
-# Other names that Redis 7.0 accepts → the option.
+# Legacy names that Redis 7.0 accepts → the current name.
 ALIASES: Final = {
     "cluster-slave-no-failover": "cluster-replica-no-failover",
     "cluster-slave-validity-factor": "cluster-replica-validity-factor",

@@ -1,4 +1,4 @@
-"""How an option's text becomes its value, and which texts are refused (in Redis 7.0's words)."""
+"""Parsers for option values. Where Redis 7.0 has the same check, the error text is the same."""
 
 import re
 from collections.abc import Callable
@@ -17,19 +17,19 @@ _LOOSE_INTEGER: Final = re.compile(r"(?:[ \t-\r]*[+-]?[0-9]{1,127})?", re.ASCII)
 
 
 def plain(text: str) -> str:
-    """Take any text up to its first zero byte, as C reads it."""
+    """Parse a string up to its first NUL byte, as C reads it."""
     return text.partition("\0")[0]
 
 
 def directory(text: str) -> str:
-    """Take the path of a directory, which need not exist."""
+    """Parse the path of a directory, which need not exist."""
     if not plain(text):
-        raise ValueError("it has to name a directory; . is where the server is started")
+        raise ValueError("must name a directory; use . for the working directory")
     return plain(text)
 
 
 def base_name(option: str, kind: str, may_be_empty: bool = False) -> Callable[[str], str]:
-    """Take the name of a file in the data directory."""
+    """Return a parser for a file name without a directory part."""
 
     def parse(text: str) -> str:
         name = plain(text)
@@ -43,17 +43,17 @@ def base_name(option: str, kind: str, may_be_empty: bool = False) -> Callable[[s
 
 
 def loose_integer(text: str, base: int = 10) -> int | None:
-    """Return what C's strtoll reads, None if text follows it; `number` accepts less."""
+    """Parse like C's strtoll, but return None for trailing text; `number` is stricter."""
     if not _LOOSE_INTEGER.fullmatch(text):
         return None
     try:
         return max(-INT64_MAX - 1, min(int(text or "0", base), INT64_MAX))
-    except ValueError:  # a digit that the base does not have
+    except ValueError:  # a digit that is invalid in this base
         return None
 
 
 def octal(text: str) -> str:
-    """Take permissions."""
+    """Parse octal file permissions."""
     value = loose_integer(text, 8)
     if value is None:
         raise ValueError("argument couldn't be parsed as an octal number")
@@ -63,7 +63,7 @@ def octal(text: str) -> str:
 
 
 def size(low: int = 0, high: int = UINT64_MAX) -> Callable[[str], int]:
-    """Take a number of bytes, with a unit or without."""
+    """Return a parser for a byte count with an optional unit."""
 
     def parse(text: str) -> int:
         found = _SIZE.fullmatch(plain(text))
@@ -78,7 +78,7 @@ def size(low: int = 0, high: int = UINT64_MAX) -> Callable[[str], int]:
 
 
 def size_or_percent(text: str) -> str:
-    """Take a number of bytes, or a percentage of maxmemory."""
+    """Parse a byte count, or a percentage of maxmemory."""
     if text.endswith("%"):
         digits = text[:-1]
         if not (digits.isascii() and digits.isdigit()):
@@ -93,14 +93,14 @@ def size_or_percent(text: str) -> str:
 
 
 def yes_no(text: str) -> bool:
-    """Take yes or no."""
+    """Parse yes or no."""
     if text.lower() not in ("yes", "no"):
         raise ValueError("argument must be 'yes' or 'no'")
     return text.lower() == "yes"
 
 
 def one_of(*choices: str) -> Callable[[str], str]:
-    """Take one of several words, in any case."""
+    """Return a case-insensitive parser for one of several words."""
 
     def parse(text: str) -> str:
         if text.lower() not in choices:
@@ -114,7 +114,7 @@ _SHUTDOWN_OPTIONS: Final = ("save", "nosave", "now", "force")
 
 
 def shutdown_options(*words: str) -> str:
-    """Take what SHUTDOWN does by itself when a signal asks for it."""
+    """Parse the SHUTDOWN flags to use when a signal stops the server."""
     chosen = {word.lower() for word in words}
     if not chosen or not chosen <= {"default", *_SHUTDOWN_OPTIONS}:
         choices = ", ".join(("default", *_SHUTDOWN_OPTIONS))
@@ -125,7 +125,7 @@ def shutdown_options(*words: str) -> str:
 
 
 def number(low: int, high: int) -> Callable[[str], int]:
-    """Take an integer of a range, both ends included."""
+    """Return a parser for an integer in an inclusive range."""
 
     def parse(text: str) -> int:
         if not _INTEGER.fullmatch(text) or not -INT64_MAX - 1 <= int(text) <= INT64_MAX:
@@ -139,12 +139,12 @@ def number(low: int, high: int) -> Callable[[str], int]:
 
 
 def at_least(low: int, parse: Callable[[str], int]) -> Callable[[str], int]:
-    """Take what `parse` takes, and read less than `low` as `low`."""
+    """Wrap a parser so that values below `low` are raised to `low`."""
     return lambda text: max(low, parse(text))
 
 
 def frequency(text: str) -> int:
-    """Take hz; values outside of 1 to 500 become the nearer bound."""
+    """Parse `hz`, clamped to the range 1 to 500."""
     return min(max(1, number(0, INT32_MAX)(text)), 500)
 
 
@@ -152,7 +152,7 @@ _BIND_ADDRESSES_MAX: Final = 16
 
 
 def bind(*words: str) -> str:
-    """Take addresses to listen on."""
+    """Parse the addresses to listen on."""
     if len(words) > _BIND_ADDRESSES_MAX:
         raise ValueError("Too many bind addresses specified.")
     return " ".join(words)
@@ -175,15 +175,15 @@ def shown_address(host: str, port: int) -> str:
 
 
 def addresses(*words: str) -> tuple[tuple[str, int], ...]:
-    """Take host:port pairs, separated by commas or blanks."""
+    """Parse host:port pairs, separated by commas or spaces."""
     found = [_host_and_port(word) for word in " ".join(words).replace(",", " ").split()]
     if len(set(found)) != len(found):
-        raise ValueError("an address stands there twice")
+        raise ValueError("an address is listed twice")
     return tuple(found)
 
 
 class ClientListeners:
-    """Ports to listen on beside `port`, and the address at which clients reach each of them."""
+    """Additional client ports, and the address advertised for each."""
 
     def __init__(self, ports: list[int], announced: list[tuple[str, int]]) -> None:
         self.ports = ports
@@ -196,31 +196,31 @@ class ClientListeners:
         )
 
     def place_of(self, port: int) -> int:
-        """Return 1 for the port of the first listener, 0 for one that is none's."""
+        """Return the 1-based position of the listener on `port`; 0 if there is none."""
         return self.ports.index(port) + 1 if port in self.ports else 0
 
 
 def client_listeners(*words: str) -> ClientListeners:
-    """Take pairs of a port and the host:port at which clients reach it."""
+    """Parse pairs of a listening port and its advertised host:port."""
     given = [word for word in words if word]
     ports, reached_at = given[::2], given[1::2]
     if len(ports) != len(reached_at) or not all(map(_is_port, ports)):
         raise ValueError(
-            "it takes a port to listen on and the host:port at which clients reach it, such as "
-            "7001 localhost:7001"
+            "expected a port to listen on and the host:port to advertise, such as 7001 "
+            "localhost:7001"
         )
     for port in ports:
         if ports.count(port) > 1:
-            raise ValueError(f"port {port} stands there twice: each listener needs its own")
+            raise ValueError(f"port {port} is listed twice: each listener needs its own")
     for address in reached_at:
         if address.count(":") > 1 and not address.startswith("["):
-            raise ValueError(f"'{address}': an IPv6 address stands in brackets, as in [::1]:7001")
+            raise ValueError(f"'{address}': an IPv6 address needs brackets, as in [::1]:7001")
         host(address)
     return ClientListeners(list(map(int, ports)), list(map(_host_and_port, reached_at)))
 
 
 def partitions(text: str) -> int:
-    """Take a power of two, or 0."""
+    """Parse a partition count: a power of two, or 0."""
     value = number(0, 16384)(text)
     if value & (value - 1):
         raise ValueError("argument must be a power of two")
@@ -228,14 +228,14 @@ def partitions(text: str) -> int:
 
 
 def host(text: str) -> str:
-    """Take an address."""
+    """Parse an IP address or host name."""
     if not all(character.isprintable() and character not in " ,@" for character in text):
         raise ValueError("argument must be an address")
     return text
 
 
 def hostname(text: str) -> str:
-    """Take a host name that is valid in DNS."""
+    """Parse a valid DNS host name."""
     if len(text) > 255:
         raise ValueError("Hostnames must be less than 256 characters")
     if not all(
@@ -246,7 +246,7 @@ def hostname(text: str) -> str:
 
 
 class BufferLimit:
-    """Limits of output that waits for a client: `hard` bytes, or `soft` for `seconds`; 0: none."""
+    """A client output buffer limit: `hard` bytes, or `soft` bytes for `seconds`; 0: no limit."""
 
     def __init__(self, hard: int, soft: int, seconds: int) -> None:
         self.hard = hard
@@ -263,7 +263,7 @@ _CLIENT_CLASSES: Final = {
 
 
 def buffer_limits(*words: str) -> dict[str, BufferLimit]:
-    """Take classes of clients with their limits."""
+    """Parse client classes with their output buffer limits."""
     if len(words) % 4:
         raise ValueError("Wrong number of arguments in buffer limit configuration.")
     limits: dict[str, BufferLimit] = {}
@@ -283,7 +283,7 @@ def buffer_limits(*words: str) -> dict[str, BufferLimit]:
 
 
 def save_points(*words: str) -> str:
-    """Take pairs of seconds and changes."""
+    """Parse the pairs of seconds and changes of `save`."""
     if words == ("",):
         return ""
     numbers = [loose_integer(word) for word in words]
@@ -299,7 +299,7 @@ _ALL_EVENTS: Final = frozenset("g$lshzxetd")
 
 
 def event_classes(text: str) -> str:
-    """Take the letters of notify-keyspace-events; return them in Redis' order."""
+    """Parse the flags of `notify-keyspace-events`; return them in Redis' order."""
     chosen: set[str] = set()
     for letter in text:
         if letter == "A":
@@ -309,11 +309,11 @@ def event_classes(text: str) -> str:
         else:
             raise ValueError("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
     kinds = "A" if chosen >= _ALL_EVENTS else "".join(c for c in "g$lshzxetd" if c in chosen)
-    return kinds + "".join(c for c in "nKEm" if c in chosen)  # Redis 7.0 forgets the n behind A
+    return kinds + "".join(c for c in "nKEm" if c in chosen)  # Redis 7.0 omits the n after A
 
 
 def percentiles(*words: str) -> str:
-    """Take numbers between 0 and 100."""
+    """Parse percentiles between 0 and 100."""
     return " ".join(
         [f"{_percentile(word):.6f}".rstrip("0").rstrip(".") for word in words if words != ("",)]
     )
@@ -337,7 +337,7 @@ def _percentile(word: str) -> float:
 
 
 def three_scores(*words: str) -> str:
-    """Take the values of oom-score-adj-values."""
+    """Parse the three values of `oom-score-adj-values`."""
     if len(words) != 3:
         raise ValueError("wrong number of arguments")
     scores = [loose_integer(word) for word in words]
@@ -352,7 +352,7 @@ _TITLE_VARIABLES: Final = frozenset(
 
 
 def title_template(text: str) -> str:
-    """Take a text with the variables of proc-title-template."""
+    """Parse `proc-title-template`, which may use only the known variables."""
     if not text:
         raise ValueError("template format is invalid or contains unknown variables")
     rest = re.sub(r"\{([a-z-]+)\}", lambda m: "" if m[1] in _TITLE_VARIABLES else "{", text)

@@ -1,6 +1,6 @@
-"""Secrets in files of their own: no command line, configuration file or environment shows them.
+"""Reads secrets from separate files, to keep them out of the command line and the environment.
 
-A service of systemd gets them with LoadCredential, and a container as a mounted file.
+A systemd service gets these files with LoadCredential, and a container as mounts.
 """
 
 import os
@@ -11,24 +11,24 @@ from respkv.config.option import ConfigError
 from respkv.config.tokenizer import to_text
 
 SECRETS: Final = ("requirepass", "cluster-secret")
-# Not shown either when they come from the environment.
+# Options that CONFIG GET also hides when they come from the environment.
 HIDDEN: Final = (*SECRETS, "masterauth", "tls-key-file-pass", "tls-client-key-file-pass")
 
 
 def secret_file(name: str, named: str) -> str:
-    """Return the file of a secret: the one named, or else systemd's credential; empty for none."""
+    """Return a secret's file: the configured one, else the systemd credential, else empty."""
     credential = os.path.join(os.environ.get("CREDENTIALS_DIRECTORY", ""), name)
     return named or (credential if os.path.isabs(credential) and os.path.exists(credential) else "")
 
 
 def read_secret(path: str) -> str:
-    """Return what a file holds, without the end of its line.
+    """Return a secret file's content without the trailing newline.
 
     Raises:
-        ConfigError: it cannot be read, is empty, or has several lines.
+        ConfigError: the file cannot be read, is empty, or has several lines.
     """
     lines = file_text(path).removesuffix(b"\n").removesuffix(b"\r").split(b"\n")
     if len(lines) > 1 or not lines[0]:
         held = "several lines" if len(lines) > 1 else "nothing"
-        raise ConfigError(f"{path}: it holds {held}, and should hold the secret alone")
+        raise ConfigError(f"{path}: the file holds {held}; expected the secret on a single line")
     return to_text(lines[0])

@@ -1,4 +1,4 @@
-"""The directives of TLS: those of redis.conf, each with its meaning here."""
+"""Declares the TLS options, named as in redis.conf."""
 
 from typing import Final
 
@@ -7,83 +7,106 @@ from respkv.config.option import Option
 
 TLS_OPTIONS: Final = (
     Option(
-        "tls-port", "0", parsers.number(0, 65535), True, "TCP port for clients with TLS; 0: none"
+        "tls-port", "0", parsers.number(0, 65535), True, "TCP port for TLS clients; 0 disables it"
     ),
     Option(
         "tls-cert-file",
         "",
         parsers.plain,
         True,
-        "this server's certificate, PEM, with those between it and the authority behind it",
+        "the server certificate followed by any intermediate certificates (PEM)",
     ),
-    Option("tls-key-file", "", parsers.plain, True, "the certificate's private key, PEM"),
-    Option("tls-key-file-pass", "", parsers.plain, True, "password of that key, if it has one"),
+    Option("tls-key-file", "", parsers.plain, True, "private key for tls-cert-file (PEM)"),
+    Option(
+        "tls-key-file-pass", "", parsers.plain, True, "password of tls-key-file, if it is encrypted"
+    ),
     Option(
         "tls-ca-cert-file",
         "",
         parsers.plain,
         True,
-        "certificates of the authorities that are believed, PEM",
+        "CA certificates used to verify clients and other nodes (PEM)",
     ),
     Option(
         "tls-ca-cert-dir",
         "",
         parsers.plain,
         True,
-        "directory of such certificates, with names that openssl rehash has made",
+        "directory of trusted CA certificates, indexed with openssl rehash",
     ),
     Option(
         "tls-auth-clients",
         "yes",
         parsers.one_of("no", "yes", "optional"),
         True,
-        "whether clients need a certificate; optional: one that is shown has to be right",
+        "require a client certificate; optional verifies one only if the client sends it",
     ),
     Option(
         "tls-protocols",
         "",
         parsers.plain,
         True,
-        "TLSv1, TLSv1.1, TLSv1.2, TLSv1.3, blank between; empty: the last two",
+        "allowed versions, separated by spaces: TLSv1, TLSv1.1, TLSv1.2, TLSv1.3; empty means "
+        "TLSv1.2 and TLSv1.3",
     ),
-    Option("tls-ciphers", "", parsers.plain, True, "ciphers up to TLS 1.2, as OpenSSL writes them"),
-    Option("tls-ciphersuites", "", parsers.plain, True, "ciphers of TLS 1.3, colon between"),
+    Option(
+        "tls-ciphers",
+        "",
+        parsers.plain,
+        True,
+        "allowed ciphers for TLS 1.2 and earlier, as an OpenSSL cipher list",
+    ),
+    Option(
+        "tls-ciphersuites",
+        "",
+        parsers.plain,
+        True,
+        "allowed TLS 1.3 cipher suites, separated by colons",
+    ),
     Option(
         "tls-prefer-server-ciphers",
         "no",
         parsers.yes_no,
         True,
-        "choose the cipher in this server's order, not the client's",
+        "use the server's cipher preference instead of the client's",
     ),
-    Option("tls-dh-params-file", "", parsers.plain, True, "parameters for DH ciphers, PEM"),
+    Option("tls-dh-params-file", "", parsers.plain, True, "Diffie-Hellman parameters (PEM)"),
     Option(
         "tls-cluster",
         "no",
         parsers.yes_no,
         True,
-        "links between nodes have TLS, and so has MIGRATE; cluster-peers then names TLS ports",
+        "use TLS between nodes and for MIGRATE; cluster-peers must then list TLS ports",
     ),
     Option(
         "tls-replication",
         "no",
         parsers.yes_no,
         True,
-        "links between nodes have TLS, and clients of sentinel-port are told tls-port",
+        "use TLS between nodes, and advertise tls-port to Sentinel clients",
     ),
     Option(
         "tls-client-cert-file",
         "",
         parsers.plain,
         True,
-        "certificate to show to other nodes, if tls-cert-file is for servers only",
+        "client certificate for connections to other nodes (PEM); empty means tls-cert-file",
     ),
-    Option("tls-client-key-file", "", parsers.plain, True, "its private key, PEM"),
-    Option("tls-client-key-file-pass", "", parsers.plain, True, "password of that key"),
+    Option(
+        "tls-client-key-file", "", parsers.plain, True, "private key for tls-client-cert-file (PEM)"
+    ),
+    Option(
+        "tls-client-key-file-pass",
+        "",
+        parsers.plain,
+        True,
+        "password of tls-client-key-file, if it is encrypted",
+    ),
     Option(
         "cluster-announce-tls-port",
         "0",
         parsers.number(0, 65535),
         True,
-        "told; 0: that of tls-port",
+        "TLS port to advertise to clients; 0 means the value of tls-port",
     ),
 )

@@ -3,7 +3,7 @@
 from typing import Final
 
 _ESCAPES: Final = {0x6E: b"\n", 0x72: b"\r", 0x74: b"\t", 0x62: b"\b", 0x61: b"\a"}
-_SPACES: Final = b" \t\n\r\v\f\0"  # before a word and behind a quoted one
+_SPACES: Final = b" \t\n\r\v\f\0"  # skipped before a word; required after a closing quote
 _WORD_ENDS: Final = b" \t\n\r\0"
 _HEX: Final = b"0123456789abcdefABCDEF"
 
@@ -60,26 +60,26 @@ def split_words(line: bytes) -> list[bytes] | None:
 
 
 def to_text(word: bytes) -> str:
-    """Decode a word as UTF-8; bytes that are not UTF-8 survive the way back through `to_bytes`."""
+    """Decode a word as UTF-8; invalid bytes round-trip through `to_bytes`."""
     return word.decode(errors="surrogateescape")
 
 
 def to_bytes(text: str) -> bytes:
-    """Encode a text that `to_text` returned."""
+    """Encode a string that `to_text` returned."""
     return text.encode(errors="surrogateescape")
 
 
 def quoted_word(word: str) -> str:
-    """Return a word as `split_words` will read it back, in quotes if it needs them.
+    """Quote a word if necessary, so that `split_words` reads it back unchanged.
 
-    Characters that cannot be printed are written in hexadecimal, so the result has no line end.
+    Unprintable characters are hex-escaped, so the result has no newline.
     """
     if word.isprintable() and word and not any([character in word for character in "\"'\\ #"]):
         return word
-    return '"' + "".join(map(_written, word)) + '"'
+    return '"' + "".join(map(_escaped, word)) + '"'
 
 
-def _written(character: str) -> str:
+def _escaped(character: str) -> str:
     if character in '\\"':
         return "\\" + character
     if character.isprintable():

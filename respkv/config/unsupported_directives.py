@@ -1,33 +1,33 @@
-"""Directives refused because they protect data in ways missing here; says what to do instead."""
+"""Directives that are refused, because ignoring them would be unsafe, with the alternatives."""
 
 from typing import Final
 
-_MODULES: Final = "modules cannot be loaded here: remove this line if nothing needs them"
+_MODULES: Final = "modules are not supported: remove this line if nothing needs them"
 _COMMANDS: Final = (
-    "commands keep their names here: keep strangers out with requirepass and bind, or take commands "
-    "from a user (-flushall), and remove this line"
+    "commands cannot be renamed: restrict access with requirepass and bind, or deny commands with "
+    "ACL rules (-flushall), and remove this line"
 )
 
 FOLLOWS_NO_OTHER: Final = (
-    "this server follows no other: copy the data once with MIGRATE, or DUMP and RESTORE; nodes that "
-    "follow each other are a cluster (cluster-peers)"
+    "this server cannot replicate from another server: copy the data once with MIGRATE, or DUMP "
+    "and RESTORE; for replication, start the nodes with cluster-peers"
 )
 
 # Refused directives that CONFIG does not know.
 REFUSED: Final = {
     "loadmodule": _MODULES,
     "rename-command": _COMMANDS,
-    "sentinel": "nodes elect their leaders themselves; --sentinel-port answers clients that ask for one",
+    "sentinel": "nodes elect their own leaders; use --sentinel-port to serve Sentinel clients",
 }
 
 
 def module_setting(name: str) -> str | None:
-    """Return why a directive is refused that only a Redis module could declare."""
+    """Return the refusal message if `name` is a Redis module's setting; else None."""
     return _MODULES if "." in name else None
 
 
 def no_leader(*words: str) -> str:
-    """Accept only `no one`: a single server follows no leader."""
+    """Parse `replicaof`, accepting only `no one`."""
     if [word.lower() for word in words] in ([], [""], ["no", "one"]):
         return ""
     raise ValueError(f"{FOLLOWS_NO_OTHER}; remove this line")

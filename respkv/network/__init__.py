@@ -1,1 +1,1 @@
-"""What goes over sockets: ports to listen on, and the links between nodes."""
+"""Socket I/O: listeners, TLS, and the links between nodes."""

@@ -1,7 +1,8 @@
-"""Accepts connections from a listening socket, and leaves file descriptors for the log.
+"""Accepts connections from a listening socket, and reserves file descriptors for the WAL.
 
-An event loop's own server accepts all waiting connections at once. Connections that are about to be
-refused would then use up the process's file descriptors, just when the log needs its next segment.
+The event loop's own server accepts all pending connections at once. Connections that are about to
+be refused would then exhaust the process's file descriptors, just when the WAL needs its next
+segment.
 """
 
 import asyncio
@@ -12,7 +13,7 @@ from typing import Final
 
 from respkv.system import system
 
-KEPT_FILES: Final = 12  # with only these left, connections are accepted one by one
+RESERVED_FILES: Final = 12  # with only this many descriptors free, accept one connection per pause
 ACCEPTED_PER_TURN: Final = 512
 PAUSE_SECONDS: Final = 0.01
 
@@ -27,43 +28,43 @@ class Accepting:
         self._factory = factory
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
-        self._beginning: set[asyncio.Task[None]] = set()
+        self._setup_tasks: set[asyncio.Task[None]] = set()
         listener.setblocking(False)
-        self._go_on()
+        self._resume()
 
     def close(self) -> None:
-        """Accept no more connections; those accepted stay open."""
+        """Stop accepting; established connections stay open."""
         if self._timer is not None:
             self._timer.cancel()
         self._loop.remove_reader(self._listener)
         self._listener.close()
 
-    def _go_on(self) -> None:
+    def _resume(self) -> None:
         self._loop.add_reader(self._listener, self._accept)
 
     def _pause(self) -> None:
         self._loop.remove_reader(self._listener)
-        self._timer = self._loop.call_later(PAUSE_SECONDS, self._go_on)
+        self._timer = self._loop.call_later(PAUSE_SECONDS, self._resume)
 
     def _accept(self) -> None:
-        files_max = system.files_max() - KEPT_FILES
+        files_max = system.files_max() - RESERVED_FILES
         for _ in range(ACCEPTED_PER_TURN):
             try:
                 connected, _ = self._listener.accept()
             except (BlockingIOError, ConnectionAbortedError):
                 return
-            except OSError:  # no file is left, here or on the whole machine
+            except OSError:  # the process or the system is out of file descriptors
                 self._pause()
                 return
             connected.setblocking(False)
-            task = self._loop.create_task(self._begin(connected))
-            self._beginning.add(task)
-            task.add_done_callback(self._beginning.discard)
-            # A new file has the lowest number that is free.
+            task = self._loop.create_task(self._set_up(connected))
+            self._setup_tasks.add(task)
+            task.add_done_callback(self._setup_tasks.discard)
+            # A new descriptor gets the lowest free number, so it shows how many are in use.
             if system.sockets_are_files and connected.fileno() >= files_max:
                 self._pause()
                 return
 
-    async def _begin(self, connected: socket.socket) -> None:
-        with contextlib.suppress(OSError):  # the client has gone already
+    async def _set_up(self, connected: socket.socket) -> None:
+        with contextlib.suppress(OSError):  # the client has already disconnected
             await self._loop.connect_accepted_socket(self._factory, connected)

@@ -1,4 +1,4 @@
-"""Listens for connections: on TCP, at addresses as in redis.conf's `bind`, and on a Unix socket."""
+"""Listening sockets: TCP, at addresses in the syntax of `bind`, and Unix sockets."""
 
 import asyncio
 import contextlib
@@ -13,17 +13,17 @@ from respkv.network.acceptor import Accepting
 from respkv.system import system
 
 EVERYWHERE: Final = {"*": "0.0.0.0", "::*": "::"}
-_NOT_THERE: Final = {errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT}
+_ADDRESS_UNAVAILABLE: Final = {errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT}
 
 
 class ListeningPorts:
-    """The addresses and port for one kind of connection, which can change while the node runs."""
+    """The listening sockets for one kind of connection; they can be rebound at run time."""
 
     def __init__(
         self, factory: Callable[[], asyncio.BaseProtocol], options: str, backlog: int = 100
     ) -> None:
         self._factory = factory
-        self._options = options  # those that choose the place, for error messages
+        self._options = options  # the options that set the address, for error messages
         self._backlog = backlog
         self._addresses: list[str] = []
         self._port = 0
@@ -32,24 +32,24 @@ class ListeningPorts:
 
     @property
     def port(self) -> int:
-        """The port in use, also if a free one was asked for; 0: none."""
+        """The bound port, also if port 0 was requested; 0 if not listening."""
         return int(self._sockets[0].getsockname()[1]) if self._sockets else 0
 
     def listen(self, addresses: list[str], port: int) -> None:
-        """Listen at these addresses, and nowhere else any more; established connections stay.
+        """Rebind to exactly these addresses; established connections stay open.
 
-        An address written with a `-` may be missing on this machine.
+        An address with a leading `-` is skipped if this machine does not have it.
 
         Raises:
-            OSError: it cannot listen there, and still listens where it did before; the text says
-            which options choose another place.
+            OSError: binding failed, and the previous addresses remain in use. The message names the
+                options to change.
         """
         if (addresses, port) == (self._addresses, self._port):
             return
         if port != self._port:
             sockets = self._open(addresses, port)
             self.close()
-        else:  # an address cannot be listened on beside *
+        else:  # a specific address and * cannot be bound on one port at the same time
             self.close()
             try:
                 sockets = self._open(addresses, port)
@@ -60,7 +60,7 @@ class ListeningPorts:
         self._serve(sockets)
 
     def close(self) -> None:
-        """Listen no more."""
+        """Close all listening sockets."""
         for server in self._servers:
             server.close()
         self._sockets, self._servers = [], []
@@ -76,9 +76,9 @@ class ListeningPorts:
                     sockets.append(
                         socket.create_server((host, port), family=family, backlog=self._backlog)
                     )
-                except (OSError, ValueError, TypeError) as error:  # the last two: not a host name
-                    number = getattr(error, "errno", 0) or 0  # below 0: a name that is not found
-                    if name != address and number in _NOT_THERE:
+                except (OSError, ValueError, TypeError) as error:  # the last two: invalid host name
+                    number = getattr(error, "errno", 0) or 0  # negative: name resolution failed
+                    if name != address and number in _ADDRESS_UNAVAILABLE:
                         continue
                     why = os.strerror(number) if number > 0 else str(error)
                     raise OSError(
@@ -95,7 +95,7 @@ class ListeningPorts:
 
 
 def refuse_taken(address: str, port: int, options: str) -> None:
-    """Refuse a place where this process could not listen.
+    """Check that this process can listen on an address.
 
     Raises:
         OSError: as `ListeningPorts.listen`.
@@ -107,15 +107,15 @@ def refuse_taken(address: str, port: int, options: str) -> None:
 def listen_at_path(
     factory: Callable[[], asyncio.BaseProtocol], path: str, permissions: int, backlog: int
 ) -> Accepting:
-    """Listen on a Unix socket; a socket that an earlier server has left there is removed.
+    """Listen on a Unix socket, removing a stale socket file first.
 
-    With permissions of 0 the umask decides, as in Redis.
+    With permissions of 0 the umask applies, as in Redis.
 
     Raises:
-        OSError: it cannot listen there; the text says which option chooses another place.
+        OSError: binding failed; the message names the option to change.
     """
     if not system.has_unix_sockets:
-        raise OSError("this system has no Unix sockets: remove --unixsocket, and name a --port")
+        raise OSError("this system has no Unix sockets: remove --unixsocket, and set --port")
     listener = socket.socket(socket.AF_UNIX)
     try:
         with contextlib.suppress(FileNotFoundError):

@@ -1,4 +1,4 @@
-"""Asks other servers: reads their replies with hiredis, and refuses malformed and endless ones."""
+"""Parses other servers' RESP replies with hiredis, and rejects malformed or oversized ones."""
 
 import re
 from typing import TYPE_CHECKING, Any, Final
@@ -6,21 +6,22 @@ from typing import TYPE_CHECKING, Any, Final
 import hiredis
 
 if TYPE_CHECKING:
-    import asyncio  # not at run time: small verbs of the command line use this module too
+    import asyncio  # not at run time: short-lived subcommands import this module too
 
 CHUNK_BYTES: Final = 64 << 10
 UNFINISHED: Final = object()
 
 # hiredis allocates a whole array once it has read its header: 10 s for 1,000,000,000 items.
 _HUGE_ARRAY: Final = re.compile(rb"[*~>|]\d{7,}\r")
-_HEAD_BYTES: Final = 24  # of a number that hiredis reads, and what is around it
+_HEAD_BYTES: Final = 24  # longest array header that hiredis accepts
 
 
 class ReplyReader:
-    """Takes bytes as they come and returns reply after reply.
+    """An incremental reply parser with a size limit.
 
-    Bytes that came in one chunk with the end of another reply do not count towards `bytes_max`.
-    Errors are returned too, as `hiredis.ReplyError`. Texts are bytes, or str where there is an `encoding`.
+    Bytes that arrived in one chunk with the end of the previous reply do not count towards
+    `bytes_max`. Error replies are returned as `hiredis.ReplyError`. Strings are bytes, or str if an
+    `encoding` is given.
     """
 
     def __init__(self, bytes_max: int, encoding: str | None = None) -> None:
@@ -28,21 +29,21 @@ class ReplyReader:
             protocolError=ValueError, encoding=encoding, errors="replace", notEnoughData=UNFINISHED
         )
         self._bytes_max = bytes_max
-        self._held = 0  # bytes that have come since the last whole reply
-        self._end = b""  # the last bytes that came, as a header may be cut in two
+        self._held = 0  # bytes received since the last complete reply
+        self._end = b""  # tail of the previous chunk, as a header may span two chunks
 
     def feed(self, data: bytes) -> None:
-        """Take what was received.
+        """Append received bytes.
 
         Raises:
-            EOFError: `data` is empty, so the other side has hung up.
-            ValueError: a huge array is announced.
+            EOFError: `data` is empty, so the other side has closed the connection.
+            ValueError: an array header is too large.
         """
         if not data:
             raise EOFError("closed")
         joined = self._end + data
         if _HUGE_ARRAY.search(joined):
-            raise ValueError("a huge array")
+            raise ValueError("the reply's array is too large")
         self._end = joined[-_HEAD_BYTES:]
         self._held += len(data)
         self._reader.feed(data)
@@ -51,24 +52,24 @@ class ReplyReader:
         """Return the next reply, or UNFINISHED.
 
         Raises:
-            ValueError: it is malformed, or longer than `bytes_max`.
+            ValueError: the reply is malformed, or longer than `bytes_max`.
         """
         try:
             reply = self._reader.gets()
         except TypeError:  # a map whose keys are lists
-            raise ValueError("no reply") from None
+            raise ValueError("malformed reply") from None
         if reply is not UNFINISHED:
             self._held = 0
         elif self._held > self._bytes_max:
-            raise ValueError("a reply without an end")
+            raise ValueError("the reply is too large")
         return reply
 
 
 def send_request(stream: "asyncio.StreamWriter", request: bytes) -> None:
-    """Write to a stream.
+    """Write a request to a stream.
 
     Raises:
-        ConnectionResetError: it has ended; uvloop itself would raise a RuntimeError.
+        ConnectionResetError: the stream is closed; uvloop itself would raise a RuntimeError.
     """
     if stream.is_closing():
         raise ConnectionResetError("closed")
@@ -76,7 +77,7 @@ def send_request(stream: "asyncio.StreamWriter", request: bytes) -> None:
 
 
 async def read_reply(stream: "asyncio.StreamReader", replies: ReplyReader) -> Any:
-    """Return the next reply of a stream; it raises what `ReplyReader` does."""
+    """Return the next reply from a stream; raises the same errors as `ReplyReader`."""
     while (reply := replies.take()) is UNFINISHED:
         replies.feed(await stream.read(CHUNK_BYTES))
     return reply

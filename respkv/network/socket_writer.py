@@ -1,4 +1,4 @@
-"""The sending end of a connection."""
+"""Direct socket writes that bypass the event loop's write buffering."""
 
 import os
 from typing import Any, Final
@@ -10,9 +10,9 @@ _write: Final = os.write  # compiled code would look it up each time
 
 
 class Outlet:
-    """Writes to the socket at once, and leaves to the transport what the kernel does not take.
+    """Writes to the socket immediately, and passes any unsent remainder to the transport.
 
-    A transport would write after the loop's turn, and so after the disk, and takes longer for it.
+    The transport would write only after the turn, and so after the WAL sync, and costs more CPU.
     """
 
     def __init__(self, transport: Any) -> None:
@@ -26,8 +26,8 @@ class Outlet:
         self._fd: int = -1 if connected is None else connected.fileno()
 
     def send(self, data: bytes) -> int:
-        """Send, unless the connection is closing; return how many bytes go over the network."""
-        if self._is_closing():  # its descriptor may be another file's by now
+        """Send `data` unless the connection is closing; return its size on the wire."""
+        if self._is_closing():  # the descriptor may have been reused
             return 0
         if self._tls is not None:
             data = self._tls.seal(data)
@@ -35,7 +35,7 @@ class Outlet:
         if self._fd >= 0 and not self._waiting_bytes():
             try:
                 sent = _write(self._fd, data)
-            except OSError:  # a broken connection is the transport's business
+            except OSError:  # the transport detects and reports a broken connection
                 sent = 0
         if sent < len(data):
             self._transport.write(memoryview(data)[sent:] if sent else data)

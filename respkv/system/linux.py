@@ -1,4 +1,4 @@
-"""Linux, the system for production."""
+"""Linux, the platform for production."""
 
 import ctypes
 import locale
@@ -22,7 +22,7 @@ _COPY_ON_WRITE: Final = (0x9123683E, 0x2FC12FC1, 0xCA451A4E)  # btrfs, ZFS, bcac
 
 
 class Linux(Posix):
-    """`System` says what each method is for."""
+    """Linux implementations; `System` documents the methods."""
 
     direct_flag = os.O_DIRECT
     has_sync_process = True

@@ -16,21 +16,21 @@ _NOT_SUPPORTED: Final = (errno.ENOTSUP, errno.EINVAL, errno.ENOTTY)
 
 
 class MacOs(Posix):
-    """`System` says what each method is for."""
+    """macOS implementations; `System` documents the methods."""
 
     def datasync(self, fd: int) -> None:
-        """`fsync` leaves data in the disk's own cache here."""
+        """Use F_FULLFSYNC: on macOS `fsync` does not flush the drive's write cache."""
         try:
             fcntl.fcntl(fd, _F_FULLFSYNC)
         except OSError as error:
-            if error.errno not in _NOT_SUPPORTED:  # a sync that has failed is never tried again
+            if error.errno not in _NOT_SUPPORTED:  # a failed sync must never be retried
                 raise
             os.fsync(fd)
 
     def clock_ns(self) -> Callable[[], int]:
-        """`time.monotonic` stands still here while the machine sleeps."""
+        """Use CLOCK_MONOTONIC: on macOS `time.monotonic` stops while the machine sleeps."""
         return partial(time.clock_gettime_ns, time.CLOCK_MONOTONIC)
 
     def resident_bytes(self) -> int:
-        """The most that it has ever held."""
+        """Return the peak RSS, as an approximation of the current one."""
         return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss

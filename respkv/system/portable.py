@@ -1,4 +1,4 @@
-"""All that respkv asks of an operating system, done with what Python has on every one."""
+"""The operating system interface, with portable default implementations."""
 
 import locale
 import os
@@ -11,23 +11,23 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
 
-SELECTED_FILES_MAX: Final = 500  # `select` takes 512 on Windows
-ONLY_WHEN_IDLE: Final = 20  # a niceness: only cores that nobody else wants, where the system can
+SELECTED_FILES_MAX: Final = 500  # `select` accepts 512 descriptors on Windows
+ONLY_WHEN_IDLE: Final = 20  # this niceness selects idle scheduling, where available
 
 
 class System(ABC):
-    """Each system replaces what it can do better."""
+    """Portable defaults, which each platform overrides where it has something better."""
 
-    direct_flag = 0  # opens a file past the page cache; 0: there is none
-    has_sync_process = False  # `fork`, and sockets for packets with descriptors in them
+    direct_flag = 0  # O_DIRECT, to bypass the page cache; 0: not available
+    has_sync_process = False  # needs `fork`, and descriptor passing over packet sockets
     has_unix_sockets = False
-    sockets_are_files = False  # `os.write` takes their numbers
-    hang_up = 0  # the number of SIGHUP; 0: there is none
+    sockets_are_files = False  # `os.write` accepts socket descriptors
+    hang_up = 0  # the signal number of SIGHUP; 0: not available
 
     # --- files -------------------------------------------------------------------------------
 
     def open(self, path: str, flags: int) -> int:
-        """Open a file of bytes that may be renamed or removed meanwhile; a new one is private."""
+        """Open a binary file that may be renamed or removed while open; new files get mode 0600."""
         return os.open(path, flags, 0o600)
 
     def read_at(self, fd: int, size: int, offset: int) -> bytes:
@@ -36,43 +36,43 @@ class System(ABC):
         return os.read(fd, size)
 
     def write_at(self, fd: int, data: bytes | memoryview, offset: int) -> int:
-        """Write some or all of `data`; return how much."""
+        """Write some or all of `data`; return the number of bytes written."""
         os.lseek(fd, offset, os.SEEK_SET)
         return os.write(fd, data)
 
     def allocate(self, fd: int, size: int) -> None:
-        """Give an empty file `size` zero bytes and reserve room for them."""
+        """Preallocate `size` zero bytes in an empty file."""
         zeros = memoryview(bytes(1 << 20))
         done = 0
         while done < size:
             done += self.write_at(fd, zeros[: size - done], done)
 
     def datasync(self, fd: int) -> None:
-        """Make what was written to a file durable, and the metadata needed to read it."""
+        """Make a file's data durable, with the metadata needed to read it."""
         os.fsync(fd)
 
     def sync_directory(self, directory: str) -> None:
         """Make creations, renames and removals durable, where a directory can be opened."""
 
     def forget_pages(self, fd: int) -> None:
-        """Ask the system to read from the disk next time; it may ignore this."""
+        """Drop a file's pages from the page cache; the system may ignore this."""
 
     def free_bytes(self, directory: str) -> int:
-        """Return how many more bytes the disk has room for."""
-        import shutil  # it takes long to load
+        """Return the free disk space in bytes."""
+        import shutil  # slow to import
 
         return shutil.disk_usage(directory).free
 
     def may_map(self, path: str) -> bool:
-        """Return whether writes to the mapped pages of a file are sure to need no new room."""
+        """Return whether writes to a file's mapped pages never allocate disk space."""
         return False
 
     @abstractmethod
     def try_lock(self, fd: int) -> bool:
-        """Lock a file until it is closed; False if somebody else has it."""
+        """Lock a file until it is closed; return False if it is already locked."""
 
     def inherited(self, fd: int) -> list[int]:
-        """Return the `pass_fds` that let a child process hold a descriptor, where that can be."""
+        """Return the `pass_fds` that let a child process inherit a descriptor, if supported."""
         return []
 
     def files_max(self) -> int:
@@ -80,50 +80,50 @@ class System(ABC):
         return SELECTED_FILES_MAX
 
     def allow_files(self, count: int) -> None:
-        """Raise `files_max` to `count`, or as far as it goes."""
+        """Raise `files_max` to `count`, or as far as permitted."""
 
     # --- processes ---------------------------------------------------------------------------
 
     @abstractmethod
     def is_alive(self, process_id: int) -> bool:
-        """Return whether there is such a process."""
+        """Return whether a process exists."""
 
     def has_parent(self, process_id: int) -> bool:
-        """Return whether the process that has started this one still runs."""
+        """Return whether this process's parent, `process_id`, is still running."""
         return self.is_alive(process_id)
 
     def end_with_parent(self) -> None:
-        """Have this process killed when its parent ends, where the system offers that."""
+        """Have this process killed when its parent exits, if supported."""
 
     def lower_priority(self, niceness: int) -> None:
-        """Let other processes go first."""
+        """Lower this process's scheduling priority."""
 
     def volunteer_for_oom_kill(self) -> None:
         """Have the system kill this process before others when memory runs out."""
 
     def leave_terminal(self) -> None:
-        """Go on as a process that no terminal and no shell waits for."""
+        """Daemonize: continue in the background, detached from the terminal."""
         raise OSError("daemonize: this system has no fork; start respkv as a service")
 
     def end_after(self, cpu_seconds: float) -> None:
-        """End this process with its stack after so much more CPU, unless this is called again."""
+        """Arm or reset a watchdog that dumps the stack and exits after this much CPU time."""
 
     def use_ascii_letters(self) -> None:
-        """Have C, and so Lua's %a and upper, take no byte from 0x80 on for a letter, as in Redis."""
+        """Set a locale in which Lua's %a and upper match only ASCII letters, as in Redis."""
         locale.setlocale(locale.LC_CTYPE, "C")
 
     def on_signal(self, loop: "AbstractEventLoop", number: int, call: Callable[[], None]) -> None:
-        """Have the loop call something whenever a signal comes."""
+        """Run `call` on the event loop whenever the signal arrives."""
         signal.signal(number, lambda *_: loop.call_soon_threadsafe(call))
 
-    # --- facts -------------------------------------------------------------------------------
+    # --- system information ------------------------------------------------------------------
 
     def clock_ns(self) -> Callable[[], int]:
-        """Return a monotonic clock, if possible one that counts the time of a suspended machine."""
+        """Return a monotonic clock that, if possible, keeps counting during system suspend."""
         return time.monotonic_ns
 
     def cpu_seconds(self) -> tuple[float, ...]:
-        """Return user and system time of this process, and then of the children that have ended."""
+        """Return user and system time of this process, followed by those of exited children."""
         return os.times()[:4]
 
     def cpu_seconds_of(self, process_id: int) -> float | None:
@@ -131,7 +131,7 @@ class System(ABC):
         return None
 
     def machine_start(self) -> bytes:
-        """Return bytes that identify this start of the machine; empty: unknown."""
+        """Return the machine's boot id; empty: unknown."""
         return b""
 
     def memory_bytes(self) -> int:
@@ -143,5 +143,5 @@ class System(ABC):
         return None
 
     def resident_bytes(self) -> int:
-        """Return how much memory this process holds; 0: unknown."""
+        """Return this process's resident set size; 0: unknown."""
         return 0

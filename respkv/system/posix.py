@@ -1,4 +1,4 @@
-"""What Linux, macOS and their relatives have in common."""
+"""POSIX implementations shared by Linux, macOS and other Unix systems."""
 
 import contextlib
 import faulthandler
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class Posix(System):
-    """`System` says what each method is for."""
+    """POSIX implementations; `System` documents the methods."""
 
     has_unix_sockets = True
     sockets_are_files = True
@@ -64,7 +64,7 @@ class Posix(System):
     def is_alive(self, process_id: int) -> bool:
         try:
             os.kill(process_id, 0)
-        except OSError as error:  # perhaps it is another user's
+        except OSError as error:  # the process may belong to another user
             return not isinstance(error, ProcessLookupError)
         return True
 

@@ -15,19 +15,19 @@ from respkv.system.portable import System
 
 _SHARE_ALL: Final = 7  # others may read, write, rename and remove
 _DISPOSITIONS: Final = {os.O_CREAT | os.O_TRUNC: 2, 0: 3, os.O_CREAT: 4}  # of CreateFile
-_LOCKED_BYTE: Final = 1 << 20  # behind what the file says: nobody else could read a locked byte
+_LOCKED_BYTE: Final = 1 << 20  # past the content, as other processes cannot read a locked byte
 
-# That of `_winapi` takes only ASCII names before Python 3.12.
+# `_winapi.CreateFile` accepts only ASCII names before Python 3.12.
 _create_file = ctypes.WinDLL("kernel32", use_last_error=True).CreateFileW
 _create_file.argtypes = LPCWSTR, DWORD, DWORD, LPVOID, DWORD, DWORD, HANDLE
 _create_file.restype = ctypes.c_ssize_t
 
 
 class Windows(System):
-    """`System` says what each method is for."""
+    """Windows implementations; `System` documents the methods."""
 
     def open(self, path: str, flags: int) -> int:
-        """`os.open` would keep the file from being renamed or removed."""
+        """Use CreateFileW: `os.open` would prevent renaming or removing the open file."""
         access = _winapi.GENERIC_READ | _winapi.GENERIC_WRITE
         disposition = _DISPOSITIONS[flags & (os.O_CREAT | os.O_TRUNC)]
         handle = _create_file(path, access, _SHARE_ALL, None, disposition, 0, None)

@@ -1,12 +1,13 @@
-"""Where a test can keep back what other nodes send."""
+"""A hook with which tests delay or drop incoming peer frames."""
 
 from collections.abc import Callable
 from typing import Any
 
 
 class Gate:
-    """Open, unless `passing` is set."""
+    """Frames are delivered normally unless `intercept` is set."""
 
     def __init__(self) -> None:
-        # Gets the connection of each frame and the call that takes it in: now, later or never.
+        # Called with each frame's connection and a callback that delivers the frame. It may invoke
+        # the callback now, later or never.
         self.passing: Callable[[Any, Callable[[], None]], None] | None = None

@@ -1,22 +1,21 @@
-"""How two nodes prove to each other that they belong together; sans-io: bytes in, bytes out.
+"""The peer handshake: mutual challenge-response authentication (sans-io).
 
     dialer                                   acceptor
     HELLO: semantics, cluster, own id,
-           whom it wants, nonce        ───►  checks all but the secret
+           expected id, nonce          ───►  checks all but the secret
                                        ◄───  CHALLENGE: semantics, cluster, own id, nonce
     PROOF: HMAC as the dialer,
-           what it says of itself      ───►  checks it
-    checks it                          ◄───  WELCOME: HMAC as the acceptor
+           introduction                ───►  verifies the HMAC
+    verifies the HMAC                  ◄───  WELCOME: HMAC as the acceptor
 
-What the nodes say to each other is fixed by the semantics in use (`replica/DESIGN.md`). Each side
-names those that it uses, and the higher ones count, as news of them may still be on its way. A node
-that does not know them ends the conversation.
+The semantics in use fix the peer protocol (`replica/DESIGN.md`). Each side sends its version and
+the higher one applies, as the other side may not have learned of an upgrade yet. A node that does
+not support that version closes the connection.
 
-Both HMACs (SHA-256, keyed with `cluster-secret`) cover the role, these semantics, the cluster id, both
-node ids, both nonces and what the dialer says of itself. So an old answer does not fit new nonces,
-an answer sent back to its author does not fit the other role, and an answer meant for another node
-does not fit the ids. The acceptor proves itself last, so strangers get no HMAC from it. With an
-empty secret the ids are still checked.
+Both HMACs (SHA-256, keyed with `cluster-secret`) cover the role, the semantics, the cluster id,
+both node ids, both nonces and the dialer's introduction. So the nonces prevent replay, the role
+prevents reflection, and the ids prevent relaying to another node. The acceptor authenticates last,
+so an unauthenticated dialer gets no HMAC from it. With an empty secret the ids are still checked.
 """
 
 import hashlib
@@ -34,7 +33,7 @@ _SEMANTICS: Final = struct.Struct("<H")
 
 
 class Refused(Exception):
-    """The conversation ends here; each subclass has a `code` to tell the other side why."""
+    """The handshake failed. Each subclass has a `code` that is sent to the other side."""
 
     code: ClassVar[int] = 0
     reason: ClassVar[str] = "refused"
@@ -44,7 +43,7 @@ class Refused(Exception):
 
 
 class WrongVersion(Refused):
-    """One side uses semantics that the other does not know."""
+    """One side uses semantics that the other does not support."""
 
     code = 1
     reason = "wrong protocol version"
@@ -65,7 +64,7 @@ class ForeignNode(Refused):
 
 
 class WrongSecret(Refused):
-    """The answer was not made with this cluster's secret for this handshake."""
+    """The HMAC does not match this cluster's secret and this handshake."""
 
     code = 4
     reason = "wrong cluster secret"
@@ -79,17 +78,20 @@ class Malformed(Refused):
 
 
 class ReplacedNode(Refused):
-    """The node was replaced for good with `respkv cluster replace`."""
+    """The node was permanently replaced with `respkv cluster replace`."""
 
     code = 6
-    reason = "replaced node id (another node has its place: start with an empty directory)"
+    reason = "replaced node id (another node has replaced this one: start with an empty directory)"
 
 
 class CopiedNode(Refused):
-    """Another process uses this node id, or has since: one of the data directories is a copy."""
+    """Another process uses or has since used this node id: a data directory was copied."""
 
     code = 7
-    reason = "copied data directory (another one with this node id is, or was since, in use)"
+    reason = (
+        "copied data directory (another directory with this node id is in use, or was used more "
+        "recently)"
+    )
 
 
 REASONS: Final[dict[int, str]] = {
@@ -107,10 +109,10 @@ REASONS: Final[dict[int, str]] = {
 
 
 class Identity:
-    """Who this node is, and the secret it shares with its peers, which is never sent nor shown.
+    """This node's ids and the cluster secret, which is never sent or logged.
 
-    `semantics` are those in use here, `newest` the highest that this node knows. `introduction` is
-    what it tells the peers that it dials about itself.
+    `semantics` is the version in use, and `newest` the highest that this node supports.
+    `introduction` describes this node to the peers that it dials.
     """
 
     def __init__(
@@ -139,11 +141,11 @@ class Identity:
         nonce: bytes,
         introduction: bytes,
     ) -> bytes:
-        """Return the HMAC that the node in this role answers with."""
+        """Return the handshake HMAC for the given role."""
         ids = (role, self.cluster_id.encode(), dialer_id.encode(), acceptor_id.encode())
-        said = _SEMANTICS.pack(semantics) + b"".join(map(_packed, ids)) + dialer_nonce + nonce
-        said += introduction
-        return hmac.new(self._secret, said, hashlib.sha256).digest()
+        signed = _SEMANTICS.pack(semantics) + b"".join(map(_packed, ids)) + dialer_nonce + nonce
+        signed += introduction
+        return hmac.new(self._secret, signed, hashlib.sha256).digest()
 
 
 DIALER: Final = b"respkv dialer"
@@ -151,7 +153,7 @@ ACCEPTOR: Final = b"respkv acceptor"
 
 
 class Dialer:
-    """The side that opened the connection, to `peer_id`; `nonce` is new for each conversation."""
+    """The connecting side of a handshake with `peer_id`; `nonce` must be fresh each time."""
 
     def __init__(self, identity: Identity, peer_id: str, nonce: bytes) -> None:
         self._identity = identity
@@ -161,7 +163,7 @@ class Dialer:
         self._semantics = identity.semantics
 
     def hello(self) -> bytes:
-        """Return the first message."""
+        """Return the HELLO message."""
         me = self._identity
         return b"".join(
             (
@@ -174,10 +176,10 @@ class Dialer:
         )
 
     def proof(self, challenge: bytes) -> bytes:
-        """Return the answer to the acceptor's challenge.
+        """Return the PROOF message for the acceptor's CHALLENGE.
 
         Raises:
-            Refused: it is another cluster's, uses unknown semantics, or is not the expected node.
+            Refused: the acceptor has the wrong cluster id, node id or semantics.
         """
         me = self._identity
         self._semantics, cluster_id, ids, self._peer_nonce = _read(
@@ -188,14 +190,14 @@ class Dialer:
         if ids[0] != self._peer_id:
             raise ForeignNode(_shown(ids[0]))
         if hmac.compare_digest(self._peer_nonce, self._nonce):
-            raise WrongSecret("it sent our own challenge back")
+            raise WrongSecret("the peer echoed our challenge")
         return self._prove(DIALER) + me.introduction
 
     def finish(self, welcome: bytes) -> None:
-        """Check the acceptor's own proof.
+        """Verify the acceptor's HMAC in WELCOME.
 
         Raises:
-            WrongSecret: it does not fit.
+            WrongSecret: the HMAC does not match.
         """
         if not self._peer_nonce or not hmac.compare_digest(welcome, self._prove(ACCEPTOR)):
             raise WrongSecret
@@ -214,14 +216,14 @@ class Dialer:
 
 
 class Acceptor:
-    """The side that was connected to; `is_peer` says whether a node id belongs to the cluster.
+    """The accepting side of a handshake; `is_peer` checks that a node id is a member's.
 
-    `is_peer` may raise a `Refused` that says more.
+    `is_peer` may raise a more specific `Refused`.
     """
 
     def __init__(self, identity: Identity, is_peer: Callable[[str], bool], nonce: bytes) -> None:
-        self.peer_id = ""  # proved to be true once `welcome` has returned
-        self.introduction = b""  # what the dialer says of itself, likewise
+        self.peer_id = ""  # authenticated once `welcome` has returned
+        self.introduction = b""  # the dialer's; authenticated at the same time
         self._identity = identity
         self._is_peer = is_peer
         self._nonce = nonce
@@ -229,11 +231,11 @@ class Acceptor:
         self._semantics = 0
 
     def challenge(self, hello: bytes) -> bytes:
-        """Return the answer to a dialer's first message.
+        """Return the CHALLENGE message for a dialer's HELLO.
 
         Raises:
-            Refused: it is another cluster's, uses unknown semantics, is a stranger or wants another
-                node.
+            Refused: the dialer has the wrong cluster id or semantics, is not a member, or expects
+                another node.
         """
         me = self._identity
         theirs, cluster_id, ids, self._peer_nonce = _read(hello, UNTOLD_SEMANTICS, me.newest, 2)
@@ -242,7 +244,9 @@ class Acceptor:
             raise WrongCluster(_shown(cluster_id))
         dialer_id, wanted_id = ids
         if wanted_id != me.node_id:
-            raise ForeignNode(f"it looks for {_shown(wanted_id)}, this is {me.node_id}")
+            raise ForeignNode(
+                f"the peer expects {_shown(wanted_id)}, but this node is {me.node_id}"
+            )
         if dialer_id == me.node_id or not self._is_peer(dialer_id):
             raise ForeignNode(_shown(dialer_id))
         self.peer_id = dialer_id
@@ -256,10 +260,10 @@ class Acceptor:
         )
 
     def welcome(self, proof: bytes) -> bytes:
-        """Check the dialer's proof and return ours.
+        """Verify the dialer's PROOF and return our HMAC.
 
         Raises:
-            WrongSecret: it does not fit.
+            WrongSecret: the HMAC does not match.
         """
         self.introduction = proof[_HMAC_BYTES:]
         if not self._peer_nonce or not hmac.compare_digest(
@@ -281,21 +285,21 @@ class Acceptor:
         )
 
 
-def _packed(text: bytes) -> bytes:
-    if len(text) > _ID_BYTES_MAX:
-        raise ValueError(f"an id of {len(text)} bytes")
-    return bytes([len(text)]) + text
+def _packed(value: bytes) -> bytes:
+    if len(value) > _ID_BYTES_MAX:
+        raise ValueError(f"an id of {len(value)} bytes")
+    return bytes([len(value)]) + value
 
 
-def _shown(text: str) -> str:
-    """Return what a stranger sent in a form that cannot break a log line."""
-    return ascii(text)
+def _shown(value: str) -> str:
+    """Escape untrusted input so that it cannot break a log line."""
+    return ascii(value)
 
 
 def _read(data: bytes, oldest: int, newest: int, count: int) -> tuple[int, str, list[str], bytes]:
-    """Return semantics, cluster id, `count` node ids and the nonce.
+    """Parse HELLO or CHALLENGE into semantics, cluster id, `count` node ids and the nonce.
 
-    Nothing is read behind semantics that are not between `oldest` and `newest`.
+    The semantics are checked first, as the rest of the format may depend on them.
     """
     if len(data) < _SEMANTICS.size:
         raise Malformed
@@ -303,20 +307,22 @@ def _read(data: bytes, oldest: int, newest: int, count: int) -> tuple[int, str, 
     if theirs > newest:
         raise WrongVersion(
             f"the other side uses semantics {theirs}, this release of respkv knows {newest}: "
-            "install a newer one here"
+            "upgrade this node"
         )
     if theirs < oldest:
-        raise WrongVersion(f"the other side speaks {theirs}, this node uses semantics {oldest}")
+        raise WrongVersion(
+            f"the other side uses semantics {theirs}, this node needs at least {oldest}"
+        )
     at = _SEMANTICS.size
-    texts = []
+    ids = []
     try:
         for _ in range(count + 1):
             end = at + 1 + data[at]
-            texts.append(data[at + 1 : end].decode())
+            ids.append(data[at + 1 : end].decode())
             at = end
     except (IndexError, UnicodeDecodeError) as error:
         raise Malformed from error
     nonce = data[at:]
     if len(nonce) != NONCE_BYTES:
         raise Malformed
-    return theirs, texts[0], texts[1:], nonce
+    return theirs, ids[0], ids[1:], nonce

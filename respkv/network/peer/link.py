@@ -1,4 +1,4 @@
-"""This node's link to one peer: a queue, and a connection that only sends and is kept open."""
+"""The outbound link to one peer: its send queues, and a send-only connection that reconnects."""
 
 import asyncio
 import contextlib
@@ -29,8 +29,8 @@ from respkv.replica.protocol.codec import PeerMessage
 RECONNECT_SECONDS_MIN: Final = 0.01
 RECONNECT_SECONDS_MAX: Final = 0.5
 CONNECT_SECONDS: Final = 1.0
-WRITE_BYTES_MAX: Final = 512 << 10  # one write
-# While the link is down the queue is short: most messages are out of date when it is up again.
+WRITE_BYTES_MAX: Final = 512 << 10  # per write
+# The queue is short while the link is down: most messages would be stale by the time it is up.
 DOWN_QUEUE_BYTES_MAX: Final = 256 << 10
 
 
@@ -40,28 +40,28 @@ def link_grace_ms(election_timeout_ms: int) -> int:
 
 
 class DialingProtocol(PeerProtocol):
-    """The connection that this node opened: after the handshake it only sends."""
+    """An outbound peer connection. After the handshake it only sends."""
 
     def __init__(self, link: "PeerLink", address: str, peer_id: str) -> None:
         super().__init__(link.identity, link.refusals, link.counters)
         self.address = address
         self.peer_id = peer_id
         self.paused = False
-        self._outlet: Outlet | None = None
+        self._writer: Outlet | None = None
         self._link = link
         self._dialer = Dialer(link.identity, peer_id, os.urandom(NONCE_BYTES))
         self._expected = CHALLENGE
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Say who we are."""
+        """Start the handshake."""
         super().connection_made(transport)
-        self._outlet = Outlet(transport)
+        self._writer = Outlet(transport)
         self.send_frame(HELLO, self._dialer.hello())
 
     def take_frame(self, kind: int, flags: int, body: bytes) -> None:
-        """Go on with the handshake; after it the peer sends nothing on this connection."""
+        """Advance the handshake; after it the peer sends nothing on this connection."""
         if kind != self._expected:
-            raise Malformed(f"a frame of type {kind}")
+            raise Malformed(f"unexpected frame type {kind}")
         if kind == CHALLENGE:
             self.send_frame(PROOF, self._dialer.proof(body))
             self._expected = WELCOME
@@ -72,34 +72,34 @@ class DialingProtocol(PeerProtocol):
             self._link.opened(self)
 
     def send(self, parts: list[bytes]) -> None:
-        """Write at once."""
-        if self._outlet is not None:
-            self.counters.bytes_sent += self._outlet.send(b"".join(parts))
+        """Write to the socket immediately."""
+        if self._writer is not None:
+            self.counters.bytes_sent += self._writer.send(b"".join(parts))
 
     def pause_writing(self) -> None:
-        """The kernel takes no more: messages stay in the queue, where heartbeats can overtake."""
+        """Backpressure: leave messages in the queue, where heartbeats can overtake them."""
         self.paused = True
 
     def resume_writing(self) -> None:
-        """Go on where the last write stopped."""
+        """Resume flushing the queue."""
         self.paused = False
         self._link.flush()
 
     def too_late(self) -> None:
-        """Hang up, but count no refusal: a suspended peer accepts connections and says nothing."""
+        """Abort without counting a refusal: a paused peer accepts connections but never replies."""
         self.transport.abort()
 
     def connection_lost(self, error: Exception | None) -> None:
-        """The link dials again."""
+        """Notify the link, which reconnects."""
         super().connection_lost(error)
         self._link.lost(self)
 
 
 class PeerLink:
-    """Dials until `close`. A lost link stays `up` until dialing fails, or for `grace_seconds()`.
+    """Maintains the outbound connection to one peer until `close`.
 
-    For a new link `up` is None for as long. So a peer that has never been reached is reported as
-    down, too.
+    A lost link stays `up` until a reconnect fails, or for `grace_seconds()`. For a new link `up` is
+    None for the same period, so a peer that was never reached is reported as down too.
     """
 
     def __init__(
@@ -127,7 +127,7 @@ class PeerLink:
         self._grace_seconds = grace_seconds
         self.announcement = announcement
         self._loop = asyncio.get_running_loop()
-        # Node id, hosts, port, and if it wants TLS.
+        # Node id, hosts, port, and whether the peer requires TLS.
         self._target: tuple[str, tuple[str, ...], int, bool] = ("", (), 0, False)
         self._connection: DialingProtocol | None = None  # authenticated
         self._dialed: DialingProtocol | None = None  # the newest, perhaps not authenticated yet
@@ -146,9 +146,9 @@ class PeerLink:
     def set_target(
         self, node_id: str, hosts: tuple[str, ...], port: int, wants_tls: bool = False
     ) -> None:
-        """From now on, dial the first of these hosts where this node answers.
+        """Set the peer's id and address. The hosts are tried in order.
 
-        An open link stays if only the alternative to the first host has changed.
+        An open connection is kept if only the fallback hosts have changed.
         """
         target = (node_id, hosts, port, wants_tls)
         if target != self._target:
@@ -159,21 +159,21 @@ class PeerLink:
             self._target = target
         if self._task is None:
             self._down_timer = self._loop.call_later(self._grace_seconds(), self._down)
-            self._task = self._loop.create_task(self._keep_dialing())
+            self._task = self._loop.create_task(self._reconnect_loop())
             self._task.add_done_callback(_report_failure)
         self.dial_soon()
 
     def dial_soon(self) -> None:
-        """Dial now instead of at the next attempt: there is a sign that the peer is there."""
+        """Skip the reconnect backoff, because there is evidence that the peer is up."""
         self._dial_now.set()
 
     def send(self, partition: int, message: PeerMessage) -> None:
-        """Queue a message, or drop it, counted."""
+        """Queue a message; if the queue is full, drop and count it."""
         if not self.queue.add(partition, message):
             self.counters.messages_dropped += 1
 
     def publish(self, encoded: bytes) -> None:
-        """Queue a message for the subscribers there, or drop it, counted."""
+        """Queue a Pub/Sub message; if the queue is full or the link is down, drop and count it."""
         if self._connection is not None and self.publications.add(encoded):
             self.counters.publications_sent += 1
         else:
@@ -181,16 +181,16 @@ class PeerLink:
 
     @property
     def open_since_ms(self) -> int:
-        """When the connection was opened, Unix milliseconds; 0: there is none."""
+        """When the connection was opened, in Unix milliseconds; 0 if there is none."""
         return self._connection.since_ms if self._connection is not None else 0
 
     @property
     def waiting_bytes(self) -> int:
-        """How much is still to be written."""
+        """Bytes queued and not yet written."""
         return self.queue.bytes + self.publications.bytes
 
     def flush(self) -> None:
-        """Write what waits, as far as the kernel takes it; one write a turn."""
+        """Write queued messages unless the socket is congested; one write per turn."""
         connection = self._connection
         if connection is None or connection.paused or not self.waiting_bytes:
             return
@@ -214,7 +214,7 @@ class PeerLink:
             self._connection.send_frame(ANNOUNCEMENT, announcement)
 
     async def close(self) -> None:
-        """Stop dialing, and close what is open once it has been written."""
+        """Stop reconnecting, and close the connection after its buffered data is sent."""
         self._closing = True
         if self._down_timer is not None:
             self._down_timer.cancel()
@@ -228,14 +228,14 @@ class PeerLink:
             self.hang_up()
 
     def hang_up(self) -> None:
-        """End the connection. Before `close` it is reopened, with a new introduction."""
+        """Abort the connection. Unless closed, the link reconnects with a new introduction."""
         if self._dialed is not None and self._dialed.transport is not None:
             self._dialed.transport.abort()
 
-    # --- what the connection reports ---------------------------------------------------------
+    # --- connection callbacks ----------------------------------------------------------------
 
     def opened(self, connection: DialingProtocol) -> None:
-        """The peer has let us in, and is who it should be."""
+        """Start using a connection whose handshake has succeeded."""
         if self._closing:
             connection.transport.abort()
             return
@@ -254,7 +254,7 @@ class PeerLink:
         self.flush()
 
     def lost(self, connection: DialingProtocol) -> None:
-        """A connection has ended. Drop the queue: it is out of date, or Raft sends it again."""
+        """Handle a closed connection. Queued messages are dropped: Raft resends what it needs."""
         if connection is self._dialed:
             self._dialed = None
         if connection is not self._connection:
@@ -277,12 +277,12 @@ class PeerLink:
 
     # --- dialing -----------------------------------------------------------------------------
 
-    async def _keep_dialing(self) -> None:
+    async def _reconnect_loop(self) -> None:
         delay = RECONNECT_SECONDS_MIN
         while not self._closing:
             self._dial_now.clear()
-            if await self._converse():
-                delay = 0.0  # dial at once, to learn whether the peer is still there
+            if await self._run_connection():
+                delay = 0.0  # redial at once, to learn whether the peer is still up
             elif self._down_timer is not None:
                 self._down_timer.cancel()
                 self._down()
@@ -291,8 +291,8 @@ class PeerLink:
                     await self._dial_now.wait()
             delay = min(max(delay * 2, RECONNECT_SECONDS_MIN), RECONNECT_SECONDS_MAX)
 
-    async def _converse(self) -> bool:
-        """Dial, and wait until the connection ends; return whether the peer had let us in."""
+    async def _run_connection(self) -> bool:
+        """Connect and wait until the connection closes; return whether it was authenticated."""
         target = self._target
         _, hosts, port, _ = target
         for host in hosts:
@@ -304,7 +304,7 @@ class PeerLink:
                 connection = await self._connect(host, address)
                 if connection is not None:
                     if self._closing or self._target != target:
-                        connection.transport.abort()  # things changed while we dialed
+                        connection.transport.abort()  # the link was closed or retargeted meanwhile
                     await connection.closed
                     if connection.authenticated or self._target != target:
                         return connection.authenticated
@@ -315,18 +315,18 @@ class PeerLink:
         with contextlib.suppress(OSError, TimeoutError):
             async with asyncio.timeout(max(CONNECT_SECONDS, self._grace_seconds())):
                 _, made = await self._loop.create_connection(
-                    lambda: self._tls.dialed(self._dialing(host, port, node_id), wants_tls),
+                    lambda: self._tls.dialed(self._new_protocol(host, port, node_id), wants_tls),
                     address,
                     port,
                 )
                 is_secured = isinstance(made, TlsTransport)
                 connection: DialingProtocol = made.protocol if is_secured else made
                 if is_secured:
-                    connection.transport = made  # to hang up; it hears of it once TLS is set up
+                    connection.transport = made  # so it can be aborted during the TLS handshake
                 return connection
         return None
 
-    def _dialing(self, host: str, port: int, node_id: str) -> DialingProtocol:
+    def _new_protocol(self, host: str, port: int, node_id: str) -> DialingProtocol:
         self._dialed = DialingProtocol(self, f"{host}:{port}", node_id)
         return self._dialed
 

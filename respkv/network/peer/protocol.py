@@ -1,7 +1,7 @@
-"""What both ends of a connection between nodes share: reading frames, refusals, a deadline.
+"""Base protocol of peer connections: frame parsing, refusals and the handshake timeout.
 
-Reading goes in slices of at most 256 KiB, one a turn: a peer that floods this node cannot starve
-its clients, whose sockets are looked at between the slices.
+A connection is read in slices of at most 256 KiB, one per turn. Client sockets are polled between
+slices, so a peer that floods this node cannot starve them.
 """
 
 import asyncio
@@ -23,18 +23,20 @@ CHALLENGE: Final = 2
 PROOF: Final = 3
 WELCOME: Final = 4
 REFUSAL: Final = 5
-ANNOUNCEMENT: Final = 6  # after the handshake: small, rare news for all nodes
+ANNOUNCEMENT: Final = 6  # after the handshake: small, infrequent node-level updates
 
-TLS_RECORD: Final = 0x16  # the first byte of a handshake of TLS; a frame begins with another
-WANTS_TLS: Final = "it wants TLS: give this node certificates (tls-cert-file)"
+TLS_RECORD: Final = 0x16  # the first byte of a TLS handshake; no frame starts with it
+WANTS_TLS: Final = "the peer requires TLS: give this node a certificate (tls-cert-file)"
 SLICE_BYTES: Final = 128 << 10  # loops read up to 256 KiB at a time
-UNSENT_BYTES_MAX: Final = 256 << 10  # in the kernel and above it, before the queue waits
-HANDSHAKE_BYTES_MAX: Final = 4096  # of a frame, until the other side is authenticated
+UNSENT_BYTES_MAX: Final = 256 << 10  # kernel and transport buffers, before backpressure
+HANDSHAKE_BYTES_MAX: Final = 4096  # frame size limit until the other side is authenticated
 HANDSHAKE_SECONDS: Final = 2.0
-# A length that a flipped bit has raised shows only at the frame's end, by heartbeats minutes later.
+# Timeout for one frame. A corrupted length is detected only at the frame's end, which would take
+# minutes if only heartbeats arrive.
 FRAME_SECONDS: Final = 10.0
-# A connection whose data nobody acknowledges is given up after this long, so that a healed network
-# finds a new connection, not one whose retransmissions have backed off to minutes.
+# TCP_USER_TIMEOUT: drop a connection whose data stays unacknowledged this long. After a network
+# partition heals, a new connection is then used, not one whose retransmissions have backed off to
+# minutes.
 UNACKNOWLEDGED_MS_MAX: Final = 3_000
 KEEPALIVE_SECONDS: Final = 5  # for the side that only reads
 
@@ -42,17 +44,17 @@ REFUSALS_REMEMBERED_MAX: Final = 1_024
 
 
 class PeerCounters:
-    """What INFO tells about the links of this node."""
+    """Peer link statistics for INFO."""
 
     def __init__(self) -> None:
         self.bytes_sent = 0
         self.bytes_received = 0
         self.messages_sent = 0
         self.messages_received = 0
-        self.messages_dropped = 0  # no room, or lost with their link: Raft sends them again
-        self.publications_sent = 0  # to one peer each
+        self.messages_dropped = 0  # queue full or link lost; Raft resends them
+        self.publications_sent = 0  # counted once per peer
         self.publications_received = 0
-        self.publications_dropped = 0  # no room, or no link: nobody sends them again
+        self.publications_dropped = 0  # queue full or link down; never resent
         self.reconnects = 0  # links that came up again
         self.refused = 0  # connections that either side has refused
 
@@ -64,36 +66,36 @@ class RefusalLog:
         self._counters = counters
         self._logged: set[tuple[str, str]] = set()
 
-    def refused(self, address: str, reason: str, text: str) -> None:
-        """One more conversation was refused, by either side."""
+    def refused(self, address: str, reason: str, message: str) -> None:
+        """Count a connection that either side refused, and log it the first time."""
         self._counters.refused += 1
         if (address, reason) not in self._logged:
             if len(self._logged) >= REFUSALS_REMEMBERED_MAX:
                 self._logged.clear()
             self._logged.add((address, reason))
-            logger.warning("peer connection with %s refused: %s", address, text)
+            logger.warning("peer connection with %s refused: %s", address, message)
 
 
 class PeerProtocol:
-    """An asyncio protocol (by its methods); the two ends differ in `take_frame`."""
+    """A duck-typed asyncio protocol; the two directions implement `handle_frame`."""
 
     def __init__(self, identity: Identity, refusals: RefusalLog, counters: PeerCounters) -> None:
         self.identity = identity
         self.refusals = refusals
         self.counters = counters
-        self.address = ""  # for the log; without the port of a stranger, which changes each time
-        self.peer_id = ""  # as it says, until it is authenticated
+        self.address = ""  # for the log; inbound connections omit the ephemeral port
+        self.peer_id = ""  # only claimed until `authenticated`
         self.authenticated = False
-        self.since_ms = 0  # when it began, Unix milliseconds
+        self.since_ms = 0  # connect time, Unix milliseconds
         self.transport: Any = None
         self._loop = asyncio.get_running_loop()
         self._splitter = FrameSplitter(HANDSHAKE_BYTES_MAX)
-        self._frameless_since = 0.0  # bytes come, and no frame has ended; 0: one has
+        self._frameless_since = 0.0  # since when a frame is incomplete; 0: none is
         self._deadline: asyncio.TimerHandle | None = None
         self.closed: asyncio.Future[None] = self._loop.create_future()
 
     def connection_made(self, transport: Any) -> None:
-        """Set the socket up; the other side now has a bounded time to say who it is."""
+        """Set the socket options and start the handshake timeout."""
         self.transport = transport
         self.since_ms = int(time.time() * 1000)
         if not self.address:
@@ -113,14 +115,14 @@ class PeerProtocol:
         self._deadline = self._loop.call_later(HANDSHAKE_SECONDS, self.too_late)
 
     def data_received(self, data: bytes) -> None:
-        """Take the bytes that have come; read more only in the next turn."""
+        """Parse and handle frames; after a large read, pause reading until the next turn."""
         if self.transport.is_closing():
             return
         self.counters.bytes_received += len(data)
         if len(data) >= SLICE_BYTES:
-            # Otherwise libuv reads on, up to 32 times, before it looks at any other socket.
+            # Otherwise libuv reads up to 32 more times before it polls any other socket.
             self.transport.pause_reading()
-            self._loop.call_soon(self._read_on)
+            self._loop.call_soon(self._resume_reading)
         try:
             frames = self._splitter.feed(data)
         except FrameError as error:
@@ -132,11 +134,11 @@ class PeerProtocol:
         elif not self._frameless_since:
             self._frameless_since = time.monotonic()
         elif time.monotonic() - self._frameless_since > FRAME_SECONDS:
-            self.broken(FrameError("a frame does not end"))
+            self.broken(FrameError("timed out waiting for the end of a frame"))
         for kind, flags, body in frames:
             try:
                 if kind == REFUSAL and not self.authenticated:
-                    self._was_refused(body)
+                    self._handle_refusal(body)
                 else:
                     self.take_frame(kind, flags, body)
             except Refused as refusal:
@@ -145,71 +147,71 @@ class PeerProtocol:
                 return
 
     def eof_received(self) -> None:
-        """The other side has closed: so does this one."""
+        """Let the transport close the connection."""
 
     def pause_writing(self) -> None:
-        """The kernel takes no more."""
+        """Handle a full write buffer; nothing to do by default."""
 
     def resume_writing(self) -> None:
-        """The kernel takes more again."""
+        """Handle a drained write buffer; nothing to do by default."""
 
     def take_frame(self, kind: int, flags: int, body: bytes) -> None:
-        """Take one frame.
+        """Handle one frame.
 
         Raises:
-            Refused: the other side is not let in.
+            Refused: the handshake failed.
         """
         raise NotImplementedError
 
     def connection_lost(self, error: Exception | None) -> None:
-        """Complete `closed`, for those that wait for it."""
+        """Resolve the `closed` future."""
         self._cancel_deadline()
         if not self.closed.done():
             self.closed.set_result(None)
 
     def send_frame(self, kind: int, body: bytes) -> None:
-        """Write one small frame of the handshake at once."""
+        """Write one small handshake or announcement frame immediately."""
         frame = pack_frame(kind, 0, body)
         self.counters.bytes_sent += len(frame)
         self.transport.write(frame)
 
     def let_in(self) -> None:
-        """The other side has proved who it is."""
+        """Mark the connection authenticated, and lift the handshake's size and time limits."""
         self.authenticated = True
         self._splitter = FrameSplitter()
         self._cancel_deadline()
 
     def refuse(self, refusal: Refused) -> None:
-        """Tell the other side why, and end the conversation."""
+        """Send the refusal code and close the connection."""
         self.refusals.refused(self.address, refusal.reason, str(refusal))
         self.send_frame(REFUSAL, bytes([refusal.code]))
         self.transport.close()
 
-    def _was_refused(self, body: bytes) -> None:
-        """The other side ended the conversation and said why."""
+    def _handle_refusal(self, body: bytes) -> None:
+        """Log a REFUSAL frame from the other side, and abort."""
         code = body[0] if body else 0
         reason = REASONS.get(code, "unknown reason")
-        text = f"by the other side: {reason}"
+        message = f"by the other side: {reason}"
         if code == WrongVersion.code:
-            text = (
+            message = (
                 f"{reason}: node {self.peer_id} does not know semantics {self.identity.semantics}, "
                 f"which this cluster uses; install respkv {__version__} there, or a later release"
             )
-        self.refusals.refused(self.address, f"theirs {reason}", text)
+        self.refusals.refused(self.address, f"theirs {reason}", message)
         self.transport.abort()
 
     def too_late(self) -> None:
-        """The other side has not said in time who it is."""
+        """Abort a connection whose handshake has timed out."""
         late = Malformed(f"not finished in {HANDSHAKE_SECONDS:g} s")
         self.refusals.refused(self.address, late.reason, str(late))
         self.transport.abort()
 
     def broken(self, error: FrameError | PeerCodecError) -> None:
-        """The bytes that came are not our protocol: close without an answer."""
+        """Abort after a protocol error, without a reply."""
         self.refusals.refused(self.address, type(error).__name__, str(error))
         self.transport.abort()
 
-    def _read_on(self) -> None:
+    def _resume_reading(self) -> None:
         if not self.transport.is_closing():
             self.transport.resume_reading()
 

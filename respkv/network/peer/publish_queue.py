@@ -1,8 +1,7 @@
-"""Messages of PUBLISH on their way to the subscribers at one peer: at most once, as in Redis.
+"""The queue of PUBLISH messages for one peer. Delivery is at most once, as in Redis.
 
-They have a queue of their own, and never delay the replicas' messages: each write to the peer takes
-along one frame of them. A message is dropped, and counted, if the queue is full or the link is
-down.
+The queue is separate so that it never delays Raft messages: each write to the peer includes at most
+one frame of it. A message is dropped, and counted, if the queue is full or the link is down.
 """
 
 from collections import deque
@@ -16,16 +15,16 @@ PUBLISHED: Final = 18  # frame type
 
 
 def encode_publication(channel: bytes, message: bytes) -> bytes:
-    """Return a message's bytes, the same for every peer: channel and text, each after its size."""
+    """Encode a channel and a message, each with a length prefix, once for all peers."""
     sizes = [len(part).to_bytes(SIZE_BYTES, "little") for part in (channel, message)]
     return b"%b%b%b%b" % (sizes[0], channel, sizes[1], message)
 
 
 def decode_publications(body: bytes) -> list[tuple[bytes, bytes]]:
-    """Return the (channel, message) of a frame, or of several joined.
+    """Return the (channel, message) pairs in a frame body, or in reassembled bodies.
 
     Raises:
-        FrameError: the sizes do not add up to the body, or a channel is without a message.
+        FrameError: the lengths do not add up to the body, or a channel has no message.
     """
     parts = [body[start:end] for start, end in message_bounds(body)]
     if len(parts) % 2:
@@ -34,17 +33,17 @@ def decode_publications(body: bytes) -> list[tuple[bytes, bytes]]:
 
 
 class PublicationQueue:
-    """Bounded, but one message may exceed the bound, so that the largest always fits."""
+    """A bounded queue. One message may exceed the bound, so that the largest always fits."""
 
     def __init__(self, bytes_max: int) -> None:
         self.bytes_max = bytes_max
         self.bytes = 0
         self._waiting: deque[bytes] = deque()
-        self._sending = memoryview(b"")  # the rest of what is sent in part ...
-        self._sending_messages = 0  # ... and how many it was
+        self._sending = memoryview(b"")  # the unsent rest of a partly sent body
+        self._sending_messages = 0  # how many messages that body holds
 
     def add(self, encoded: bytes) -> bool:
-        """Queue a message; return False when there is no room."""
+        """Queue a message; return False if the queue is full."""
         if self.bytes >= self.bytes_max:
             return False
         self._waiting.append(encoded)
@@ -53,27 +52,27 @@ class PublicationQueue:
 
     @property
     def messages(self) -> int:
-        """How many wait, those sent in part included."""
+        """The number of queued messages, including partly sent ones."""
         return len(self._waiting) + (self._sending_messages if self._sending else 0)
 
     def clear(self) -> None:
-        """Forget everything, also what was sent in part."""
+        """Drop all messages, including partly sent ones."""
         self._waiting.clear()
         self._sending = memoryview(b"")
         self.bytes = 0
 
     def take(self) -> list[bytes]:
-        """Return the buffers of the next frame; none when nothing waits."""
+        """Dequeue the next frame as a list of buffers; empty if nothing is queued."""
         if not self.bytes:
             return []
         if not self._sending:
-            self._sending = memoryview(self._join_some())
+            self._sending = memoryview(self._pop_body())
         body, self._sending = self._sending[:BODY_BYTES_MAX], self._sending[BODY_BYTES_MAX:]
         self.bytes -= len(body)
         return frame_parts(PUBLISHED, MORE if self._sending else 0, bytes(body))
 
-    def _join_some(self) -> bytes:
-        """Take what fits one frame, or a larger message alone."""
+    def _pop_body(self) -> bytes:
+        """Dequeue as many messages as fit into one frame, or a single larger message."""
         waiting = self._waiting
         joined = [waiting.popleft()]
         size = len(joined[0])

@@ -1,10 +1,10 @@
-"""What waits to be sent to one peer, and in which order it goes.
+"""The send queue for one peer, which avoids head-of-line blocking behind large messages.
 
-Two lanes. The express lane carries whole messages, many to a frame. The bulk lane carries messages
-above 64 KiB and snapshots in chunks, one chunk after each express frame, so that heartbeats and
-other partitions' messages can overtake. An append does not overtake a large one of its own
-partition, nor does a batch on its way to the leader: the peer would reject it, and it would be sent
-again.
+There are two queues. The express queue batches many complete messages into a frame. The bulk queue
+carries snapshots and messages above 64 KiB in chunks, one chunk after each express frame, so that
+heartbeats and other partitions' messages can overtake them. An append or a forwarded batch never
+overtakes a bulk message of its own partition: the peer would reject it as out of order, and it
+would have to be resent.
 """
 
 from collections import deque
@@ -17,12 +17,12 @@ from respkv.replica.protocol.forward import Forward
 from respkv.replica.protocol.snapshot_transfer import SnapshotChunk
 from respkv.wire.frames import BODY_BYTES_MAX, MORE, frame_parts, u32_at
 
-MESSAGES: Final = 16  # frame types: whole messages, each behind its size
+MESSAGES: Final = 16  # frame types: complete messages, each with a length prefix
 CHUNK: Final = 17  # a part of one message
 
 EXPRESS_BYTES_MAX: Final = 64 << 10
-# Other messages have this much room beyond the bound for entries and snapshots: a peer that is slow
-# to take data must still hear that its leader lives.
+# Extra capacity for control messages, beyond the bound for entries and snapshots: a slow peer must
+# still receive heartbeats.
 CONTROL_BYTES_RESERVED: Final = 1 << 20
 
 SIZE_BYTES: Final = 4
@@ -31,31 +31,31 @@ _Bulk = tuple[int, int, deque[bytes | memoryview]]  # partition, bytes, unsent b
 
 
 class _Body:
-    """The whole messages of one frame."""
+    """The complete messages batched into one frame."""
 
     def __init__(self) -> None:
         self.buffers: list[bytes] = []
         self.messages = 0
-        self.bytes = 0  # with their sizes
+        self.bytes = 0  # including length prefixes
 
 
 class PeerQueue:
-    """Bounded: a message is refused while `bytes_max` or more wait, and Raft sends it again.
+    """A bounded queue: a message is refused once `bytes_max` are queued, and Raft resends it.
 
-    It can hold one message more than the bound, so that the largest entry always fits.
+    One message may exceed the bound, so that the largest entry always fits.
     """
 
     def __init__(self, bytes_max: int) -> None:
         self.bytes_max = bytes_max
         self.bytes = 0
-        self.messages_taken = 0  # handed out whole, ever
+        self.messages_taken = 0  # total of completely dequeued messages
         self._express: list[_Body] = []
         self._bulk: deque[_Bulk] = deque()
-        self._bulk_partitions: dict[int, int] = {}  # how many of its messages are in the bulk lane
+        self._bulk_partitions: dict[int, int] = {}  # partition → its messages in the bulk queue
         self._sent_of_first = 0  # bytes of the first bulk message that are sent
 
     def add(self, partition: int, message: PeerMessage) -> bool:
-        """Queue a message; return False when there is no room."""
+        """Queue a message; return False if the queue is full."""
         if isinstance(message, Message):
             is_snapshot, is_data = False, message.kind == APPEND
         else:
@@ -75,11 +75,11 @@ class PeerQueue:
             self._bulk.append((partition, size, deque(encoded)))
             self._bulk_partitions[partition] = self._bulk_partitions.get(partition, 0) + 1
         else:
-            self._add_whole(encoded, size)
+            self._add_express(encoded, size)
         self.bytes += size
         return True
 
-    def _add_whole(self, encoded: list[bytes], size: int) -> None:
+    def _add_express(self, encoded: list[bytes], size: int) -> None:
         express = self._express
         if not express or express[-1].bytes + SIZE_BYTES + size > BODY_BYTES_MAX:
             express.append(_Body())
@@ -91,11 +91,11 @@ class PeerQueue:
 
     @property
     def messages(self) -> int:
-        """How many wait, one sent in part included."""
+        """The number of queued messages, including a partly sent one."""
         return sum([body.messages for body in self._express]) + len(self._bulk)
 
     def clear(self) -> None:
-        """Forget everything, also what was sent in part."""
+        """Drop all messages, including a partly sent one."""
         self._express.clear()
         self._bulk.clear()
         self._bulk_partitions.clear()
@@ -103,37 +103,37 @@ class PeerQueue:
         self.bytes = 0
 
     def take(self, bytes_max: int) -> list[bytes]:
-        """Return the buffers of the frames to send next, until `bytes_max` is reached."""
+        """Dequeue frames until `bytes_max` is reached, and return their buffers."""
         parts: list[bytes] = []
-        room = bytes_max
-        while room > 0 and (self._express or self._bulk):
+        budget = bytes_max
+        while budget > 0 and (self._express or self._bulk):
             if self._express:
-                room -= self._take_messages(parts)
+                budget -= self._pop_messages(parts)
             if self._bulk:
-                room -= self._take_chunk(parts)
+                budget -= self._pop_chunk(parts)
         return parts
 
-    def _take_messages(self, parts: list[bytes]) -> int:
+    def _pop_messages(self, parts: list[bytes]) -> int:
         body = self._express.pop(0)
         self.bytes -= body.bytes - SIZE_BYTES * body.messages
         self.messages_taken += body.messages
         parts.extend(frame_parts(MESSAGES, 0, b"".join(body.buffers)))
         return body.bytes
 
-    def _take_chunk(self, parts: list[bytes]) -> int:
+    def _pop_chunk(self, parts: list[bytes]) -> int:
         partition, size, buffers = self._bulk[0]
-        room = min(BODY_BYTES_MAX, size - self._sent_of_first)
-        self._sent_of_first += room
+        chunk_size = min(BODY_BYTES_MAX, size - self._sent_of_first)
+        self._sent_of_first += chunk_size
         chunk: list[bytes | memoryview] = []
-        taken = 0
-        while taken < room:
+        filled = 0
+        while filled < chunk_size:
             buffer = buffers.popleft()
-            left = room - taken
+            left = chunk_size - filled
             if len(buffer) > left:
                 buffers.appendleft(memoryview(buffer)[left:])
                 buffer = memoryview(buffer)[:left]
             chunk.append(buffer)
-            taken += len(buffer)
+            filled += len(buffer)
         is_last = self._sent_of_first == size
         parts += frame_parts(CHUNK, 0 if is_last else MORE, b"".join(chunk))
         if is_last:
@@ -146,7 +146,7 @@ class PeerQueue:
                 self._bulk_partitions[partition] = others
             else:
                 del self._bulk_partitions[partition]
-        return room
+        return chunk_size
 
 
 def message_bounds(body: bytes) -> list[tuple[int, int]]:
@@ -160,7 +160,7 @@ def message_bounds(body: bytes) -> list[tuple[int, int]]:
     while at < len(body):
         start = at + SIZE_BYTES
         if start > len(body):
-            raise FrameError("a size is cut short")
+            raise FrameError("truncated length prefix")
         at = start + u32_at(body, at)
         if at > len(body):
             raise FrameError("a message is longer than its frame")

@@ -1,8 +1,8 @@
-"""TLS on the links between nodes, which can be switched on node by node while the cluster runs.
+"""TLS on peer links, which can be enabled node by node in a running cluster.
 
-A node that wants TLS dials with it, and accepts nothing else. Its peers learn that with its
-introduction, and dial it with TLS from then on, if they have certificates. A node that does not want
-it accepts both.
+A node that requires TLS dials with it and accepts nothing else. Its peers learn this from its
+introduction, and from then on dial it with TLS if they have certificates. A node that does not
+require TLS accepts both.
 """
 
 import ssl
@@ -15,16 +15,19 @@ from respkv.network.tls.transport import TlsTransport
 
 ADVICE: Final = {
     "certificate verify failed": (
-        "its certificate has expired, or is of no authority in tls-ca-cert-file and tls-ca-cert-dir"
+        "the peer's certificate has expired, or is not signed by a CA in tls-ca-cert-file or "
+        "tls-ca-cert-dir"
     ),
-    "it hung up": "if it goes on running, it has no certificates: give it some (tls-cert-file)",
-    "tlsv1 alert unknown ca": "it does not know the authority of this node's certificate",
+    "connection closed by the other side": (
+        "if the peer is still running, it has no certificate: set tls-cert-file there"
+    ),
+    "tlsv1 alert unknown ca": "the peer does not trust the CA of this node's certificate",
     "sslv3 alert certificate expired": "this node's certificate has expired",
 }
 
 
 class PeerTls:
-    """The certificates in use; both contexts are None while there are none."""
+    """The TLS contexts for peer links; both are None if the node has no certificate."""
 
     def __init__(self) -> None:
         self.is_wanted = False  # tls-cluster
@@ -32,14 +35,14 @@ class PeerTls:
         self.dialing: ssl.SSLContext | None = None
 
     def dialed(self, protocol: PeerProtocol, peer_wants_it: bool) -> Any:
-        """Return the protocol for a new connection to a peer, with TLS if one of the two wants it."""
+        """Return the protocol for an outbound connection, with TLS if either side requires it."""
         if self.dialing is None or not (self.is_wanted or peer_wants_it):
             return protocol
         return _secured(protocol, self.dialing, protocol, is_server=False)
 
 
 class FirstBytes:
-    """A connection of a peer, until it has shown whether it speaks TLS."""
+    """Inspects the first byte of an inbound peer connection to choose TLS or plaintext."""
 
     def __init__(self, protocol: PeerProtocol, tls: PeerTls) -> None:
         self._protocol = protocol
@@ -47,17 +50,17 @@ class FirstBytes:
         self._transport: Any = None
 
     def connection_made(self, transport: Any) -> None:
-        """The time to say who it is begins now."""
+        """Start the peer handshake timeout."""
         self._transport = transport
         self._protocol.connection_made(transport)
 
     def data_received(self, data: bytes) -> None:
-        """Leave the connection to those who understand it."""
+        """Install the TLS transport or the plain protocol, or refuse a plaintext connection."""
         transport, protocol, context = self._transport, self._protocol, self._tls.accepting
         if transport.is_closing():
             return
         if data[0] == TLS_RECORD and context is not None:
-            secured = _secured(protocol, context, _Switch(protocol), is_server=True)
+            secured = _secured(protocol, context, _TransportUpgrade(protocol), is_server=True)
             transport.set_protocol(secured)
             secured.connection_made(transport)
             secured.data_received(data)
@@ -65,7 +68,7 @@ class FirstBytes:
             protocol.refusals.refused(
                 protocol.address,
                 "no TLS",
-                "it speaks without TLS: set tls-cluster yes there as well",
+                "the peer connected without TLS: set tls-cluster yes there as well",
             )
             transport.abort()
         else:
@@ -73,21 +76,21 @@ class FirstBytes:
             protocol.data_received(data)
 
     def eof_received(self) -> None:
-        """It hangs up: so does this side."""
+        """Let the transport close the connection."""
 
     def connection_lost(self, error: Exception | None) -> None:
-        """It said nothing."""
+        """Report a connection that closed before it sent anything."""
         self._protocol.connection_lost(error)
 
     def pause_writing(self) -> None:
-        """Nothing is written yet."""
+        """Do nothing: no data is written at this stage."""
 
     def resume_writing(self) -> None:
-        """Nothing is written yet."""
+        """Do nothing: no data is written at this stage."""
 
 
-class _Switch:
-    """Gives a protocol that knows of its connection already another transport."""
+class _TransportUpgrade:
+    """Moves an already connected protocol onto the TLS transport after the TLS handshake."""
 
     def __init__(self, protocol: PeerProtocol) -> None:
         self._protocol = protocol
@@ -101,16 +104,16 @@ def _secured(
     peer: PeerProtocol, context: ssl.SSLContext, protocol: Any, is_server: bool
 ) -> TlsTransport:
     def failed(host: str, error: OSError) -> None:
-        is_silent = isinstance(error, TimeoutError)  # perhaps it is suspended
+        is_silent = isinstance(error, TimeoutError)  # the peer may be paused
         if not is_silent and not (is_server and isinstance(error, ConnectionResetError)):
             reason = reason_of(error)
-            text = f"TLS: {advised(reason, ADVICE)}"
-            peer.refusals.refused(peer.address or host, reason, text)
+            message = f"TLS: {advised(reason, ADVICE)}"
+            peer.refusals.refused(peer.address or host, reason, message)
         peer.connection_lost(error)
 
     return TlsTransport(protocol, context, failed, is_server, HANDSHAKE_SECONDS)
 
 
 def accepting(protocol: Callable[[], PeerProtocol], tls: PeerTls) -> Callable[[], Any]:
-    """Return the factory of protocols for connections that peers open."""
+    """Return the protocol factory for inbound peer connections."""
     return lambda: protocol() if tls.accepting is None else FirstBytes(protocol(), tls)

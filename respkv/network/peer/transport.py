@@ -1,9 +1,9 @@
-"""The network between the nodes of a cluster: messages of all partitions, one write per peer a turn.
+"""The peer transport: multiplexes all partitions' messages, with one write per peer and turn.
 
 Each node dials every peer and only sends on that connection. It only reads from connections that it
-has accepted. One connection for each direction costs a few sockets more than a shared one, but no
-rule is needed for two connections that are opened at once. Each side repairs its own direction, and
-a network that fails in one direction still works in the other.
+has accepted. One connection per direction costs a few more sockets than a shared one, but needs no
+tie-break for simultaneous connects. Each side repairs its own direction, and a network that fails
+in one direction still works in the other.
 """
 
 import asyncio
@@ -41,11 +41,11 @@ STRANGERS_MAX: Final = 64  # connections that are not authenticated yet
 
 
 class AcceptedProtocol(PeerProtocol):
-    """A connection that a peer opened: after the handshake it only brings messages."""
+    """An inbound peer connection. After the handshake it only receives."""
 
     def __init__(self, network: "PeerNetwork") -> None:
         super().__init__(network.identity, network.refusals, network.counters)
-        self.number = 0  # of the node on the other side, once it has proved it
+        self.number = 0  # the peer's node number, once authenticated
         self.introduction = b""
         self._network = network
         self._acceptor = Acceptor(network.identity, network.is_peer, os.urandom(NONCE_BYTES))
@@ -54,21 +54,21 @@ class AcceptedProtocol(PeerProtocol):
         self._publication_joiner = ChunkJoiner()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Wait for its first message, unless too many connections are unauthenticated."""
+        """Wait for HELLO, unless too many connections are unauthenticated."""
         super().connection_made(transport)
         self._network.accepted(self)
 
     def take_frame(self, kind: int, flags: int, body: bytes) -> None:
-        """Take messages from a peer, or go on with the handshake."""
+        """Deliver a frame of an authenticated peer, or advance the handshake."""
         if self.number:
-            passing = self._network.gate.passing
-            if passing is None:
-                self._take_messages(kind, flags, body)
+            intercept = self._network.gate.passing
+            if intercept is None:
+                self._handle_messages(kind, flags, body)
             else:
-                passing(self, partial(self._take_messages, kind, flags, body))
+                intercept(self, partial(self._handle_messages, kind, flags, body))
             return
         if kind != self._expected:
-            raise Malformed(f"a frame of type {kind}")
+            raise Malformed(f"unexpected frame type {kind}")
         if kind == HELLO:
             self.send_frame(CHALLENGE, self._acceptor.challenge(body))
             self.peer_id = self._acceptor.peer_id
@@ -81,12 +81,12 @@ class AcceptedProtocol(PeerProtocol):
             self.let_in()
             self._network.let_in(self, self._acceptor.peer_id)
 
-    def _take_messages(self, kind: int, flags: int, body: bytes) -> None:
+    def _handle_messages(self, kind: int, flags: int, body: bytes) -> None:
         if kind == ANNOUNCEMENT:
             self._network.on_announcement(body)
             return
         if kind == PUBLISHED:
-            self._take_publications(flags, body)
+            self._handle_publications(flags, body)
             return
         try:
             if kind == MESSAGES:
@@ -95,7 +95,7 @@ class AcceptedProtocol(PeerProtocol):
                 joined = self._joiner.add(flags, body)
                 messages = [] if joined is None else [self._decode(joined, 0, len(joined))]
             else:
-                raise FrameError(f"a frame of type {kind}")
+                raise FrameError(f"unexpected frame type {kind}")
         except (FrameError, PeerCodecError) as error:
             self.broken(error)
             return
@@ -105,7 +105,7 @@ class AcceptedProtocol(PeerProtocol):
         for partition, message in messages:
             on_message(partition, message)
 
-    def _take_publications(self, flags: int, body: bytes) -> None:
+    def _handle_publications(self, flags: int, body: bytes) -> None:
         try:
             joined = self._publication_joiner.add(flags, body)
             publications = [] if joined is None else decode_publications(joined)
@@ -125,17 +125,17 @@ class AcceptedProtocol(PeerProtocol):
         return partition, message
 
     def connection_lost(self, error: Exception | None) -> None:
-        """The peer dials again by itself."""
+        """Unregister the connection; reconnecting is up to the peer."""
         super().connection_lost(error)
         self._network.gone(self)
 
 
 class PeerNetwork:
-    """Owned by the node, which calls `flush` once at the end of each turn.
+    """All links to and from peers. The node calls `flush` once at the end of each turn.
 
     `on_message(partition, message)`, `on_state(number, up)`, `on_announcement(body)` and
-    `on_publication(channel, message)` are called from the event loop and must not raise. `secret` is
-    never logged. `resolve` is asked for names, and `grace_seconds` for how long a lost link may
+    `on_publication(channel, message)` are called from the event loop and must not raise. `secret`
+    is never logged. `resolve` resolves host names. `grace_seconds` returns how long a lost link may
     take to reopen before `on_state` reports it down.
     """
 
@@ -161,7 +161,7 @@ class PeerNetwork:
         # is connected already (empty: none), and the host that it connects from; raises Refused.
         self.on_introduction: Callable[[str, bytes, bytes, str], None] = lambda *_: None
         self.gate = Gate()
-        self.announcement = b""  # what each peer is told when its link opens
+        self.announcement = b""  # sent to each peer when its link opens
         self.replaced: set[str] = set()  # ids of nodes that have been replaced
         self._names = NameResolver(resolve)
         self._tls = PeerTls() if tls is None else tls
@@ -178,11 +178,11 @@ class PeerNetwork:
             accepting(lambda: AcceptedProtocol(self), self._tls), "--cluster-port or --bind"
         )
         self._accepted: dict[int, AcceptedProtocol] = {}
-        self.heard: dict[int, float] = {}  # when each peer's last frame came, monotonic seconds
-        self._strangers: set[AcceptedProtocol] = set()
+        self.heard: dict[int, float] = {}  # time of each peer's last frame, monotonic seconds
+        self._unauthenticated: set[AcceptedProtocol] = set()
 
     def listen(self, host: str, port: int) -> int:
-        """Take connections of peers there; return the port, which is a free one for 0.
+        """Listen for peers and return the bound port; port 0 picks a free one.
 
         Raises:
             OSError: the address cannot be used.
@@ -199,9 +199,9 @@ class PeerNetwork:
         *others: str,
         wants_tls: bool = False,
     ) -> None:
-        """Keep a link to this node, at this address from now on.
+        """Create the link to a peer, or update its address.
 
-        `host` is resolved at each connect; `others` are tried if the node is not there.
+        `host` is resolved at each connect; `others` are fallback hosts.
         """
         link = self.links.get(number)
         if link is None:
@@ -221,18 +221,18 @@ class PeerNetwork:
         link.set_target(node_id, tuple(hosts), port, wants_tls)
 
     def introduce(self, introduction: bytes) -> None:
-        """Introduce this node to its peers like this from now on; a change reopens each link."""
+        """Set this node's introduction; a change reopens every link."""
         if introduction != self.identity.introduction:
             self.identity.introduction = introduction
             for link in self.links.values():
                 link.hang_up()
 
     def use_semantics(self, semantics: int) -> None:
-        """Open links only with nodes that know these semantics from now on."""
+        """Set the semantics that peers must support in future handshakes."""
         self.identity.semantics = semantics
 
     def announce(self, announcement: bytes) -> None:
-        """Tell this to all peers: now, or when their links open."""
+        """Send an announcement to all peers: now, or when their links open."""
         self.announcement = announcement
         for link in self.links.values():
             link.tell(announcement)
@@ -244,7 +244,7 @@ class PeerNetwork:
             link.tell(announcement)
 
     async def forget_peer(self, number: int) -> None:
-        """The node is no member any more: it is neither dialed nor let in."""
+        """Close both connections with a removed member, and refuse it from now on."""
         self.heard.pop(number, None)
         link = self.links.pop(number, None)
         if link is not None:
@@ -271,16 +271,14 @@ class PeerNetwork:
         self._unflushed.update(self.links.values())
 
     def connections(self) -> list[tuple[int, bool, int, int]]:
-        """Return of each open connection the peer, whether this node opened it, when, and how many
-        bytes wait for it.
-        """
+        """Return (peer, is outbound, open since, queued bytes) for each open connection."""
         dialed = [
             (number, True, link.open_since_ms, link.waiting_bytes)
             for number, link in self.links.items()
             if link.open_since_ms
         ]
-        taken = [(number, False, each.since_ms, 0) for number, each in self._accepted.items()]
-        return dialed + taken
+        inbound = [(number, False, each.since_ms, 0) for number, each in self._accepted.items()]
+        return dialed + inbound
 
     def flush(self) -> None:
         """Write what was queued in this turn: one write for each peer."""
@@ -290,37 +288,37 @@ class PeerNetwork:
             self._unflushed.clear()
 
     async def drain(self) -> None:
-        """Read what peers have sent while this process was suspended, until nothing more comes."""
+        """Read the backlog that peers sent while this process was paused."""
         for _ in range(DRAIN_ROUNDS_MAX):
             received = self.counters.bytes_received
-            for _ in range(2):  # one turn looks at the sockets, and the next one reads them
+            for _ in range(2):  # one turn polls the sockets, and the next one reads them
                 await asyncio.sleep(0)
             if self.counters.bytes_received == received:
                 return
 
     async def close(self) -> None:
-        """End all connections; nothing is reported any more."""
+        """Close all connections; no callbacks follow."""
         self._closing = True
         self._ports.close()
         for link in self.links.values():
             await link.close()
-        for accepted in [*self._strangers, *self._accepted.values()]:
+        for accepted in [*self._unauthenticated, *self._accepted.values()]:
             accepted.transport.abort()
 
-    # --- what accepted connections ask -------------------------------------------------------
+    # --- callbacks of inbound connections ----------------------------------------------------
 
     def is_peer(self, node_id: str) -> bool:
-        """Return whether a node id is one of the cluster's others.
+        """Return whether a node id belongs to another member.
 
         Raises:
-            ReplacedNode: it was one, and has been replaced.
+            ReplacedNode: the node was a member, and has been replaced.
         """
         if node_id in self.replaced:
-            raise ReplacedNode(f"{node_id}, in whose place another node is")
+            raise ReplacedNode(f"{node_id} was replaced")
         return any(link.node_id == node_id for link in self.links.values())
 
     def introduced(self, node_id: str, introduction: bytes, host: str) -> None:
-        """The other side of a new connection has proved that it knows the secret.
+        """Check the introduction of a peer that has proved that it knows the secret.
 
         Raises:
             Refused: another process has the same node id.
@@ -333,30 +331,32 @@ class PeerNetwork:
         self.on_introduction(node_id, introduction, other, host)
 
     def accepted(self, connection: AcceptedProtocol) -> None:
-        """A connection has been accepted, and is not authenticated yet."""
+        """Register a new, unauthenticated connection, or abort it if there are too many."""
         if self._closing:
             connection.transport.abort()
-        elif len(self._strangers) >= STRANGERS_MAX:
-            self.refusals.refused(connection.address, "strangers", "too many strangers at once")
+        elif len(self._unauthenticated) >= STRANGERS_MAX:
+            self.refusals.refused(
+                connection.address, "unauthenticated", "too many unauthenticated connections"
+            )
             connection.transport.abort()
-        self._strangers.add(connection)
+        self._unauthenticated.add(connection)
 
     def let_in(self, connection: AcceptedProtocol, node_id: str) -> None:
-        """A connection is authenticated as this peer's; an older one of the same peer is dead."""
+        """Register an authenticated connection, and abort any older one from the same peer."""
         for number, link in self.links.items():
             if link.node_id == node_id:
                 connection.number = number
                 older = self._accepted.get(number)
                 if older is not None:
                     older.transport.abort()
-                self._strangers.discard(connection)
+                self._unauthenticated.discard(connection)
                 self._accepted[number] = connection
                 link.dial_soon()  # the peer is alive
                 return
-        connection.transport.abort()  # forgotten during the handshake
+        connection.transport.abort()  # the peer was removed during the handshake
 
     def gone(self, connection: AcceptedProtocol) -> None:
-        """An accepted connection has ended."""
-        self._strangers.discard(connection)
+        """Unregister a closed inbound connection."""
+        self._unauthenticated.discard(connection)
         if self._accepted.get(connection.number) is connection:
             del self._accepted[connection.number]

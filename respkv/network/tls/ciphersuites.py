@@ -1,6 +1,7 @@
-"""Chooses the ciphers of TLS 1.3, for which Python's ssl has no function before 3.15.
+"""Sets the TLS 1.3 cipher suites, for which Python's ssl has no API before 3.15.
 
-OpenSSL has one. It wants the context that a Python object holds in its first field.
+The fallback calls OpenSSL through ctypes, with the SSL_CTX pointer from the first field of the
+Python object.
 """
 
 import ctypes
@@ -9,11 +10,11 @@ import sys
 
 
 def choose_suites(context: ssl.SSLContext, suites: str) -> None:
-    """Let a context use these ciphers of TLS 1.3 only, as `openssl ciphers` names them.
+    """Restrict a context to these TLS 1.3 cipher suites, named as in `openssl ciphers`.
 
     Raises:
-        ValueError: OpenSSL does not know one of them.
-        NotImplementedError: this Python does not let us.
+        ValueError: OpenSSL does not know one of the suites.
+        NotImplementedError: this Python build gives no access to the setting.
     """
     chosen = getattr(context, "set_ciphersuites", None)
     if chosen is not None:
@@ -26,7 +27,7 @@ def choose_suites(context: ssl.SSLContext, suites: str) -> None:
         raise NotImplementedError
     import _ssl
 
-    try:  # the module that is built into Python itself has no file
+    try:  # a statically linked _ssl has no __file__
         choose = ctypes.CDLL(getattr(_ssl, "__file__", None)).SSL_CTX_set_ciphersuites
     except (OSError, AttributeError):
         raise NotImplementedError from None

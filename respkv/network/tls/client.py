@@ -1,4 +1,4 @@
-"""TLS for those who connect to a server as its clients do: the tools, and MIGRATE."""
+"""Client-side TLS for the command-line tools and MIGRATE."""
 
 import os
 import ssl
@@ -7,24 +7,29 @@ from typing import Final
 from respkv.network.tls.contexts import Named, Own, believe, show
 from respkv.network.tls.server import advised, reason_of
 
-# What to do about what the other side says, in the words of `reason_of`.
+# Advice for each handshake failure, keyed by `reason_of`.
 ADVICE: Final = {
-    "tlsv13 alert certificate required": "it wants a certificate: name yours with --cert and --key",
-    "sslv3 alert handshake failure": (
-        "it may want a certificate (--cert and --key), or other protocols and ciphers"
+    "tlsv13 alert certificate required": (
+        "the server requires a client certificate: use --cert and --key"
     ),
-    "tlsv1 alert unknown ca": "it does not know the authority of --cert",
-    "sslv3 alert certificate expired": "--cert has expired: have a new one made",
-    "wrong version number": "it speaks without TLS there: leave --tls out, or name its tls-port",
+    "sslv3 alert handshake failure": (
+        "the server may require a client certificate (--cert and --key), or other protocols or "
+        "ciphers"
+    ),
+    "tlsv1 alert unknown ca": "the server does not trust the CA of --cert",
+    "sslv3 alert certificate expired": "--cert has expired: renew it",
+    "wrong version number": (
+        "that port does not use TLS: omit --tls, or connect to the server's tls-port"
+    ),
 }
 
 
 def client_context(cacert: str, cacert_dir: str, cert: str, key: str) -> ssl.SSLContext:
-    """Return the context of --cacert, --cacertdir, --cert and --key, as redis-cli has them.
+    """Return the context for --cacert, --cacertdir, --cert and --key, as in redis-cli.
 
-    With --cacert the certificate has to be of that authority, and any of its servers will do: a
-    cluster's nodes are asked at addresses that their certificates need not have. Without, it has to
-    be that host's, of an authority that this machine believes.
+    With --cacert any certificate signed by that CA is trusted, without a host name check: cluster
+    nodes are contacted at addresses that their certificates need not list. Without --cacert the
+    certificate must match the host and be signed by a CA in the system trust store.
 
     Raises:
         OSError: one of the files cannot be used.
@@ -48,16 +53,16 @@ def own_files(
     key: str,
     variable: str = "RESPKV_TLS_KEY_FILE_PASS",
 ) -> Own:
-    """Return a certificate and key of the command line; the environment has the key's password."""
+    """Return the certificate and key options, with the key's password from the environment."""
     password = Named(variable, os.environ.get(variable, ""))
     return Own(Named(cert_option, cert), Named(key_option, key), password)
 
 
 def failure_of(error: ssl.SSLError) -> str:
-    """Return why TLS with a server has failed, and what to do."""
+    """Return why the TLS handshake with a server failed, with advice."""
     if isinstance(error, ssl.SSLCertVerificationError):
-        said = error.verify_message.rstrip(".")
-        if "expired" in said:
-            return f"{said}: have a new one made for the server"
-        return f"its certificate is not believed ({said}): name its authority with --cacert"
+        detail = error.verify_message.rstrip(".")
+        if "expired" in detail:
+            return f"{detail}: renew the server's certificate"
+        return f"the server's certificate is not trusted ({detail}): specify its CA with --cacert"
     return advised(reason_of(error), ADVICE)

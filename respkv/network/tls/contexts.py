@@ -1,7 +1,7 @@
-"""TLS contexts made from files, for those who listen and those who connect.
+"""Builds server and client TLS contexts from certificate files.
 
-What OpenSSL says of a wrong file is seldom of use ("PEM lib"). So each file is looked at first, and
-every error names the option, the file and what to do.
+OpenSSL's errors for a bad file are seldom useful ("PEM lib"). So each file is validated first, and
+every error names the option, the file and the fix.
 """
 
 import os
@@ -20,7 +20,7 @@ _PROTOCOLS: Final = {
     "tlsv1.2": ssl.OP_NO_TLSv1_2,
     "tlsv1.3": ssl.OP_NO_TLSv1_3,
 }
-_CLIENTS_NEED: Final = {
+_VERIFY_MODES: Final = {
     "yes": ssl.CERT_REQUIRED,
     "optional": ssl.CERT_OPTIONAL,
     "no": ssl.CERT_NONE,
@@ -28,7 +28,7 @@ _CLIENTS_NEED: Final = {
 
 
 class Named(NamedTuple):
-    """A value, and the option that gave it."""
+    """An option's name and value, for error messages."""
 
     option: str
     value: str
@@ -38,24 +38,24 @@ class Named(NamedTuple):
 
 
 class Own(NamedTuple):
-    """What one side shows of itself: its certificate, the key, and the key's password."""
+    """A certificate, its private key and the key's password."""
 
     certificate: Named
     key: Named
     password: Named
 
 
-def server_context(config: Config, clients_show: str) -> ssl.SSLContext:
-    """Return the context for listeners, by the tls directives of redis.conf.
+def server_context(config: Config, auth_clients: str) -> ssl.SSLContext:
+    """Return the context for listeners, from the `tls-*` directives.
 
-    `clients_show` says whether those who connect have to show a certificate, as tls-auth-clients.
+    `auth_clients` is yes, no or optional, as in `tls-auth-clients`.
 
     Raises:
-        OSError: one of them cannot be obeyed.
+        OSError: a directive cannot be applied.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    show(context, _own(config, "tls-"))
-    _limit(context, config)
+    show(context, _key_pair(config, "tls-"))
+    _restrict_protocols(context, config)
     context.options |= ssl.OP_NO_RENEGOTIATION
     if not config["tls-prefer-server-ciphers"]:
         context.options &= ~ssl.OP_CIPHER_SERVER_PREFERENCE
@@ -65,47 +65,46 @@ def server_context(config: Config, clients_show: str) -> ssl.SSLContext:
         try:
             context.load_dh_params(parameters.value)
         except ssl.SSLError:
-            raise OSError(f"{parameters}: there are no DH parameters in it") from None
-    if clients_show != "no" and not has_authorities(config):
+            raise OSError(f"{parameters}: the file contains no DH parameters") from None
+    if auth_clients != "no" and not has_authorities(config):
         raise OSError(
-            "clients have to show a certificate, and no authority is named that they could have it "
-            "from: name one with tls-ca-cert-file, or let clients in without: tls-auth-clients no"
+            "client certificates are required, but no CA is configured to verify them: set "
+            "tls-ca-cert-file, or tls-auth-clients no"
         )
     believe(context, named(config, "tls-ca-cert-file"), named(config, "tls-ca-cert-dir"))
-    context.verify_mode = _CLIENTS_NEED[clients_show]
+    context.verify_mode = _VERIFY_MODES[auth_clients]
     return context
 
 
 def dialing_context(config: Config) -> ssl.SSLContext:
-    """Return the context for connections to other nodes, whose names are not compared.
+    """Return the context for connections to other nodes; host names are not verified.
 
     Raises:
-        OSError: one of the directives cannot be obeyed.
+        OSError: a directive cannot be applied.
     """
     if not has_authorities(config):
         raise OSError(
-            "other nodes have to show a certificate, and no authority is named that they could have "
-            "it from: name one with tls-ca-cert-file"
+            "no CA is configured to verify the certificates of other nodes: set tls-ca-cert-file"
         )
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
-    show(context, _own(config, "tls-client-" if has_client_files(config) else "tls-"))
-    _limit(context, config)
+    show(context, _key_pair(config, "tls-client-" if has_client_files(config) else "tls-"))
+    _restrict_protocols(context, config)
     believe(context, named(config, "tls-ca-cert-file"), named(config, "tls-ca-cert-dir"))
     return context
 
 
 def has_client_files(config: Config) -> bool:
-    """Return whether this node shows another certificate to nodes than to clients."""
+    """Return whether a separate client certificate is configured for outbound connections."""
     return bool(config["tls-client-cert-file"] and config["tls-client-key-file"])
 
 
 def has_authorities(config: Config) -> bool:
-    """Return whether an authority is named that others may have their certificates from."""
+    """Return whether a CA file or directory is configured."""
     return bool(config["tls-ca-cert-file"] or config["tls-ca-cert-dir"])
 
 
-def _own(config: Config, prefix: str) -> Own:
+def _key_pair(config: Config, prefix: str) -> Own:
     files = [
         named(config, f"{prefix}{name}") for name in ("cert-file", "key-file", "key-file-pass")
     ]
@@ -117,54 +116,54 @@ def named(config: Config, option: str) -> Named:
     return Named(option, config[option])
 
 
-def show(context: ssl.SSLContext, own: Own) -> None:
-    """Have a context show a certificate.
+def show(context: ssl.SSLContext, key_pair: Own) -> None:
+    """Load a certificate and its private key into a context.
 
     Raises:
-        OSError: that or its key cannot be used.
+        OSError: the certificate or the key cannot be used.
     """
-    certificate, key, password = own
+    certificate, key, password = key_pair
     for file, meaning in ((certificate, "a certificate"), (key, "the certificate's key")):
         if not file.value:
-            raise OSError(f"{file.option} is missing: TLS needs {meaning}, a file in PEM")
+            raise OSError(f"{file.option} is missing: TLS needs {meaning} in a PEM file")
     if not expiries_of(certificate):
-        raise OSError(f"{certificate}: there is no certificate in it; it has to be in PEM")
-    text = text_of(key)
-    if "PRIVATE KEY-----" not in text:
-        raise OSError(f"{key}: there is no private key in it; it has to be in PEM")
-    if "ENCRYPTED" in text and not password.value:
-        raise OSError(f"{key}: the key has a password; name it with {password.option}")
+        raise OSError(f"{certificate}: the file contains no PEM certificate")
+    pem = text_of(key)
+    if "PRIVATE KEY-----" not in pem:
+        raise OSError(f"{key}: the file contains no PEM private key")
+    if "ENCRYPTED" in pem and not password.value:
+        raise OSError(f"{key}: the key is encrypted; set its password with {password.option}")
     try:
         # Without a password OpenSSL would ask for one at the terminal.
         context.load_cert_chain(certificate.value, key.value, lambda: password.value)
     except ssl.SSLError as error:
         if error.reason == "KEY_VALUES_MISMATCH":
-            why = f"it is not the key of {certificate}"
-        elif "ENCRYPTED" in text:
-            why = f"{password.option} is not its password"
+            why = f"the key does not match {certificate}"
+        elif "ENCRYPTED" in pem:
+            why = f"wrong password in {password.option}"
         else:
-            why = f"OpenSSL does not take it with {certificate}: {reason_of(error)}"
+            why = f"OpenSSL rejects the key with {certificate}: {reason_of(error)}"
         raise OSError(f"{key}: {why}") from None
-    except ValueError:  # OpenSSL takes 1,024 bytes
+    except ValueError:  # OpenSSL accepts at most 1,024 bytes
         raise OSError(f"{password.option} is too long") from None
 
 
 def believe(context: ssl.SSLContext, file: Named, directory: Named) -> None:
-    """Have a context believe certificates of these authorities; an empty name is none.
+    """Load trusted CA certificates into a context; empty paths are skipped.
 
     Raises:
         OSError: a file cannot be used.
     """
     if file.value:
         if not expiries_of(file):
-            raise OSError(f"{file}: there is no certificate in it; it has to be in PEM")
+            raise OSError(f"{file}: the file contains no PEM certificate")
         try:
             context.load_verify_locations(file.value)
         except ssl.SSLError as error:
-            raise OSError(f"{file}: OpenSSL does not take it: {reason_of(error)}") from None
+            raise OSError(f"{file}: OpenSSL rejects the file: {reason_of(error)}") from None
     if directory.value:
         if not os.path.isdir(directory.value):
-            raise OSError(f"{directory}: there is no such directory")
+            raise OSError(f"{directory}: no such directory")
         context.load_verify_locations(capath=directory.value)
 
 
@@ -177,32 +176,33 @@ def expiries_of(file: Named) -> list[float]:
     try:
         return ends_of(text_of(file))
     except ValueError:
-        raise OSError(f"{file}: a certificate in it is damaged; make the file again") from None
+        raise OSError(f"{file}: the file contains a corrupt certificate; regenerate it") from None
 
 
 def text_of(file: Named) -> str:
-    """Return a file's text.
+    """Return the content of a PEM file.
 
     Raises:
-        OSError: it cannot be read; the text names it.
+        OSError: the file cannot be read; the message names it.
     """
     try:
         with open(file.value, encoding="latin-1") as opened:
             return opened.read()
     except (OSError, ValueError) as error:
         why = getattr(error, "strerror", None) or str(error)
-        raise OSError(f"{file}: {why}; it has to be a file that this user can read") from None
+        raise OSError(f"{file}: {why}; the file must be readable by this user") from None
 
 
-def _limit(context: ssl.SSLContext, config: Config) -> None:
-    """Allow the protocols and ciphers that the options name."""
+def _restrict_protocols(context: ssl.SSLContext, config: Config) -> None:
+    """Apply `tls-protocols`, `tls-ciphers` and `tls-ciphersuites`."""
     wanted = (config["tls-protocols"].lower() or "tlsv1.2 tlsv1.3").split(" ")
     if not _PROTOCOLS.keys() >= set(wanted):
         raise OSError(
-            f"tls-protocols {config['tls-protocols']}: it takes TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3"
+            f"tls-protocols {config['tls-protocols']}: valid values are TLSv1, TLSv1.1, TLSv1.2 "
+            "and TLSv1.3"
         )
     with warnings.catch_warnings():
-        # Python would rather have the oldest and the newest, but redis.conf may leave one out.
+        # Python prefers a version range, but `tls-protocols` may leave a gap.
         warnings.simplefilter("ignore", DeprecationWarning)
         context.minimum_version = ssl.TLSVersion.MINIMUM_SUPPORTED
         for name, without in _PROTOCOLS.items():
@@ -222,4 +222,6 @@ def _limit(context: ssl.SSLContext, config: Config) -> None:
                 f"{suites}: OpenSSL does not know all of them; see openssl ciphers -s -tls1_3"
             ) from None
         except NotImplementedError:
-            raise OSError(f"{suites}: this Python cannot choose them; leave it out") from None
+            raise OSError(
+                f"{suites}: this Python build cannot set TLS 1.3 cipher suites; remove the option"
+            ) from None

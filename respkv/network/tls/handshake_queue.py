@@ -1,7 +1,7 @@
-"""Spreads the handshakes of many clients over turns.
+"""Spreads TLS handshakes over turns.
 
-One takes about a millisecond. When a leader has died, its clients come to the others all at once, and
-these would stand still for so long that they look dead themselves.
+A handshake takes about a millisecond. When a leader dies, its clients reconnect to the other nodes
+all at once. Without a budget those nodes would stall long enough to be suspected dead too.
 """
 
 import asyncio
@@ -10,31 +10,31 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-TURN_SECONDS: Final = 0.002  # of a turn, for handshakes
+TURN_SECONDS: Final = 0.002  # time budget for handshakes in each turn
 
 
 class Handshakes:
-    """Runs steps in the order in which they come, a few each turn."""
+    """Runs handshake steps in FIFO order, a few in each turn."""
 
     def __init__(self) -> None:
         self._steps: deque[Callable[[], None]] = deque()
-        self._is_due = False  # `_run` will be called
+        self._is_scheduled = False  # `_run` is scheduled
 
     def add(self, step: Callable[[], None]) -> None:
-        """Run a step soon."""
+        """Queue a handshake step."""
         self._steps.append(step)
-        self._go_on()
+        self._schedule()
 
     def _run(self) -> None:
-        self._is_due = False
-        ends = time.perf_counter() + TURN_SECONDS
+        self._is_scheduled = False
+        deadline = time.perf_counter() + TURN_SECONDS
         try:
-            while self._steps and time.perf_counter() < ends:
+            while self._steps and time.perf_counter() < deadline:
                 self._steps.popleft()()
-        finally:  # a step that fails is reported by the loop, and holds up no other
-            self._go_on()
+        finally:  # the loop reports a failed step; the remaining steps still run
+            self._schedule()
 
-    def _go_on(self) -> None:
-        if self._steps and not self._is_due:
-            self._is_due = True
+    def _schedule(self) -> None:
+        if self._steps and not self._is_scheduled:
+            self._is_scheduled = True
             asyncio.get_running_loop().call_soon(self._run)

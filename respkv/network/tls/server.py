@@ -1,4 +1,4 @@
-"""Where connections come in with TLS: the certificate in use, and who could not come in."""
+"""Server-side TLS for clients: the current context, and logging of failed handshakes."""
 
 import asyncio
 import logging
@@ -12,60 +12,63 @@ from respkv.network.tls.transport import TlsTransport
 
 logger = logging.getLogger("respkv")
 
-SILENT_SECONDS: Final = 60.0  # between log lines of one reason
+LOG_INTERVAL_SECONDS: Final = 60.0  # between log lines with the same reason
 ADVICE: Final = {
     "peer did not return a certificate": (
-        "it has to show one, or set tls-auth-clients to optional or no"
+        "the client must present one, or set tls-auth-clients to optional or no"
     ),
     "certificate verify failed": (
-        "its certificate has expired, or is of no authority in tls-ca-cert-file and tls-ca-cert-dir"
+        "the client's certificate has expired, or is not signed by a CA in tls-ca-cert-file or "
+        "tls-ca-cert-dir"
     ),
-    "http request": "it speaks HTTP without TLS",
-    "wrong version number": "it speaks without TLS; port is for that",
-    "unsupported protocol": "it knows none of tls-protocols",
-    "no shared cipher": "it knows none of tls-ciphers",
-    "tlsv1 alert unknown ca": "it does not know the authority of tls-cert-file",
+    "http request": "the client sent plain HTTP",
+    "wrong version number": (
+        "the client connected without TLS; plaintext clients must use port, not tls-port"
+    ),
+    "unsupported protocol": "the client supports none of tls-protocols",
+    "no shared cipher": "the client supports none of tls-ciphers",
+    "tlsv1 alert unknown ca": "the client does not trust the CA of tls-cert-file",
     "sslv3 alert certificate expired": "tls-cert-file has expired",
 }
 
 
 class TlsDoor:
-    """A new `context` holds for all connections that come later."""
+    """Accepts TLS connections. Replacing `context` affects only later connections."""
 
     def __init__(self) -> None:
         self.context: ssl.SSLContext | None = None
         self._handshakes = Handshakes()
-        self._logged: dict[str, float] = {}  # reasons: when they were logged last
+        self._logged: dict[str, float] = {}  # reason → when it was last logged
 
     def leading_to(self, factory: Callable[[], Any]) -> Callable[[], asyncio.BaseProtocol]:
-        """Return the same factory of protocols for connections with TLS."""
+        """Wrap a protocol factory so that its connections use TLS."""
 
         def protocol() -> Any:
-            if self.context is None:  # TLS has been switched off since the connection was accepted
-                raise ConnectionAbortedError("there is no TLS any more")
+            if self.context is None:  # TLS was disabled after the connection was accepted
+                raise ConnectionAbortedError("TLS has been disabled")
             return TlsTransport(
-                factory(), self.context, self._turned_away, handshakes=self._handshakes
+                factory(), self.context, self._log_failure, handshakes=self._handshakes
             )
 
         return protocol
 
-    def _turned_away(self, host: str, error: OSError) -> None:
-        """Say why, once a minute for each reason."""
+    def _log_failure(self, host: str, error: OSError) -> None:
+        """Log a failed handshake, at most once a minute for each reason."""
         if isinstance(error, ConnectionResetError):
-            return  # as those do who only look whether a port is open
+            return  # port scans and TCP health checks do this
         reason = reason_of(error)
         now = time.monotonic()
-        if now - self._logged.get(reason, -SILENT_SECONDS) >= SILENT_SECONDS:
+        if now - self._logged.get(reason, -LOG_INTERVAL_SECONDS) >= LOG_INTERVAL_SECONDS:
             self._logged[reason] = now
             logger.warning("TLS with a client at %s failed: %s", host, advised(reason, ADVICE))
 
 
 def reason_of(error: OSError) -> str:
-    """Return why a handshake has failed, in OpenSSL's words."""
+    """Return OpenSSL's reason for a failed handshake, in lower case."""
     reason = getattr(error, "reason", None)
     return str(reason or error).lower().replace("_", " ")
 
 
 def advised(reason: str, advice: Mapping[str, str]) -> str:
-    """Return a reason with what to do about it, if that is known."""
+    """Return a reason followed by its advice, if there is any."""
     return f"{reason}; {advice[reason]}" if reason in advice else reason

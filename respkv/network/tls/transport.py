@@ -1,8 +1,8 @@
-"""TLS between a socket's transport and a protocol that knows nothing of it.
+"""A TLS layer between a socket transport and a plaintext protocol, built on memory BIOs.
 
-The event loops have TLS of their own. When a handshake fails, they hang up without telling the other
-side why, they cannot answer a client that has finished sending, and they write only after the turn,
-which would have followers wait for the leader's disk.
+The event loops' own TLS has three drawbacks. It closes a failed handshake without sending an alert.
+It cannot reply to a client that has half-closed the connection. And it writes only after the turn,
+which would make followers wait for the leader's disk.
 """
 
 import asyncio
@@ -15,14 +15,14 @@ from respkv.network.addresses import other_end
 from respkv.network.tls.handshake_queue import Handshakes
 
 HANDSHAKE_SECONDS: Final = 10.0
-READ_BYTES: Final = 16 << 10  # the most that a record holds, so no read leaves a part of one
+READ_BYTES: Final = 16 << 10  # the maximum TLS record size, so no read splits a record
 
 
 class TlsTransport:
-    """To the socket's transport it is a protocol, and to `protocol` a transport.
+    """Acts as a protocol to the socket transport, and as a transport to `protocol`.
 
-    `protocol` hears of the connection once the handshake is done. If that fails, `on_failure` gets
-    the address of the other side and the error, once.
+    `protocol.connection_made` is called once the handshake is done. If the handshake fails,
+    `on_failure` is called once with the remote host and the error.
     """
 
     def __init__(
@@ -37,63 +37,63 @@ class TlsTransport:
         self.protocol = protocol
         self.socket_transport: Any = None
         self._on_failure = on_failure
-        self._seconds = seconds  # that the handshake may take
-        self._handshakes = handshakes  # those that it waits for
+        self._seconds = seconds  # handshake timeout
+        self._handshakes = handshakes  # None: run handshake steps immediately
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
         self._ssl = context.wrap_bio(self._incoming, self._outgoing, server_side=is_server)
         self._is_open = False
         self._has_failed = False
-        self._has_ended = False  # the other side sends nothing more
+        self._has_eof = False  # EOF was received
         self._deadline: asyncio.TimerHandle | None = None
 
-    # --- what the socket's transport calls ---------------------------------------------------
+    # --- protocol interface, called by the socket transport ----------------------------------
 
     def connection_made(self, transport: Any) -> None:
         """Begin the handshake."""
         self.socket_transport = transport
         loop = asyncio.get_running_loop()
-        self._deadline = loop.call_later(self._seconds, self._too_late)
-        self._shake_hands()
+        self._deadline = loop.call_later(self._seconds, self._handshake_timed_out)
+        self._do_handshake()
 
     def data_received(self, data: bytes) -> None:
-        """Go on with the handshake, or pass on what was sent."""
+        """Advance the handshake, or decrypt and deliver the data."""
         self._incoming.write(data)
         if self._is_open:
             self._read()
         elif self._handshakes is None:
-            self._shake_hands()
+            self._do_handshake()
         else:
-            self._handshakes.add(self._shake_hands)
+            self._handshakes.add(self._do_handshake)
 
     def eof_received(self) -> bool:
-        """Keep the connection open if the protocol has something left to say."""
+        """Forward EOF; the connection stays half-open if the protocol asks for that."""
         if not self._is_open:
             return False
-        if not self._has_ended:
-            self._has_ended = True
+        if not self._has_eof:
+            self._has_eof = True
             return bool(self.protocol.eof_received())
         return True
 
     def connection_lost(self, error: Exception | None) -> None:
-        """The protocol hears of it if it heard of the connection."""
+        """Notify the protocol, or report a failed handshake."""
         self._cancel_deadline()
         if self._is_open:
             self.protocol.connection_lost(error)
         else:
-            self._report(ConnectionResetError("it hung up"))
+            self._report(ConnectionResetError("connection closed by the other side"))
 
     def pause_writing(self) -> None:
-        """The kernel takes no more."""
+        """Forward backpressure to the protocol."""
         if self._is_open:
             self.protocol.pause_writing()
 
     def resume_writing(self) -> None:
-        """The kernel takes more again."""
+        """Forward the end of backpressure to the protocol."""
         if self._is_open:
             self.protocol.resume_writing()
 
-    # --- what the protocol calls -------------------------------------------------------------
+    # --- transport interface, called by the protocol -----------------------------------------
 
     def write(self, data: bytes) -> None:
         """Encrypt and send."""
@@ -101,19 +101,19 @@ class TlsTransport:
             self.socket_transport.write(self.seal(data))
 
     def seal(self, data: bytes) -> bytes:
-        """Return what has to be sent for `data`, for those that write to the socket themselves."""
+        """Return the TLS records for `data`, for callers that write to the socket directly."""
         try:
             sent = self._ssl.write(data)  # at most a record
             if sent < len(data):
                 rest = memoryview(data)[sent:]
                 while rest:
                     rest = rest[self._ssl.write(rest) :]
-        except ssl.SSLError:  # TLS has broken down: nothing may follow what was sent
+        except ssl.SSLError:  # fatal TLS error: nothing more may be sent
             self.abort()
         return self._outgoing.read()
 
     def close(self) -> None:
-        """Say goodbye and close, once everything has been sent; the other side need not answer."""
+        """Send close_notify and close after buffered data, without waiting for a response."""
         if not self.socket_transport.is_closing():
             with contextlib.suppress(ssl.SSLError):
                 self._ssl.unwrap()
@@ -125,36 +125,36 @@ class TlsTransport:
         self.socket_transport.abort()
 
     def is_closing(self) -> bool:
-        """Whether it is closed, or about to be."""
+        """Return whether the transport is closing or closed."""
         return bool(self.socket_transport.is_closing())
 
     def pause_reading(self) -> None:
-        """Bring nothing more until `resume_reading`."""
+        """Stop reading until `resume_reading`."""
         self.socket_transport.pause_reading()
 
     def resume_reading(self) -> None:
-        """Bring data again."""
+        """Resume reading."""
         self.socket_transport.resume_reading()
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
-        """Say from how many bytes on `pause_writing` is called."""
+        """Set the watermarks for `pause_writing` and `resume_writing`."""
         self.socket_transport.set_write_buffer_limits(high, low)
 
     def get_write_buffer_size(self) -> int:
-        """Return how many encrypted bytes wait for the kernel."""
+        """Return how many encrypted bytes are buffered."""
         return int(self.socket_transport.get_write_buffer_size())
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        """Return what the socket's transport knows, and `ssl_object`."""
+        """Return the socket transport's extra info, or `ssl_object`."""
         if name == "ssl_object":
             return self._ssl
         return self.socket_transport.get_extra_info(name, default)
 
-    # --- between the two ---------------------------------------------------------------------
+    # --- internals ---------------------------------------------------------------------------
 
-    def _shake_hands(self) -> None:
+    def _do_handshake(self) -> None:
         if self._is_open or self.socket_transport.is_closing():
-            return  # it was done, or given up, before this step's turn
+            return  # the handshake finished or was aborted while this step was queued
         try:
             self._ssl.do_handshake()
         except ssl.SSLWantReadError:
@@ -171,13 +171,13 @@ class TlsTransport:
 
     def _read(self) -> None:
         parts: list[bytes] = []
-        ends = False
+        is_eof = False
         try:
-            while not ends and self._incoming.pending:
+            while not is_eof and self._incoming.pending:
                 part = self._ssl.read(READ_BYTES)
                 parts.append(part)
-                ends = not part
-        except ssl.SSLWantReadError:  # the rest of a record is on its way
+                is_eof = not part
+        except ssl.SSLWantReadError:  # incomplete record
             pass
         except ssl.SSLError as error:
             self._fail(error)
@@ -186,18 +186,18 @@ class TlsTransport:
         data = parts[0] if len(parts) == 1 else b"".join(parts)
         if data:
             self.protocol.data_received(data)
-        if ends and not self._has_ended and not self.is_closing():
-            self._has_ended = True
+        if is_eof and not self._has_eof and not self.is_closing():
+            self._has_eof = True
             if not self.protocol.eof_received():
                 self.close()
 
     def _flush(self) -> None:
-        """Send what TLS itself has to say."""
+        """Send pending handshake records and alerts."""
         if self._outgoing.pending:
             self.socket_transport.write(self._outgoing.read())
 
     def _fail(self, error: OSError) -> None:
-        """Tell the other side why, and hang up."""
+        """Send the alert and close the connection."""
         self._cancel_deadline()
         self._flush()
         self.socket_transport.close()
@@ -209,7 +209,7 @@ class TlsTransport:
             self._has_failed = True
             self._on_failure(other_end(self.socket_transport)[0], error)
 
-    def _too_late(self) -> None:
+    def _handshake_timed_out(self) -> None:
         self._deadline = None
         self._fail(TimeoutError(f"not finished in {self._seconds:g} s"))
 
