@@ -197,7 +197,7 @@ class Config:
             why = f"unknown directive; {advice}"
             known = re.match("[a-z0-9_-]*", name)
             if known and option_of(known[0]):
-                why = "a blank has to separate a directive from its value"
+                why = "a space must separate a directive from its value"
         raise ConfigError(f"{where}: {name!a}: {why}")
 
     def take(self, changes: list[tuple[Option, str]]) -> None:
