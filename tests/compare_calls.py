@@ -1,7 +1,7 @@
-"""Every command on two builds: servers of both get the same calls, and have to reply the same.
+"""Sends every command to servers of two builds, and compares their replies.
 
-`python -m tests.compare_calls OTHER_PYTHON` sends them what tests send to redis-server. It fails where
-replies differ, and where a command has been answered by errors alone.
+`python -m tests.compare_calls OTHER_PYTHON` replays the calls that tests send to redis-server. It
+fails if replies differ, or if a command has only ever returned errors.
 """
 
 import re
@@ -36,8 +36,8 @@ busy-reply-threshold 100
 enable-debug-command yes
 """
 
-# What the tests that are replayed leave out, or only call wrongly.
-OTHERS: Final = """
+# Commands that the replayed tests omit, or call only with invalid arguments.
+OTHER_CALLS: Final = """
     ACL LOAD
     ACL LOG 0
     ACL SAVE
@@ -80,7 +80,7 @@ OTHERS: Final = """
     XREADGROUP GROUP g c STREAMS x >
     XINFO CONSUMERS x g
 """
-OF_CLUSTERS: Final = """
+CLUSTER_CALLS: Final = """
     CLUSTER ADDSLOTS 1
     CLUSTER ADDSLOTSRANGE 1 2
     CLUSTER BUMPEPOCH
@@ -122,7 +122,7 @@ REFUSALS: Final = (
 
 
 class Build:
-    """A server of one build, and connections to it."""
+    """A server of one build, with connections to it."""
 
     def __init__(self, directory: Path, python: str) -> None:
         directory.mkdir()
@@ -137,19 +137,19 @@ class Build:
         self.server = Server(self.path)
 
     def close(self) -> None:
-        """End the process; if it has failed, say why."""
+        """Stop the server, and print its log if it has failed."""
         if self.process.process.poll():
             print(self.process.log.read_text())
         self.server.close()
         self.process.__exit__()
 
     def is_compiled(self) -> bool:
-        """Return whether the process that runs has loaded compiled modules."""
+        """Return whether the running server has loaded compiled modules."""
         return "__mypyc." in Path(f"/proc/{self.process.process.pid}/maps").read_text()
 
 
-def calls_of_the_data(one: Server, other: Server) -> Compared:
-    """Call what the tests of the data's commands call, by turns in RESP2 and RESP3."""
+def data_calls(one: Server, other: Server) -> Compared:
+    """Replay the cases of the data command tests, alternating between RESP2 and RESP3."""
     for number, (_, lines) in enumerate(command_cases()):
         resp = 2 + number % 2
         one.clear()
@@ -159,12 +159,12 @@ def calls_of_the_data(one: Server, other: Server) -> Compared:
             reply, others = one.call(argv, resp), other.call(argv, resp)
             if reply == others:
                 yield argv, reply, others
-            else:  # perhaps only in an order that nobody promises
+            else:  # the difference may be only an unspecified order
                 yield argv, comparable(argv, reply, resp), comparable(argv, others, resp)
 
 
 def sessions(one: Server, other: Server) -> Compared:
-    """Play what several connections say in turn."""
+    """Replay the scripts that interleave several connections."""
     for number, (_, script) in enumerate(session_scripts()):
         one.clear()
         other.clear()
@@ -173,7 +173,7 @@ def sessions(one: Server, other: Server) -> Compared:
 
 
 def node_scripts(one: Path, other: Path) -> Compared:
-    """Play the scripts for the node's own commands."""
+    """Replay the scripts for the node's own commands."""
     for number, script in enumerate(SCRIPTS):
         played = [play(path, script, 2 + number % 2) for path in (one, other)]
         for (line, reply), (_, others) in zip(*played, strict=True):
@@ -181,10 +181,10 @@ def node_scripts(one: Path, other: Path) -> Compared:
 
 
 def other_calls(one: Build, other: Build) -> Compared:
-    """Make the calls that are left; the last one ends both servers."""
-    for line in OTHERS.strip().splitlines():
+    """Send the remaining commands; the last one shuts both servers down."""
+    for line in OTHER_CALLS.strip().splitlines():
         argv = split(line)
-        yield argv, in_words(one.server.call(argv)), in_words(other.server.call(argv))
+        yield argv, normalized(one.server.call(argv)), normalized(other.server.call(argv))
     password = [b"ACL", b"GENPASS"]
     yield password, len(one.server.call(password)), len(other.server.call(password))
     yield [b"BGREWRITEAOF"], rewrite(one), rewrite(other)
@@ -195,20 +195,20 @@ def other_calls(one: Build, other: Build) -> Compared:
 
 
 def rewrite(build: Build) -> bytes:
-    """Return the reply once the snapshot before it is done."""
+    """Return the reply to BGREWRITEAOF, once any earlier snapshot is done."""
     while b"in progress" in (reply := build.server.call([b"BGREWRITEAOF"])):
         time.sleep(0.05)
     return reply
 
 
 def monitor(build: Build) -> bytes:
-    """Return the reply to a connection of its own, which hears of all commands from then on."""
+    """Return the reply to MONITOR, on a separate connection."""
     with closing(RawConnection(build.path)) as connection:
         return connection.call([b"MONITOR"])
 
 
 def migrate(source: Build, target: Build) -> bytes:
-    """Return the reply, and the value that has arrived."""
+    """Return the reply to MIGRATE, followed by the migrated value."""
     source.server.call([b"SET", b"k", b"v"])
     port = b"%d" % target.process.port
     reply = source.server.call([b"MIGRATE", b"127.0.0.1", port, b"k", b"0", b"5000"])
@@ -216,31 +216,31 @@ def migrate(source: Build, target: Build) -> bytes:
 
 
 def kill_script(build: Build) -> bytes:
-    """Return the reply, and that to the script."""
+    """Return the reply to SCRIPT KILL, followed by the killed script's reply."""
     with closing(begin(build.server, FOR_EVER)) as script:
         return build.server.call([b"SCRIPT", b"KILL"]) + script.reply()
 
 
 def shut_down(build: Build) -> bytes:
-    """Return the reply, which is none, and how the process ended."""
+    """Return the (empty) reply to SHUTDOWN, followed by the exit code."""
     return build.server.call([b"SHUTDOWN"]) + b"%d" % build.process.process.wait(PATIENCE_SECONDS)
 
 
-def calls_of_clusters(trio: Trio) -> Compared:
-    """Ask the first two nodes, again while they have not heard of the same leaders."""
+def cluster_calls(trio: Trio) -> Compared:
+    """Send cluster commands to two nodes, retrying while they disagree on the leaders."""
     third = trio.nodes[2].call("CLUSTER", "MYID").decode()
-    for line in OF_CLUSTERS.strip().splitlines():
+    for line in CLUSTER_CALLS.strip().splitlines():
         argv = split(line.replace("$ID", third).replace("$PORT", f"{trio.nodes[2].port}"))
         for _ in range(50):
-            reply, others = [in_words(node.call(*argv)) for node in trio.nodes[:2]]
+            reply, others = [normalized(node.call(*argv)) for node in trio.nodes[:2]]
             if reply == others:
                 break
             time.sleep(0.1)
         yield argv, reply, others
 
 
-def in_words(reply: object) -> object:
-    """Return a reply's words in one order, without numbers, ids, and who was asked; or the error."""
+def normalized(reply: object) -> object:
+    """Return a reply's sorted words without numbers, node ids and "myself"; errors stay as is."""
     if isinstance(reply, hiredis.ReplyError):
         return b"-" + str(reply).encode()
     if isinstance(reply, bytes) and reply.startswith(b"-"):
@@ -250,27 +250,27 @@ def in_words(reply: object) -> object:
 
 
 def is_answer(reply: object) -> bool:
-    """Return whether a command has done what it is for; some refuse everything, and say why."""
+    """Return whether a command succeeded, or gave one of the refusals that are expected of it."""
     if not isinstance(reply, bytes) or any(text in reply for text in REFUSALS):
         return True
     return not reply.startswith((b"-", b"+QUEUED"))
 
 
 def commands() -> set[bytes]:
-    """Return the names of all that clients may call, subcommands included."""
+    """Return the names of all commands and subcommands that clients may call."""
     declared = [part for one in TABLE.values() for part in one.subcommands.values() or [one]]
     return {one.name for one in declared if not one.flags & INTERNAL}
 
 
 class Findings:
-    """Which commands the other build has answered, and how many replies differ."""
+    """The commands that both builds have answered, and the number of differing replies."""
 
     def __init__(self) -> None:
         self.answered: set[bytes] = set()
         self.calls = self.different = 0
 
-    def take(self, compared: Compared) -> None:
-        """Look at replies, and print those that differ."""
+    def record(self, compared: Compared) -> None:
+        """Compare replies, and print those that differ."""
         for argv, reply, others in compared:
             self.calls += 1
             if reply != others:
@@ -282,7 +282,7 @@ class Findings:
 
 
 def main() -> int:
-    """Print what differs, and which commands were not answered; 1 when there are any."""
+    """Print differing replies and unanswered commands; return 1 if there are any."""
     began = time.monotonic()
     pythons = (sys.executable, sys.argv[1])
     findings = Findings()
@@ -294,15 +294,15 @@ def main() -> int:
         ):
             if one.is_compiled() == other.is_compiled():
                 raise SystemExit("both servers are of the same build")
-            findings.take(calls_of_the_data(one.server, other.server))
-            findings.take(sessions(one.server, other.server))
-            findings.take(node_scripts(one.path, other.path))
-            findings.take(other_calls(one, other))
+            findings.record(data_calls(one.server, other.server))
+            findings.record(sessions(one.server, other.server))
+            findings.record(node_scripts(one.path, other.path))
+            findings.record(other_calls(one, other))
         trio = Trio(directory)
         for node, python in zip(trio.nodes, (*pythons, pythons[1]), strict=True):
             node.python = python
         with trio:
-            findings.take(calls_of_clusters(trio))
+            findings.record(cluster_calls(trio))
     missing = commands() - findings.answered
     print(
         f"{findings.calls} calls of {len(commands())} commands in {time.monotonic() - began:.0f} s"

@@ -1,9 +1,9 @@
-"""Does a released version make the same of an entry? Leaders of this one write for its followers.
+"""Checks that a released version applies entries as this one does, as a rolling upgrade requires.
 
 python -m tests.compare_releases --released fb1184d --semantics 3 [--seeds 1..400]
 
-Random calls of every command run here, by semantics that both versions know. What is logged of them is
-replayed by the released version, which then has to write the same snapshot.
+Random calls of every command run in this version, under semantics that both versions know. The
+released version replays the logged entries, and must then produce the same snapshot.
 """
 
 import argparse
@@ -22,7 +22,7 @@ from tests.commands.reference import Ours
 from tests.fuzz.commands_search import LARGE_BYTES, Search
 from tests.harness.releases import unpack
 
-HEAD: Final = Struct("<QQBHI")  # of an entry, as the program reads it: index, time, kind, ...
+HEAD: Final = Struct("<QQBHI")  # entry header for REPLAY: index, time, kind, semantics, size
 REPLAY: Final = r"""
 import logging, struct, sys
 from respkv.entry import Entry
@@ -46,7 +46,7 @@ while said := sys.stdin.buffer.read(head.size):
 
 
 class Leader(Ours):
-    """Keeps what it logs."""
+    """A leader that records the entries that it logs."""
 
     def __init__(self) -> None:
         super().__init__(proves=False)
@@ -54,21 +54,21 @@ class Leader(Ours):
         self.log: list[Entry] = []
 
     def follow(self, entry: Entry) -> None:
-        """Keep an entry for the other version."""
+        """Record an entry for the released version."""
         self.log.append(entry)
 
     def check_replicas(self) -> None:
-        """The other version does that."""
+        """Do nothing: the released version acts as the replica."""
 
     def end(self) -> None:
-        """End the log with an entry that brings followers to this time."""
+        """End the log with an empty entry that advances followers to the current log time."""
         keyspace = self.keyspace
         keyspace.begin_entry(1, keyspace.index + 1, keyspace.now_ms, self.semantics)
         self.log.append(Entry(1, keyspace.index, keyspace.now_ms, b"", NOOP, self.semantics))
 
 
-class Writing(Search):
-    """The calls of `tests.fuzz.commands_search`, made by such leaders."""
+class RecordingSearch(Search):
+    """Runs the calls of `tests.fuzz.commands_search` on recording leaders."""
 
     def __init__(self) -> None:
         super().__init__(lambda _: None)
@@ -83,7 +83,7 @@ class Writing(Search):
 
 
 def snapshot_digest(keyspace: Keyspace) -> str:
-    """Return a digest of what a snapshot would hold."""
+    """Return the digest of a snapshot of the keyspace."""
     digest = Digest()
     for chunk in keyspace.dump():
         digest.add(chunk)
@@ -91,7 +91,7 @@ def snapshot_digest(keyspace: Keyspace) -> str:
 
 
 def main() -> int:
-    """Print the seeds whose snapshots differ; 1 when there are any."""
+    """Print the seeds whose snapshots differ; return 1 if there are any."""
     parser = argparse.ArgumentParser(description="Compare with a released version.")
     parser.add_argument("--released", required=True, metavar="COMMIT")
     parser.add_argument("--semantics", type=int, required=True)
@@ -114,7 +114,7 @@ def main() -> int:
             assert other.stdin is not None
             assert other.stdout is not None
             for seed in range(int(first), int(last or first) + 1):
-                search = Writing()
+                search = RecordingSearch()
                 search.run(seed)
                 for leader in search.leaders:
                     if leader.keyspace.used_bytes() > LARGE_BYTES:

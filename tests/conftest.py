@@ -1,4 +1,4 @@
-"""Real processes for tests: each on a free port, always stopped."""
+"""Shared pytest setup, and real server processes that use free ports and are always stopped."""
 
 import contextlib
 import os
@@ -37,16 +37,16 @@ def pytest_xdist_auto_num_workers() -> int:
 
 
 class ServerProcess:
-    """A `respkv server` of its own, or what `program` names; use it as a context manager."""
+    """A `respkv server` process, or another `program`; use it as a context manager."""
 
-    # Or one that has another build installed.
+    # The variable may name an interpreter that has another build installed.
     python = os.environ.get("RESPKV_SERVER_PYTHON", sys.executable)
-    source: Path | None = None  # where the package `respkv` is taken from; None: from here
+    source: Path | None = None  # the directory that holds `respkv`; None: this checkout
 
     def __init__(
         self, directory: Path, *options: str, program: tuple[str, ...] = ("respkv", "server")
     ) -> None:
-        self.port = listening_port(10_000)  # for peers, if it has some
+        self.port = listening_port(10_000)  # the cluster bus port must be free too
         self.directory = directory
         self.options = options
         self.program = program
@@ -60,7 +60,7 @@ class ServerProcess:
     def launch(self) -> None:
         """Start the process; it may still be loading, or not even listening."""
         source = self.source or Path.cwd()
-        if self.python != sys.executable:  # it has the product, and needs the tests' programs
+        if self.python != sys.executable:  # that interpreter has respkv, but not the test programs
             source = self.directory.parent
             with contextlib.suppress(FileExistsError):
                 (source / "tests").symlink_to(Path.cwd() / "tests")
@@ -75,24 +75,24 @@ class ServerProcess:
                 stderr=log,
                 env={**os.environ, "PYTHONPATH": str(source)},
                 cwd=source,
-                start_new_session=True,  # so that `lose_power` reaches its children as well
+                start_new_session=True,  # so that `lose_power` also kills its children
             )  # fmt: skip
 
     def wait_ready(self) -> None:
-        """Wait until it answers commands."""
+        """Wait until the server answers commands."""
         wait_until(lambda: self.process.poll() is not None or self._answers(), self.log.read_text)
         if self.process.poll() is not None:
             raise RuntimeError(f"the server did not start:\n{self.log.read_text()}")
 
     def _answers(self) -> bool:
         reply = self.ask(b"PING", seconds=2)
-        if reply.startswith(b"-NOAUTH"):  # said while it loads too; then only its log tells
-            said = self.log.read_bytes()[self._log_from :]
-            return b"ready on" in said or not {"--logfile", "--loglevel"}.isdisjoint(self.options)
+        if reply.startswith(b"-NOAUTH"):  # also sent while loading, so check the log
+            logged = self.log.read_bytes()[self._log_from :]
+            return b"ready on" in logged or not {"--logfile", "--loglevel"}.isdisjoint(self.options)
         return reply == b"+PONG\r\n"
 
     def ask(self, line: bytes, seconds: float = PATIENCE_SECONDS) -> bytes:
-        """Send one inline command; empty when nobody answers."""
+        """Send one inline command; return the reply, or nothing if the server is unreachable."""
         try:
             with socket.create_connection(("127.0.0.1", self.port), seconds) as connection:
                 connection.sendall(line + b"\r\n")

@@ -1,4 +1,4 @@
-"""Certificates for tests, made by the `openssl` program: right ones, expired ones, anybody's."""
+"""Test certificates, issued with the `openssl` program: valid, expired or from another CA."""
 
 import subprocess
 from pathlib import Path
@@ -15,10 +15,10 @@ class Issued(NamedTuple):
 
 
 def openssl(*arguments: object) -> None:
-    """Run the program.
+    """Run `openssl`.
 
     Raises:
-        RuntimeError: it failed, with what it said.
+        RuntimeError: it failed; the message holds its error output.
     """
     done = subprocess.run(["openssl", *map(str, arguments)], capture_output=True, text=True)
     if done.returncode:
@@ -26,7 +26,7 @@ def openssl(*arguments: object) -> None:
 
 
 class Authority:
-    """Issues certificates for this machine."""
+    """A certificate authority that issues certificates for localhost."""
 
     def __init__(self, directory: Path, name: str = "ca") -> None:
         self._directory = directory

@@ -1,4 +1,4 @@
-"""What tests ask of a cluster and wait for, whether its nodes are processes or simulated."""
+"""Queries and waits that tests use on a cluster, whether of processes or of simulated nodes."""
 
 import contextlib
 import itertools
@@ -45,7 +45,7 @@ class Node(ABC):
 
     @abstractmethod
     def open_links(self) -> int:
-        """Return with how many peers the node is connected in both directions."""
+        """Return the number of peers that are connected in both directions."""
 
     @abstractmethod
     def membership_file(self) -> bytes:
@@ -53,7 +53,7 @@ class Node(ABC):
 
     @abstractmethod
     def log_text(self) -> str:
-        """Return what the node has logged so far."""
+        """Return the node's log so far."""
 
     def raw_client(self, resp: int = 2) -> RawClient:
         """Return a new connection that speaks this version of the protocol."""
@@ -81,9 +81,9 @@ class Node(ABC):
         return int(self.info("clients")["blocked_clients"])
 
     def led_slots(self, seconds: float = PATIENCE_SECONDS) -> list[tuple[int, int, int]]:
-        """Return (first slot, last slot, leader's port), as this node sees it; nothing if it cannot.
+        """Return (first slot, last slot, leader's port) as this node sees it; empty on an error.
 
-        CLUSTER SLOTS, which clients ask for, also shows nodes that are to lead again.
+        CLUSTER SLOTS is not used, because it also shows nodes that are about to regain leadership.
         """
         shards = self.call("CLUSTER", "SHARDS", seconds=seconds)
         if isinstance(shards, hiredis.ReplyError):
@@ -99,26 +99,28 @@ NodeType = TypeVar("NodeType", bound=Node)
 
 def preferred_leaders(membership: dict[str, Any]) -> list[tuple[int, str]]:
     """Return each partition's first slot and its preferred leader's id, from a membership file."""
-    genesis = Genesis.decode(membership["genesis"].encode())
+    initial_cluster = Genesis.decode(membership["genesis"].encode())
     if membership.get("register"):
         topology = Register.decode(membership["register"])
         members = [topology.members[number].member for number in topology.placement()[1]]
     else:
-        members = [genesis.members[number - 1] for number in genesis.placement()[1]]
+        members = [initial_cluster.members[number - 1] for number in initial_cluster.placement()[1]]
     return [
-        (first_slot(partition, genesis.partitions), member.node_id)
+        (first_slot(partition, initial_cluster.partitions), member.node_id)
         for partition, member in enumerate(members)
     ]
 
 
 def is_topology_stable(memberships: list[dict[str, Any]]) -> bool:
-    """Return whether these nodes have stored the same topology, and no replica is to move in it."""
+    """Return whether these nodes have stored the same topology, with no pending replica move."""
     if any(each.get("semantics", 0) < METADATA_SEMANTICS for each in memberships):
-        return True  # until `respkv cluster upgrade` there is no metadata group to decide on one
+        return True  # there is no metadata group until `respkv cluster upgrade`
     stored = {each.get("register") for each in memberships}
     if len(stored) > 1 or not all(stored):
         return False
-    return not any(place.may_move for place in Register.decode(stored.pop()).places.values())
+    return not any(
+        placement.may_move for placement in Register.decode(stored.pop()).places.values()
+    )
 
 
 class Cluster(Generic[NodeType]):
@@ -137,7 +139,7 @@ class Cluster(Generic[NodeType]):
         self.wait_settled()
         ended = [node.log_text() for node in nodes if not node.is_running]
         if ended:
-            raise RuntimeError("a node has ended: " + "".join(ended))
+            raise RuntimeError("a node has exited: " + "".join(ended))
 
     def resume(self, *nodes: NodeType) -> None:
         """Resume these paused nodes and wait until the cluster has settled."""
@@ -212,8 +214,8 @@ class Cluster(Generic[NodeType]):
         return slots
 
     def leader_of(self, key: bytes, asked: NodeType | None = None) -> NodeType:
-        """Return the node that leads a key's slot, as `asked` or else the first that runs sees it."""
-        # During an election nodes show who led last, and one that has just started may know nobody.
+        """Return the leader of a key's slot, as `asked` or else the first running node sees it."""
+        # During an election nodes show the last leader, and a node that just started may know none.
         slot = slot_of(key)
         found: list[NodeType] = []
 
@@ -227,10 +229,10 @@ class Cluster(Generic[NodeType]):
         return found[0]
 
     def at_leader(self, *argv: bytes, asked: NodeType | None = None, key_at: int = 1) -> Any:
-        """Return what whoever leads its key replies; it is sent again while nobody runs it.
+        """Send a command to its key's leader, and retry while the reply says that it did not run.
 
         Raises:
-            OSError: the connection broke, and it may have run.
+            OSError: the connection broke, so the command may have run.
         """
         replies: list[Any] = []
 
@@ -244,19 +246,19 @@ class Cluster(Generic[NodeType]):
         return replies[-1]
 
     def leaders(self) -> set[int]:
-        """Return the ports of all nodes that lead something."""
+        """Return the ports of all nodes that lead a partition."""
         return {leader for _, _, leader in self.running()[0].led_slots()}
 
     def key_led_by(self, node: NodeType, prefix: str = "key") -> bytes:
-        """Return a key whose slot this node leads, once it leads one."""
+        """Return a key in a slot that this node leads; wait until it leads one."""
         return self.keys_led_by(node, 1, prefix)[0]
 
     def keys_led_by(self, node: NodeType, count: int, prefix: str = "key") -> list[bytes]:
-        """Return so many keys of different slots that this node leads, once it leads them."""
+        """Return `count` keys in different slots that this node leads, waiting if necessary."""
         found: list[bytes] = []
 
         def are_found() -> bool:
-            # Who was paused or started a moment ago gets back what the ring gives it to lead.
+            # A node that was just resumed or started is still regaining its preferred partitions.
             with contextlib.suppress(LookupError):
                 found.extend(_keys_in(self._slots_led_by(node), count, prefix))
             return bool(found)
@@ -265,10 +267,10 @@ class Cluster(Generic[NodeType]):
         return found
 
     def key_led_now(self, node: NodeType, prefix: str = "key") -> bytes:
-        """Return a key whose slot this node leads.
+        """Return a key in a slot that this node leads, without waiting.
 
         Raises:
-            LookupError: it leads nothing.
+            LookupError: the node leads no slot.
         """
         return _keys_in(self._slots_led_by(node), 1, prefix)[0]
 
@@ -281,7 +283,7 @@ class Cluster(Generic[NodeType]):
         }
 
     def faults_logged(self) -> list[str]:
-        """Return log lines that no fault from outside explains."""
+        """Return log lines that indicate a bug: no injected fault explains them."""
         return [
             f"{node.port}: {line}"
             for node in self.nodes
@@ -291,7 +293,7 @@ class Cluster(Generic[NodeType]):
 
 
 class ReplicatedCluster(Cluster[NodeType]):
-    """Nodes in replicated mode: one partition, and any node takes any command."""
+    """Nodes in replicated mode: one partition, and any node accepts any command."""
 
     def _agreed_leaders(self) -> list[tuple[int, int, int]]:
         port = self._leader_port()
@@ -301,21 +303,21 @@ class ReplicatedCluster(Cluster[NodeType]):
         seen = set()
         for node in self.running():
             try:
-                told = fields_told(
+                fields = fields_told(
                     node.call("INFO", "replication", "persistence", seconds=1).decode()
                 )
             except (OSError, AttributeError):
                 return 0
-            if told["loading"] == "1":
+            if fields["loading"] == "1":
                 return 0
-            if told["role"] == "master":
+            if fields["role"] == "master":
                 seen.add(node.port)
             else:
-                seen.add(int(told["master_port"]) * (told["master_link_status"] == "up"))
+                seen.add(int(fields["master_port"]) * (fields["master_link_status"] == "up"))
         return seen.pop() if len(seen) == 1 else 0
 
     def leader(self) -> NodeType:
-        """Return the node that leads, once all running ones agree."""
+        """Return the leader, once all running nodes agree on it."""
         found: list[NodeType] = []
 
         def is_agreed() -> bool:
@@ -333,7 +335,7 @@ class ReplicatedCluster(Cluster[NodeType]):
 
 
 def _keys_in(slots: set[int], count: int, prefix: str) -> list[bytes]:
-    """Return so many keys, each in another one of these slots."""
+    """Return `count` keys, each in a different one of these slots."""
     if len(slots) < count:
         raise LookupError(f"{len(slots)} slots")
     found: list[bytes] = []

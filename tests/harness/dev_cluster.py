@@ -1,4 +1,4 @@
-"""`respkv dev-cluster` as a user runs it: a process, its lines, and orders from another terminal."""
+"""Runs `respkv dev-cluster` as a user does: a process, its output, and its subcommands."""
 
 import json
 import os
@@ -19,7 +19,7 @@ BUS_PORT_OFFSET = 10_000
 
 
 def respkv(*arguments: str) -> subprocess.CompletedProcess[str]:
-    """Run a verb to its end."""
+    """Run a `respkv` subcommand to completion."""
     return subprocess.run(
         [sys.executable, "-m", "respkv", *arguments],
         capture_output=True, text=True, timeout=60, env=environment(),
@@ -31,25 +31,25 @@ def environment() -> dict[str, str]:
 
 
 def free_ports(count: int) -> int:
-    """Return the first of `count` free ports in a row, for clients, nodes and HTTP."""
+    """Return the first of `count` consecutive free ports, with free bus and HTTP ports."""
     return listening_port(BUS_PORT_OFFSET, HTTP_PORT_OFFSET, count=count)
 
 
 def is_alive(pid: int) -> bool:
-    """Return whether a process runs; one that only waits to be collected does not."""
+    """Return whether a process exists and is not a zombie."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
     except (FileNotFoundError, ProcessLookupError):
         return False
 
 
-def _heed_hangup() -> None:
-    """Tests that run under nohup ignore SIGHUP, and a dev-cluster would as well."""
+def _reset_sighup() -> None:
+    """Reset SIGHUP: under nohup it is ignored, and the dev-cluster would inherit that."""
     signal.signal(signal.SIGHUP, signal.SIG_DFL)
 
 
 class DevCluster:
-    """A context manager; it is stopped whatever happens."""
+    """A `respkv dev-cluster` process; a context manager that always stops it."""
 
     def __init__(self, *options: str, port: int = 0, with_http: bool = False) -> None:
         self._http = () if with_http else ("--http-port", "0")
@@ -65,7 +65,7 @@ class DevCluster:
                 sys.executable, "-m", "respkv", "dev-cluster", "--port", str(self.port),
                 *self._http, *self._options,
             ],
-            stdout=subprocess.PIPE, text=True, env=environment(), preexec_fn=_heed_hangup,
+            stdout=subprocess.PIPE, text=True, env=environment(), preexec_fn=_reset_sighup,
         )  # fmt: skip
         assert self.process.stdout is not None
         for line in self.process.stdout:
@@ -78,18 +78,18 @@ class DevCluster:
                     raise
                 return self
         self.process.wait()
-        raise RuntimeError(f"it ended before it was ready: {self.lines}")
+        raise RuntimeError(f"dev-cluster exited before it was ready: {self.lines}")
 
     def order(self, *arguments: str) -> str:
-        """Give an order that must succeed; return what it prints."""
+        """Run a `dev-cluster` subcommand that must succeed, and return its output."""
         done = respkv("dev-cluster", *arguments, "--port", str(self.port))
         assert done.returncode == 0, done.stderr
         return done.stdout
 
     def wait_settled(self) -> None:
-        """Wait until all nodes see the ring's choice lead each partition.
+        """Wait until all nodes see every partition led by its preferred leader.
 
-        It is ready once every slot has some leader; a node that came late gets its share after that.
+        The cluster is ready once every slot has any leader; a late node gets its share after that.
         """
         state = dev_state.order(dev_state.control_path(self.port), "status")
         wanted = preferred_leaders(
@@ -99,7 +99,7 @@ class DevCluster:
         def is_balanced_for(node: dict[str, object]) -> bool:
             try:
                 with dev_state.connect(node) as client:
-                    client.ask("PING")  # refused while it loads
+                    client.ask("PING")  # refused while the node loads
                     led = {each["id"]: each["ranges"] for each in nodes_seen(client) if each["up"]}
             except (Refused, Unreachable):
                 return False
@@ -111,7 +111,7 @@ class DevCluster:
         wait_until(lambda: all(map(is_balanced_for, state["nodes"])))
 
     def pids(self) -> list[int]:
-        """Return those of the nodes, as their lines name them."""
+        """Return the nodes' process ids, as the output lists them."""
         return [int(line.split()[-1]) for line in self.lines if line.startswith("node ")]
 
     def __exit__(self, *_: object) -> None:

@@ -6,7 +6,7 @@ import redis
 
 
 def error_of(call: Callable[[], object]) -> str:
-    """Return the text of the error that a call ends with; empty for none."""
+    """Return the message of the redis-py error that a call raises, or an empty string."""
     try:
         call()
     except redis.RedisError as error:

@@ -1,9 +1,9 @@
-"""A TCP proxy between nodes that cuts directions silently: bytes stop, connections stay open.
+"""A TCP proxy between nodes that simulates network partitions: bytes stop, connections stay open.
 
-It can also flip bits on the way, and remembers how each conversation began.
+It can also flip bits, and it records the start of each connection. It runs in its own thread.
 
-Each node dials every peer and only sends on that connection, and its first bytes name it, so that
-a cut may be of one node's messages to one other. It runs in a thread of its own.
+Each node dials every peer and sends only on that connection, whose first bytes hold its id. The
+proxy can therefore cut a single direction between two nodes.
 """
 
 import asyncio
@@ -18,16 +18,16 @@ RECORDED_BYTES: Final = 4096
 
 
 class FaultProxy:
-    """Between the nodes of one cluster; nodes are named by their number from 0."""
+    """The proxy for the nodes of one cluster, which are numbered from 0."""
 
     def __init__(self, count: int) -> None:
-        self.ports: list[int] = []  # where to reach each node
-        self.targets: list[int] = [0] * count  # where each really listens
-        self.node_ids: list[bytes] = []  # known once the cluster has formed
-        self.conversations: list[bytes] = []  # what dialers said, newest last; the start of it
+        self.ports: list[int] = []  # the proxy's port for each node
+        self.targets: list[int] = [0] * count  # each node's real bus port
+        self.node_ids: list[bytes] = []  # known once the cluster has bootstrapped
+        self.conversations: list[bytes] = []  # the first bytes that each dialer sent, newest last
         self.flips = 0
-        self._flip_probability = 0.0  # of one bit in each piece that is read
-        self._chance = random.Random(0)
+        self._flip_probability = 0.0  # of one flipped bit per read
+        self._rng = random.Random(0)
         self._cut: set[tuple[int, int]] = set()
         self._changed = asyncio.Event()
         self._loop = asyncio.new_event_loop()
@@ -38,7 +38,7 @@ class FaultProxy:
         self._run(self._listen(count))
 
     def cut(self, *directions: tuple[int, int]) -> None:
-        """Let nothing pass from the first to the second of each pair; without any, heal."""
+        """Block traffic for each (sender, recipient) pair; without arguments, heal all cuts."""
 
         async def change() -> None:
             self._cut = set(directions)
@@ -48,15 +48,15 @@ class FaultProxy:
         self._run(change())
 
     def flip_bits(self, probability: float) -> None:
-        """Damage what passes from now on: one bit of so many pieces; 0: no more."""
+        """From now on, flip one bit in each read with this probability."""
         self._flip_probability = probability
 
     def drop_connections(self) -> None:
-        """End all connections; nodes dial anew."""
+        """Close all connections, so that the nodes reconnect."""
         self._run(self._drop_connections())
 
     def close(self) -> None:
-        """End all connections and the thread."""
+        """Close all connections, and stop the thread."""
         self._run(self._close())
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
@@ -89,19 +89,21 @@ class FaultProxy:
         others: list[asyncio.StreamWriter] = [writer]
         with contextlib.suppress(OSError, asyncio.CancelledError):
             first = await reader.read(READ_BYTES)
-            # Its own id comes before that of the node it wants.
-            places = [(first.find(name), n) for n, name in enumerate(self.node_ids)]
-            sender = min([place for place in places if place[0] >= 0], default=(0, -1))[1]
-            there, back = await asyncio.open_connection("127.0.0.1", self.targets[to])
-            others.append(back)
+            # The sender's id precedes the recipient's in the handshake.
+            offsets = [(first.find(name), n) for n, name in enumerate(self.node_ids)]
+            sender = min([offset for offset in offsets if offset[0] >= 0], default=(0, -1))[1]
+            upstream_reader, upstream_writer = await asyncio.open_connection(
+                "127.0.0.1", self.targets[to]
+            )
+            others.append(upstream_writer)
             await asyncio.gather(
-                self._pass_on(reader, back, sender, to, first),
-                self._pass_on(there, writer, to, sender, b""),
+                self._forward(reader, upstream_writer, sender, to, first),
+                self._forward(upstream_reader, writer, to, sender, b""),
             )
         for other in others:
             other.transport.abort()
 
-    async def _pass_on(
+    async def _forward(
         self,
         reader: asyncio.StreamReader,
         writer: asyncio.StreamWriter,
@@ -110,17 +112,17 @@ class FaultProxy:
         data: bytes,
     ) -> None:
         is_dialer = bool(data)
-        said = b""
+        recorded = b""
         while True:
             while (sender, to) in self._cut:
                 await self._changed.wait()
-            if is_dialer and len(said) < RECORDED_BYTES:
-                said += data
-                if len(said) >= RECORDED_BYTES:
-                    self.conversations.append(said[:RECORDED_BYTES])
-            if data and self._chance.random() < self._flip_probability:
+            if is_dialer and len(recorded) < RECORDED_BYTES:
+                recorded += data
+                if len(recorded) >= RECORDED_BYTES:
+                    self.conversations.append(recorded[:RECORDED_BYTES])
+            if data and self._rng.random() < self._flip_probability:
                 damaged = bytearray(data)
-                damaged[self._chance.randrange(len(data))] ^= 1 << self._chance.randrange(8)
+                damaged[self._rng.randrange(len(data))] ^= 1 << self._rng.randrange(8)
                 data = bytes(damaged)
                 self.flips += 1
             if data:

@@ -1,4 +1,4 @@
-"""`respkv http` for tests: a process beside the nodes, asked as any HTTP client asks."""
+"""A `respkv http` process for tests, with helpers to send it requests."""
 
 import json
 import subprocess
@@ -15,7 +15,7 @@ from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 
 class HttpServer:
-    """A context manager; it is stopped whatever happens."""
+    """A `respkv http` process; a context manager that always stops it."""
 
     def __init__(self, node_port: int, *options: str) -> None:
         self.port = listening_port()
@@ -32,18 +32,18 @@ class HttpServer:
             ],
             env=environment(),
         )  # fmt: skip
-        wait_until(lambda: self.process.poll() is not None or self._is_there())
+        wait_until(lambda: self.process.poll() is not None or self._is_live())
         assert self.process.poll() is None
         return self
 
-    def _is_there(self) -> bool:
+    def _is_live(self) -> bool:
         try:
             return self.ask("/health/live")[0] == 200
         except OSError:
             return False
 
     def ask(self, path: str, method: str = "GET", body: Any = None) -> tuple[int, Any]:
-        """Return the status, and the JSON that is answered."""
+        """Send a request, and return the status and the JSON body."""
         request = urllib.request.Request(self.address + path, method=method)
         if body is not None:
             request.data = json.dumps(body).encode()
@@ -56,23 +56,23 @@ class HttpServer:
                 return error.code, json.load(error)
 
     def get(self, path: str) -> Any:
-        """Return the JSON of what has to be there."""
+        """Return the JSON body of a GET that must succeed."""
         status, answer = self.ask(path)
         assert status == 200, answer
         return answer
 
     def wait_healthy(self) -> None:
-        """Wait for an overview with all nodes: one that takes 0.7 s to answer is shown as gone."""
+        """Wait until /status is "ok"; a node that takes 0.7 s to answer is shown as down."""
         wait_until(lambda: self.get("/status")["state"] == "ok", lambda: str(self.get("/status")))
 
     def text(self, path: str) -> str:
-        """Return what is answered, as text."""
+        """Return the body of a GET as text."""
         with urllib.request.urlopen(self.address + path, timeout=PATIENCE_SECONDS) as answer:
             text: str = answer.read().decode()
             return text
 
     def client(self) -> httpx.Client:
-        """Return a client whose paths are those of this process."""
+        """Return an httpx client with this server as its base URL."""
         return httpx.Client(base_url=self.address, timeout=PATIENCE_SECONDS)
 
     def __exit__(self, *_: object) -> None:
@@ -85,6 +85,6 @@ class HttpServer:
 
 
 def value_of(response: httpx.Response) -> Any:
-    """Return what a key was answered with."""
+    """Return the key's value from a successful response."""
     assert response.status_code == 200, response.text
     return json.loads(response.content)["value"]

@@ -1,4 +1,4 @@
-"""Three real nodes of one cluster, for tests: formed, on free ports, always stopped."""
+"""A cluster of real node processes for tests: bootstrapped on free ports, and always stopped."""
 
 import contextlib
 import os
@@ -22,7 +22,7 @@ LONG_ELECTION_TIMEOUT = ("--cluster-election-timeout-ms", "5000")
 
 
 class TrioProcess(ServerProcess, Node):
-    """One node. `default_timeout` gives it the product's election timeout, not the long one."""
+    """One node process; `default_timeout` selects the product's election timeout."""
 
     peers = ""
 
@@ -36,41 +36,41 @@ class TrioProcess(ServerProcess, Node):
         super().__init__(directory, *options, program=program)
         self.default_timeout = default_timeout
         self.port, self.bus_port = listening_port(), listening_port()
-        self.announced_bus_port = 0  # the same
+        self.announced_bus_port = 0  # 0: announce the real bus port
 
     def launch(self) -> None:
         """Start the process."""
-        kept = self.options
-        is_released = self.source is not None  # it may not know the directive
+        own_options = self.options
+        is_released = self.source is not None  # a release may not know the directive
         timeout = () if self.default_timeout or is_released else LONG_ELECTION_TIMEOUT
         self.options = (
             "--cluster-enabled", "yes", "--cluster-peers", self.peers,
             "--cluster-port", str(self.bus_port), "--cluster-announce-ip", "127.0.0.1",
-            "--cluster-announce-bus-port", str(self.announced_bus_port), *timeout, *kept,
+            "--cluster-announce-bus-port", str(self.announced_bus_port), *timeout, *own_options,
         )  # fmt: skip
         try:
             super().launch()
         finally:
-            self.options = kept
+            self.options = own_options
 
     @property
     def is_running(self) -> bool:
-        """Whether the process is there."""
+        """Whether the process exists."""
         return self.process.poll() is None
 
     def strike(self) -> None:
-        """kill -9 without waiting for the end; on a lossy disk, its power goes."""
+        """Send SIGKILL without waiting; with a lossy disk, simulate a power loss."""
         if "--lossy" in self.program:
             os.killpg(self.process.pid, signal.SIGKILL)
         else:
             self.process.kill()
 
     def pause(self) -> None:
-        """SIGSTOP: it keeps its connections and says nothing."""
+        """Send SIGSTOP: the node keeps its connections open but sends nothing."""
         self.process.send_signal(signal.SIGSTOP)
 
     def resume(self) -> None:
-        """SIGCONT."""
+        """Send SIGCONT."""
         self.process.send_signal(signal.SIGCONT)
 
     def connect(self, seconds: float = PATIENCE_SECONDS) -> socket.socket:
@@ -78,7 +78,7 @@ class TrioProcess(ServerProcess, Node):
         return socket.create_connection(("127.0.0.1", self.port), seconds)
 
     def open_links(self) -> int:
-        """Return with how many peers the node is connected in both directions."""
+        """Return the number of peers that are connected in both directions."""
         return int(self.info("clients")["cluster_connections"]) // 2
 
     def membership_file(self) -> bytes:
@@ -86,17 +86,17 @@ class TrioProcess(ServerProcess, Node):
         return (self.directory / "cluster").read_bytes()
 
     def log_text(self) -> str:
-        """What it has logged so far."""
+        """Return the node's log so far."""
         return self.log.read_text(errors="replace")
 
 
 def replies_of(connection: socket.socket, count: int) -> list[Any]:
-    """Read so many replies; the last one is "closed" when the server closed the connection."""
+    """Read `count` replies; the last one is "closed" if the server closed the connection."""
     return RawClient(connection).replies(count)
 
 
 def reset(connection: socket.socket) -> None:
-    """Close it by a reset, as a process does that is killed with bytes unread."""
+    """Close a socket with a TCP reset, as when a process is killed with unread data."""
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     connection.close()
 

@@ -1,4 +1,4 @@
-"""Three real nodes that look like one Redis server, for tests."""
+"""Three real node processes in replicated mode, for tests."""
 
 from pathlib import Path
 from typing import Any, Self
@@ -10,7 +10,7 @@ from tests.harness.local_cluster import Trio, TrioProcess
 
 
 class OneServer(Trio, ReplicatedCluster[TrioProcess]):
-    """Use it as a context manager; `clients` has a client of each node."""
+    """Nodes in replicated mode; a context manager. `clients` has a redis-py client for each."""
 
     def __init__(self, directory: Path, *options: str, **others: Any) -> None:
         super().__init__(directory, "--cluster-enabled", "no", *options, **others)

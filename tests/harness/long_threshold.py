@@ -1,4 +1,4 @@
-"""Replies in steps of small containers as well, so that calls made up at random meet them."""
+"""Lowers the threshold for incremental replies, so that random calls on small values reach it."""
 
 import contextlib
 import sys
@@ -12,16 +12,16 @@ _NAMES = {"LONG_ITEMS": streamed_reply.LONG_ITEMS, "LONG_CANDIDATES": query.LONG
 
 @contextlib.contextmanager
 def made_long(lowered: bool) -> Iterator[None]:
-    """If `lowered`, have what takes steps begin at two items within a block."""
-    _begin_at(2 if lowered else 0)
+    """If `lowered`, make replies incremental from two items on, within the `with` block."""
+    _set_threshold(2 if lowered else 0)
     try:
         yield
     finally:
-        _begin_at(0)
+        _set_threshold(0)
 
 
-def _begin_at(items: int) -> None:
-    """Let it begin at so many items; 0: where it does for users."""
+def _set_threshold(items: int) -> None:
+    """Set the threshold to `items`; 0 restores the product's values."""
     for path, module in list(sys.modules.items()):
         if path.startswith("respkv."):
             for name, usual in _NAMES.items():

@@ -1,30 +1,30 @@
-"""Ports for processes that are stopped and started again, in tests and benchmarks."""
+"""Allocates ports for processes that are stopped and restarted, in tests and benchmarks."""
 
 import contextlib
 import random
 import socket
 from collections import deque
 
-LISTENING_PORTS = (12_000, 32_000)  # below those that the system gives to connections
-CLAIMS_MAX = 150  # then the process of the oldest one listens, or has long ended
+LISTENING_PORTS = (12_000, 32_000)  # below the ephemeral port range
+CLAIMS_MAX = 150  # by then the oldest claim's process is listening, or has exited
 _claims: deque[socket.socket] = deque()
-_chance = random.SystemRandom()  # tests seed the usual one, alike in all workers
+_rng = random.SystemRandom()  # tests seed the global generator identically in all workers
 
 
-def listening_port(*room: int, count: int = 1) -> int:
-    """Return a free port that neither a connection nor another test takes while its process is down.
+def listening_port(*offsets: int, count: int = 1) -> int:
+    """Return a free port that no connection or other test will take while its process is down.
 
-    It is the first of `count` in a row, and those that are higher by each `room` are free as well.
+    It is the first of `count` consecutive free ports. The ports at each of `offsets` are free too.
     """
     first, end = LISTENING_PORTS
     while True:
-        port = _chance.randrange(first, end - max(room, default=0) - count)
-        if all(_claim(port + step + offset) for step in range(count) for offset in (0, *room)):
+        port = _rng.randrange(first, end - max(offsets, default=0) - count)
+        if all(_claim(port + step + offset) for step in range(count) for offset in (0, *offsets)):
             return port
 
 
 def _claim(port: int) -> bool:
-    """Hold the UDP port of a free TCP port's number, as `respkv.Server` does."""
+    """Reserve a free TCP port by binding the UDP port of that number, as `respkv.Server` does."""
     while len(_claims) >= CLAIMS_MAX:
         _claims.popleft().close()
     claim = socket.socket(type=socket.SOCK_DGRAM)

@@ -1,4 +1,4 @@
-"""A raw connection for the clients of tests: nothing is ever sent twice."""
+"""A raw asyncio RESP connection for test clients, which never retries."""
 
 import asyncio
 from typing import Any
@@ -9,7 +9,7 @@ from respkv.wire.run import encode_command
 
 
 class Connection:
-    """To one node; requests in order, or broken."""
+    """A connection to one node."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader = reader
@@ -18,19 +18,19 @@ class Connection:
 
     @staticmethod
     async def open(port: int) -> "Connection":
-        """Connect to a node of this machine."""
+        """Connect to a node on localhost."""
         return Connection(*await asyncio.open_connection("127.0.0.1", port))
 
     @property
     def is_closed(self) -> bool:
-        """Whether the other side has ended it: what is sent now is certainly not read."""
+        """Whether the server has closed the connection, so that a request would not be read."""
         return self._reader.at_eof() or self._reader.exception() is not None
 
     async def call(self, *commands: list[bytes]) -> list[Any]:
-        """Send commands in one piece and return their replies.
+        """Send commands in one write, and return their replies.
 
         Raises:
-            OSError: the connection broke first.
+            OSError: the connection broke before all replies arrived.
         """
         self._writer.write(b"".join(map(encode_command, commands)))
         replies: list[Any] = []
@@ -46,5 +46,5 @@ class Connection:
         return replies
 
     def close(self) -> None:
-        """Drop it."""
+        """Abort the connection."""
         self._writer.transport.abort()

@@ -1,4 +1,4 @@
-"""Which servers tests and bench compare with: redis-server 7.0.15, and others by name."""
+"""Finds the servers that tests and benchmarks compare with: redis-server 7.0.15, Valkey, etcd."""
 
 import functools
 import os
@@ -10,7 +10,7 @@ UNPACK = Path(__file__).resolve().parents[1] / "reference-server"
 
 
 def prefer_unpacked() -> None:
-    """Have what `tests/reference-server` unpacked come first on the PATH."""
+    """Put the directory into which `tests/reference-server` unpacks first on the PATH."""
     cache = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
     folder = f"{cache}/respkv/redis-{VERSION}"
     os.environ["PATH"] = os.pathsep.join([folder, os.environ["PATH"]])
@@ -18,10 +18,10 @@ def prefer_unpacked() -> None:
 
 @functools.cache
 def reference_server() -> str:
-    """Return the program's name, to be started by way of the PATH.
+    """Return the name of the redis-server program on the PATH.
 
     Raises:
-        RuntimeError: it is not there, or another version.
+        RuntimeError: the program is missing, or has another version.
     """
     try:
         shown = subprocess.run(["redis-server", "--version"], capture_output=True, text=True).stdout
@@ -36,7 +36,7 @@ def reference_server() -> str:
 
 
 def unpack_reference() -> None:
-    """Download redis-server, unless the right version is here; the script says why it cannot."""
+    """Download redis-server unless the right version is installed; the script reports failures."""
     prefer_unpacked()
     try:
         reference_server()
@@ -46,12 +46,10 @@ def unpack_reference() -> None:
 
 
 def other_server(name: str) -> str:
-    """Return the program of `valkey` or `etcd`, to be started by way of the PATH.
-
-    It is downloaded if it is not there yet.
+    """Put `valkey` or `etcd` on the PATH, downloading it if needed; return the program's name.
 
     Raises:
-        RuntimeError: it cannot be; the script has said why.
+        RuntimeError: the download failed; the script has printed the reason.
     """
     done = subprocess.run([UNPACK, name], stdout=subprocess.PIPE, text=True)
     if done.returncode:

@@ -9,9 +9,9 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 def unpack(commit: str, directory: Path) -> Path:
-    """Put the package `respkv` as of a commit into a directory, and return that.
+    """Extract the package `respkv` at a commit into a directory, and return the directory.
 
-    It runs on what is installed here: later versions need all that earlier ones did.
+    It runs with the installed dependencies, which include those of all earlier versions.
 
     Raises:
         SystemExit: this clone lacks the commit.

@@ -1,4 +1,4 @@
-"""The report that a command writes of its own run: what it found, when, of which commit, on what."""
+"""Writes the Markdown report of a test program: its results, date, commit and machine."""
 
 import os
 import platform
@@ -20,13 +20,13 @@ def commit() -> str:
 
 
 def _product_commit() -> str:
-    """Return the last commit that has changed the product, whatever tests and pages have changed."""
+    """Return the last commit that changed `respkv/`, ignoring tests and documentation."""
     changed = " with changes" if _git("status", "--porcelain", "--", "respkv") else ""
     return (_git("log", "-1", "--format=%h", "--", "respkv") or "unknown") + changed
 
 
 def write_report(path: Path, program: str, title: str, lines: list[str]) -> None:
-    """Write what a run of the program found, `lines` of Markdown, with the arguments it had."""
+    """Write a report: a table that describes the run, followed by `lines` of Markdown."""
     words = sys.argv[1:]
     if "--report" in words:
         at = words.index("--report")

@@ -33,7 +33,7 @@ from tests.simulation.model.limits import Limits
 # Not pytest's modules, which must go on measuring real time.
 ON_VIRTUAL_TIME = frozenset({"time", "os", "random", "uuid", "respkv", "redis"})
 POLL_INTERVAL = 100 * MILLISECOND  # one tick: asking the nodes costs more than running them
-LOOKS_A_SLICE = 10  # a script is suspended when it has looked at the clock so often
+CHECKS_PER_SLICE = 10  # a script is suspended after this many clock checks
 
 
 class _Machine(Machine):
@@ -46,13 +46,13 @@ class _Machine(Machine):
         super().__init__(network, number, options)
         self.log: list[str] = []
         self._network = network
-        self.may_exit = False  # a refusal to run is expected, and ends only this process
+        self.may_exit = False  # if set, a refusal to start is expected and only stops this node
         self.options = {**options, "port": str(PORT_BASE + number)}
         self._engine: engine.Engine | None = None
-        self._looks = (0, 0)  # at which time, and how many
+        self._clock_checks = (0, 0)  # clock checks: at which time, and how many
 
     def boot(self) -> None:
-        """Start a new process, which has forgotten CONFIG SET and its scripts."""
+        """Start a new process, without earlier CONFIG SET changes or cached scripts."""
         self.config = Config()
         for name, text in self.options.items():
             self.config.set(name, text, "simulation")
@@ -85,10 +85,10 @@ class _Machine(Machine):
             self.world.after(MILLISECOND, lambda: network._deliver(frame))
 
     def is_time_up(self, began_ms: int) -> bool:
-        """Count looks at the clock, since virtual time does not pass while a script runs."""
-        at, count = self._looks
-        self._looks = self.world.now, count + 1 if at == self.world.now else 0
-        return self._looks[1] >= LOOKS_A_SLICE
+        """Count clock checks, since virtual time does not pass while a script runs."""
+        at, count = self._clock_checks
+        self._clock_checks = self.world.now, count + 1 if at == self.world.now else 0
+        return self._clock_checks[1] >= CHECKS_PER_SLICE
 
     def step_time(self) -> int:
         """Return how long a slice of long work takes."""
@@ -96,12 +96,12 @@ class _Machine(Machine):
 
 
 class _Network(Machines[_Machine]):
-    """The machines, and the connections of clients with them."""
+    """The machines, and the clients' connections to them."""
 
     def __init__(self, world: World, count: int, options: dict[str, str]) -> None:
         super().__init__(world, count)
         self.nodes = {number: _Machine(self, number, options) for number in self.places}
-        self.current: _Machine | None = None  # whose code is running
+        self.current: _Machine | None = None  # the machine whose code is running
         self.failure: Exception | None = None  # the first exception in any node
         self._sockets: list[VirtualSocket] = []
 
@@ -169,7 +169,7 @@ class SimulatedNode(Node):
         return self.machine.log[-1]
 
     def kill(self) -> None:
-        """End the process as kill -9 does."""
+        """Crash the process, as kill -9 does."""
         self.machine.crash(power_loss=False)
 
     def pause(self) -> None:
@@ -180,7 +180,7 @@ class SimulatedNode(Node):
         self.machine.resume()
 
     def hang_disk(self, seconds: float) -> None:
-        """Let no fsync complete for so long."""
+        """Delay every fsync until `seconds` from now."""
         self.machine.disk_hangs_until = self.machine.world.now + round(seconds * 1000) * MILLISECOND
 
     def connect(self, seconds: float = PATIENCE_SECONDS) -> VirtualSocket:
@@ -261,7 +261,7 @@ class SimulatedCluster(Cluster[SimulatedNode]):
         assert self.faults_logged() == []
 
     def spawn(self, work: Callable[[], Any]) -> Task:
-        """Run a client beside the test, from the next time that the test waits."""
+        """Run a client concurrently with the test, starting when the test next waits."""
         self._tasks.append(Task(self.world, work))
         return self._tasks[-1]
 

@@ -1,4 +1,4 @@
-"""Blocking clients on virtual time: where one would wait, the simulated world runs instead."""
+"""Blocking sockets on virtual time: instead of waiting, a call runs the simulated world."""
 
 import errno
 from collections.abc import Callable
@@ -15,7 +15,7 @@ from tests.harness.wait import PATIENCE_SECONDS
 
 
 class Task(greenlet):
-    """A client that runs beside the test, in place of a thread. It may block on sockets only."""
+    """A greenlet that runs a client concurrently with the test. It may block only on sockets."""
 
     def __init__(self, world: World, work: Callable[[], Any]) -> None:
         super().__init__()
@@ -26,19 +26,19 @@ class Task(greenlet):
         self.wake()
 
     def run(self) -> None:
-        """Do the work, and keep its outcome for `result`."""
+        """Run the function, and store its outcome for `result`."""
         try:
             self._result = self._work()
         except (Exception, BaseExceptionGroup) as error:
             self.error = error
 
     def wake(self, delay: int = 0) -> None:
-        """Let the task continue after so many microseconds."""
+        """Resume the task after `delay` microseconds."""
         self._world.after(delay, lambda: self.dead or self.switch())
 
     def result(self) -> Any:
-        """Wait for the task to end; return what it returned, or raise what it raised."""
-        assert _block(self._world, lambda: self.dead, PATIENCE_SECONDS), "the task does not end"
+        """Wait for the task to finish; return its result, or raise its exception."""
+        assert _block(self._world, lambda: self.dead, PATIENCE_SECONDS), "the task did not finish"
         error, self.error = self.error, None
         if error is not None:
             raise error
@@ -114,7 +114,7 @@ class VirtualSocket:
         """Close the connection by a reset, so that the node does not take it for half-closed."""
         self.wire.break_off()
 
-    # --- what `Wire` calls: the event loop's and the protocol's side ---------------------------
+    # --- the event loop and protocol methods that `Wire` calls ---------------------------------
 
     def call_soon(self, call: Callable[[], object]) -> None:
         call()

@@ -1,4 +1,4 @@
-"""One connection that stays, so that a test sees whom a server keeps and whom it closes."""
+"""A persistent client for inline commands, for tests of which connections a server closes."""
 
 import socket
 from typing import Any, Protocol
@@ -9,17 +9,17 @@ from tests.harness.cluster import NOT_RUN, Node
 from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
 
-class Listening(Protocol):
-    """A server."""
+class HasPort(Protocol):
+    """Any server with a client port."""
 
     port: int
 
 
 class Talk:
-    """Sends inline commands; errors come back as texts, and the end as "closed"."""
+    """Sends inline commands. Errors are returned as strings, and a disconnect as "closed"."""
 
-    def __init__(self, server: Listening, login: str = "") -> None:
-        if isinstance(server, Node):  # it may be simulated
+    def __init__(self, server: HasPort, login: str = "") -> None:
+        if isinstance(server, Node):  # the node may be simulated
             self._socket = server.connect()
         else:
             self._socket = socket.create_connection(("127.0.0.1", server.port), PATIENCE_SECONDS)
@@ -41,7 +41,7 @@ class Talk:
         self._socket.sendall("".join(f"{line}\r\n" for line in lines).encode())
 
     def all(self, *lines: str) -> list[Any]:
-        """Return the replies to commands that are sent at once."""
+        """Send commands in one write, and return their replies."""
         try:
             self.send(*lines)
             return [self.reply() for _ in lines]
@@ -49,7 +49,7 @@ class Talk:
             return ["closed"]
 
     def reply(self) -> Any:
-        """Return the next one."""
+        """Return the next reply."""
         while (reply := self._reader.gets()) is False:
             data = self._socket.recv(65536)
             if not data:
@@ -58,7 +58,7 @@ class Talk:
         return str(reply) if isinstance(reply, hiredis.ReplyError) else reply
 
     def until_run(self, line: str) -> Any:
-        """Send a command again while the server loads, or has no leader."""
+        """Send a command, and retry while the server is loading or has no leader."""
         replies: list[Any] = []
 
         def has_run() -> bool:
@@ -69,15 +69,15 @@ class Talk:
         return replies[-1]
 
 
-def insist(server: Listening, line: str, login: str = "default sesame") -> Any:
-    """Return the reply to a command that may run twice; new leaders and users close clients."""
+def insist(server: HasPort, line: str, login: str = "default sesame") -> Any:
+    """Return the reply to an idempotent command; reconnect if a leader or ACL change closes it."""
     replies: list[Any] = []
 
     def is_answered() -> bool:
-        with Talk(server) as talk:
-            logged_in = talk(f"AUTH {login}") if login else b"OK"
+        with Talk(server) as client:
+            logged_in = client(f"AUTH {login}") if login else b"OK"
             assert logged_in in (b"OK", "closed"), logged_in
-            replies.append(talk.until_run(line))
+            replies.append(client.until_run(line))
         return bool(replies[-1] != "closed")
 
     wait_until(is_answered)

@@ -1,12 +1,12 @@
-"""How tests wait for what other processes do: never for ever, and never for a time that may pass."""
+"""Waits for conditions in tests, with a generous timeout instead of fixed sleeps."""
 
 import asyncio
 import time
 from collections.abc import Callable
 from typing import Final
 
-PATIENCE_SECONDS: Final = 60.0  # far more than anything takes, on a busy machine as well
-_PAUSE_SECONDS: Final = 0.005  # the processes that are waited for need the cores more
+PATIENCE_SECONDS: Final = 60.0  # far longer than any operation, even on a busy machine
+_PAUSE_SECONDS: Final = 0.005  # leaves the CPU to the processes under test
 
 
 class TimedOut(AssertionError):
@@ -21,23 +21,23 @@ def wait_until(
     """Return once the condition holds.
 
     Raises:
-        TimedOut: it does not in these seconds; with what `explain` says then.
+        TimedOut: it did not hold within `seconds`; the message includes the result of `explain`.
     """
     deadline = time.monotonic() + seconds
     while not condition():
         if time.monotonic() > deadline:
-            raise TimedOut(_complaint(explain, seconds))
+            raise TimedOut(_timeout_message(explain, seconds))
         time.sleep(_PAUSE_SECONDS)
 
 
 async def until(condition: Callable[[], object], explain: Callable[[], str] | None = None) -> None:
-    """Do the same beside other tasks; a condition that blocks the loop holds them up."""
+    """Wait as `wait_until` does, but asynchronously; `condition` runs on the event loop."""
     deadline = time.monotonic() + PATIENCE_SECONDS
     while not condition():
         if time.monotonic() > deadline:
-            raise TimedOut(_complaint(explain, PATIENCE_SECONDS))
+            raise TimedOut(_timeout_message(explain, PATIENCE_SECONDS))
         await asyncio.sleep(_PAUSE_SECONDS)
 
 
-def _complaint(explain: Callable[[], str] | None, seconds: float) -> str:
-    return f"not in {seconds} s" + (f":\n{explain()}" if explain else "")
+def _timeout_message(explain: Callable[[], str] | None, seconds: float) -> str:
+    return f"timed out after {seconds} s" + (f":\n{explain()}" if explain else "")

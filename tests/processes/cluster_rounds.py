@@ -1,14 +1,14 @@
-"""Faults on three real nodes under load: nothing acknowledged is lost, all histories linearizable.
+"""Injects faults into three real nodes under load, and checks durability and linearizability.
 
-Transactions over one slot are checked for cycles besides (`append_checker.py`).
+Transactions on one slot are also checked for cycles (`tests/simulation/checkers/appends.py`).
 
 python -m tests.processes.cluster_rounds --rounds 200 [--seed N] [--writers 64]
     [--lossy [--without-fdatasync]]
 
-Each round does one thing to the processes while the writers go on, heals it, and reads every key.
-A new cluster is made after each has gone through all faults. Every second one, or with `--lossy`
-each, is on disks that keep only what was synced, where every kill -9 is a loss of power; it fails
-when the syncs are taken out (`--without-fdatasync`).
+Each round injects one fault while the writers continue, heals it, and reads every key. A new
+cluster is started after each pass through all faults. Every second cluster, or each with `--lossy`,
+has disks that lose unsynced data, so that kill -9 is a power loss. Such a run must fail when the
+syncs are removed (`--without-fdatasync`).
 """
 
 import argparse
@@ -27,8 +27,8 @@ from tests.harness.fault_proxy import FaultProxy
 from tests.harness.local_cluster import Trio
 from tests.harness.reports import write_report
 from tests.harness.wait import until
-from tests.processes.faults import FAULTS, Fault, Scene
-from tests.processes.load.cluster_writers import KEYS_THAT_EXPIRE, Seen, read_all, work
+from tests.processes.faults import FAULTS, Fault, FaultContext
+from tests.processes.load.cluster_writers import KEYS_THAT_EXPIRE, Observations, read_all, work
 from tests.simulation.checkers.appends import anomalies
 from tests.simulation.checkers.linearizability import UNKNOWN, Operation, State, explain
 
@@ -38,7 +38,7 @@ AFTER_WRITES: Final = 400  # acknowledged after healing before the round ends
 
 @dataclass
 class Round:
-    """One line of the table."""
+    """The result of one round: a row of the table."""
 
     number: int
     fault: str
@@ -46,9 +46,9 @@ class Round:
     acknowledged: int
     unknown: int
     refused: int
-    lost: int  # keys and slots whose history nothing explains
-    transactions: int  # over one slot, of those acknowledged or only reading
-    in_flight: int  # sent to nodes that were killed, and not answered
+    lost: int  # keys and slots with an invalid history
+    transactions: int  # single-slot transactions that were answered
+    in_flight: int  # unanswered requests at nodes when they were killed
     pause_seconds: float
     errors: list[str]
 
@@ -66,22 +66,22 @@ class Round:
 
 
 class Rounds:
-    """Rounds on one cluster; what each key held at the end of one is where the next begins."""
+    """Runs rounds on one cluster; each starts from the keys' final values in the previous one."""
 
     def __init__(self, trio: Trio, writers: int, seed: int, disk: str) -> None:
         self._trio = trio
         self._writers = writers
         self._seed = seed
         self._disk = disk
-        self._chance = random.Random(seed)
+        self._rng = random.Random(seed)
         self._states: dict[bytes, State] = {}
 
     def run(self, number: int, fault: Fault) -> Round:
         """Run one round."""
         logged_before = set(self._trio.faults_logged())
-        seen = Seen()
-        scene = Scene(self._trio, self._chance, seen)
-        asyncio.run(self._load(fault, scene, number))
+        seen = Observations()
+        context = FaultContext(self._trio, self._rng, seen)
+        asyncio.run(self._load(fault, context, number))
         broken: list[str] = []
         for key, history in seen.histories.items():
             why = explain(history, self._states.get(key))
@@ -99,11 +99,11 @@ class Rounds:
         errors = [*broken, *seen.unexpected[:5], *logged]
         return Round(
             number, fault.__name__, self._disk, seen.acknowledged, seen.unknown, seen.refused,
-            len(broken), known, scene.in_flight_at_kills, seen.longest_pause, errors,
+            len(broken), known, context.in_flight_at_kills, seen.longest_pause, errors,
         )  # fmt: skip
 
-    async def _load(self, fault: Fault, scene: Scene, number: int) -> None:
-        seen = scene.seen
+    async def _load(self, fault: Fault, context: FaultContext, number: int) -> None:
+        seen = context.seen
         ports = [node.port for node in self._trio.nodes]
         stop = asyncio.Event()
         tasks = [
@@ -112,7 +112,7 @@ class Rounds:
         ]
         try:
             await asyncio.sleep(BEFORE_SECONDS)
-            await fault(scene)
+            await fault(context)
             enough = seen.acknowledged + AFTER_WRITES
             await until(lambda: seen.acknowledged >= enough, self._logs)
         finally:
@@ -135,7 +135,7 @@ def run(
     first: int = 1,
     show: bool = False,
 ) -> list[Round]:
-    """Run a round of each fault on a new cluster; stops after one that found something."""
+    """Run one round per fault on a new cluster; stop after the first round with errors."""
     done: list[Round] = []
     proxy = FaultProxy(3)
     program: tuple[str, ...] = ("tests.processes.injection.faulty_server",)
@@ -145,7 +145,7 @@ def run(
         program += ("--without-fdatasync",)
     try:
         with Trio(directory, proxy=proxy, program=program, default_timeout=True) as trio:
-            # Connections from before this are of no known sender; they are made anew.
+            # The proxy cannot identify the senders of earlier connections, so force reconnects.
             proxy.node_ids = [node.call("CLUSTER", "MYID") for node in trio.nodes]
             proxy.drop_connections()
             cluster = Rounds(trio, writers, seed, "lossy" if lossy else "plain")
@@ -179,7 +179,7 @@ def _by_fault(done: list[Round]) -> list[str]:
 
 
 def main() -> int:
-    """Print the table; 1 when a round found something."""
+    """Print the table; return 1 if a round found an error."""
     parser = argparse.ArgumentParser(
         prog="python -m tests.processes.cluster_rounds", description=__doc__
     )
@@ -192,9 +192,9 @@ def main() -> int:
     parser.add_argument("--report", type=Path, help="file for the table, as Markdown")
     options = parser.parse_args()
     if options.without_fdatasync and not options.lossy:
-        parser.error("only a disk that loses what was not synced shows that syncs are missing")
+        parser.error("--without-fdatasync needs --lossy: missing syncs show only on a lossy disk")
     faults = [fault for fault in FAULTS if fault.__name__ in (options.fault or [fault.__name__])]
-    # redis-py forgets to close nodes it replaces, and asyncio says so each time.
+    # redis-py does not close the nodes that it replaces, and asyncio logs each one.
     logging.getLogger("asyncio").setLevel(logging.CRITICAL)
     began = time.monotonic()
     print(f"seed {options.seed}\n{Round.HEAD}")
@@ -222,7 +222,7 @@ def main() -> int:
         f" {sum(round_.acknowledged for round_ in done):,} acknowledged,"
         f" {sum(round_.unknown for round_ in done):,} unknown,"
         f" {sum(round_.in_flight for round_ in done):,} in flight at kills,"
-        f" {sum(round_.transactions for round_ in done):,} transactions over one slot,"
+        f" {sum(round_.transactions for round_ in done):,} single-slot transactions,"
         f" {sum(round_.lost for round_ in done)} keys lost",
     ]
     print("", *lines, sep="\n")

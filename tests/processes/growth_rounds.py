@@ -1,8 +1,8 @@
-"""A node joins and leaves again under load, while others are killed: nothing acknowledged is lost.
+"""Adds and removes a node under load while nodes are killed; no acknowledged write may be lost.
 
 python -m tests.processes.growth_rounds --rounds 50 [--seed N] [--writers 16]
 
-See `cluster_rounds` for what is looked at.
+The checks are those of `cluster_rounds`.
 """
 
 import argparse
@@ -19,87 +19,88 @@ from typing import Final
 
 from tests.harness.local_cluster import Trio, TrioProcess
 from tests.processes.cluster_rounds import Round, Rounds
-from tests.processes.faults import Fault, Scene
+from tests.processes.faults import Fault, FaultContext
 from tests.processes.replace_rounds import PARTITIONS, REPLACED_BY_SECONDS, logged, node_id
 
-MOVING_SECONDS: Final = 1.0  # in which the trouble comes
+MOVING_SECONDS: Final = 1.0  # the fault comes within this time of the request
 
 _numbers = itertools.count(1)
 
 
-def _order(asked: TrioProcess, *words: str) -> "subprocess.Popen[str]":
-    command = [sys.executable, "-m", "respkv", "cluster", *words, "--port", str(asked.port)]
+def _start_admin_command(contact: TrioProcess, *words: str) -> "subprocess.Popen[str]":
+    command = [sys.executable, "-m", "respkv", "cluster", *words, "--port", str(contact.port)]
     command += ["--timeout", str(REPLACED_BY_SECONDS)]
     return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
 
-async def _finish(asked: TrioProcess, words: tuple[str, ...], trouble: Callable[[], None]) -> None:
-    """Give an order and have trouble meanwhile; repeat it if the node that was asked died of that."""
-    command = _order(asked, *words)
+async def _finish(contact: TrioProcess, words: tuple[str, ...], fault: Callable[[], None]) -> None:
+    """Run an admin command during a fault; retry it once if the fault made it fail."""
+    command = _start_admin_command(contact, *words)
     await asyncio.sleep(MOVING_SECONDS * random.random())
-    await asyncio.to_thread(trouble)
+    await asyncio.to_thread(fault)
     shown, _ = await asyncio.to_thread(command.communicate, timeout=REPLACED_BY_SECONDS + 10)
     if command.returncode != 0:
-        await asyncio.to_thread(asked.wait_ready)
-        command = _order(asked, *words)
+        await asyncio.to_thread(contact.wait_ready)
+        command = _start_admin_command(contact, *words)
         again, _ = await asyncio.to_thread(command.communicate, timeout=REPLACED_BY_SECONDS + 10)
         if command.returncode != 0:
             raise RuntimeError(f"respkv cluster {' '.join(words)}: {shown}, then {again}")
 
 
 async def _join_and_leave(
-    scene: Scene, choose: Callable[[TrioProcess], TrioProcess | None]
+    context: FaultContext, choose: Callable[[TrioProcess], TrioProcess | None]
 ) -> None:
-    """Kill and restart whom `choose` names, given the newcomer, while it joins and while it leaves."""
-    asked = scene.chance.choice(scene.nodes)
-    directory = asked.directory.parent / f"new{next(_numbers)}"
-    newcomer = TrioProcess(
-        directory, "--cluster-join", f"127.0.0.1:{asked.port}", default_timeout=True
+    """Add a node and remove it; during each step, restart the node that `choose` returns."""
+    contact = context.rng.choice(context.nodes)
+    directory = contact.directory.parent / f"new{next(_numbers)}"
+    joining_node = TrioProcess(
+        directory, "--cluster-join", f"127.0.0.1:{contact.port}", default_timeout=True
     )
 
-    def trouble() -> None:
-        killed = choose(newcomer)
+    def fault() -> None:
+        killed = choose(joining_node)
         if killed is not None:
             killed.kill()
             killed.launch()
 
-    newcomer.launch()
+    joining_node.launch()
     try:
-        await logged(newcomer, "respkv cluster add")
-        name = f"127.0.0.1:{newcomer.port}"
-        await _finish(asked, ("add", name), trouble)
-        scene.trio.nodes.append(newcomer)
-        await asyncio.to_thread(scene.trio.wait_ready)
-        own_id = await asyncio.to_thread(node_id, newcomer)
-        scene.trio.nodes.remove(newcomer)
-        await _finish(asked, ("remove", own_id), trouble)
-        await asyncio.to_thread(scene.trio.wait_ready)
+        await logged(joining_node, "respkv cluster add")
+        name = f"127.0.0.1:{joining_node.port}"
+        await _finish(contact, ("add", name), fault)
+        context.trio.nodes.append(joining_node)
+        await asyncio.to_thread(context.trio.wait_ready)
+        own_id = await asyncio.to_thread(node_id, joining_node)
+        context.trio.nodes.remove(joining_node)
+        await _finish(contact, ("remove", own_id), fault)
+        await asyncio.to_thread(context.trio.wait_ready)
     finally:
-        newcomer.kill()
-        if "Traceback" in newcomer.log_text():  # then it has left the move standing
-            raise RuntimeError(f"the newcomer has failed:\n{newcomer.log_text()}")
+        joining_node.kill()
+        # Such a failure leaves the replica move unfinished
+        if "Traceback" in joining_node.log_text():
+            raise RuntimeError(f"the joining node has failed:\n{joining_node.log_text()}")
 
 
-async def nobody_dies(scene: Scene) -> None:
-    """A node joins and leaves."""
-    await _join_and_leave(scene, lambda _: None)
+async def no_fault(context: FaultContext) -> None:
+    """Add and remove a node without a fault."""
+    await _join_and_leave(context, lambda _: None)
 
 
-async def newcomer_dies(scene: Scene) -> None:
-    """It is killed itself."""
-    await _join_and_leave(scene, lambda newcomer: newcomer)
+async def kill_joining_node(context: FaultContext) -> None:
+    """Kill the node that is being added or removed."""
+    await _join_and_leave(context, lambda joining_node: joining_node)
 
 
-async def another_dies(scene: Scene) -> None:
-    """A leader, the node that was asked, or the one that decides is killed."""
-    await _join_and_leave(scene, lambda _: scene.chance.choice(scene.nodes[:3]))
+async def kill_member(context: FaultContext) -> None:
+    """Kill an original member: a leader, the contacted node, or the metadata leader."""
+    await _join_and_leave(context, lambda _: context.rng.choice(context.nodes[:3]))
 
 
-FAULTS: Final[list[Fault]] = [another_dies, newcomer_dies, another_dies, nobody_dies]
+FAULTS: Final[list[Fault]] = [kill_member, kill_joining_node, kill_member, no_fault]
 
 
 def run(directory: Path, rounds: int, seed: int, writers: int, show: bool = False) -> list[Round]:
-    """Run the rounds; stops after one that found something."""
+    """Run the rounds; stop after the first round with errors."""
     done: list[Round] = []
     with Trio(directory, "--cluster-partitions", PARTITIONS, default_timeout=True) as trio:
         cluster = Rounds(trio, writers, seed, "plain")
@@ -113,7 +114,7 @@ def run(directory: Path, rounds: int, seed: int, writers: int, show: bool = Fals
 
 
 def main() -> int:
-    """Print the table; 1 when a round found something."""
+    """Print the table; return 1 if a round found an error."""
     parser = argparse.ArgumentParser(
         prog="python -m tests.processes.growth_rounds", description=__doc__
     )

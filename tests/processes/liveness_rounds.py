@@ -1,9 +1,9 @@
-"""Nodes are killed, stopped, paused and started at any moment; whenever a majority runs, all agree.
+"""Kills, stops, pauses and starts nodes at random, and checks that a majority always recovers.
 
 python -m tests.processes.liveness_rounds --rounds 50 [--seed N]
 
-A round is a new cluster of three nodes with 2 or 4 partitions, and some twenty random steps. Again
-and again all running nodes have to come to the same leaders of all slots, and writes to be taken.
+A round is twenty random steps on a new cluster of three nodes with 2 or 4 partitions. After each
+healing, all running nodes must agree on the leaders of all slots, and must accept writes.
 """
 
 import argparse
@@ -21,26 +21,26 @@ KEYS: Final = 8
 
 
 class Rounds:
-    """One cluster, and what is done to it."""
+    """Applies random steps to one cluster, and records them."""
 
-    def __init__(self, trio: Trio, chance: random.Random) -> None:
+    def __init__(self, trio: Trio, rng: random.Random) -> None:
         self.done: list[str] = []
         self._trio = trio
-        self._chance = chance
+        self._rng = rng
         self._paused: set[TrioProcess] = set()
 
     def run(self, steps: int) -> None:
-        """Take random steps; the last heals."""
+        """Take random steps, then heal the cluster."""
         for _ in range(steps):
-            step = self._chance.choice([self._strike, self._stop, self._start, self._pause])
-            node = self._chance.choice(self._trio.nodes)
+            step = self._rng.choice([self._kill, self._stop, self._start, self._pause])
+            node = self._rng.choice(self._trio.nodes)
             self.done.append(f"{step.__name__} {node.port}")
             step(node)
-            if self._chance.randrange(HEALED_EVERY) == 0:
+            if self._rng.randrange(HEALED_EVERY) == 0:
                 self._heal()
         self._heal()
 
-    def _strike(self, node: TrioProcess) -> None:
+    def _kill(self, node: TrioProcess) -> None:
         if node.is_running:
             node.kill()
             self._paused.discard(node)
@@ -59,11 +59,11 @@ class Rounds:
             self._paused.add(node)
 
     def _heal(self) -> None:
-        """Let a majority run, and see that it agrees and takes writes."""
+        """Make a majority run, and check that it agrees on leaders and accepts writes."""
         while self._paused:
             self._paused.pop().resume()
         while len(self._trio.running()) < 2:
-            self._start(self._chance.choice(self._trio.nodes))
+            self._start(self._rng.choice(self._trio.nodes))
         self.done.append("heal")
         self._trio.wait_ready()
         for number in range(KEYS):
@@ -72,16 +72,16 @@ class Rounds:
 
 
 def run(directory: Path, seed: int, steps: int = STEPS) -> list[str]:
-    """Run one round; return what was done.
+    """Run one round, and return its steps.
 
     Raises:
-        AssertionError: the nodes that ran did not agree in time, or took no writes.
+        AssertionError: the running nodes did not agree in time, or accepted no writes.
     """
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     with Trio(
-        directory, "--cluster-partitions", str(chance.choice([2, 4])), default_timeout=True
+        directory, "--cluster-partitions", str(rng.choice([2, 4])), default_timeout=True
     ) as trio:
-        rounds = Rounds(trio, chance)
+        rounds = Rounds(trio, rng)
         try:
             rounds.run(steps)
         except AssertionError as error:

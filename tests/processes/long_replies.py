@@ -1,8 +1,9 @@
-"""A client asks for every key again and again, while others write: nobody is elected, none waits long.
+"""Runs KEYS * in a loop under write load, which must cause no election and no long stall.
 
-python -m tests.processes.long_replies [--keys 1000000] [--seconds 30] [--writers 32] [--partitions 32]
+python -m tests.processes.long_replies [--keys 1000000] [--seconds 30] [--writers 32]
+    [--partitions 32]
 
-The writers are one process, the asking client another: neither waits for the other's parsing.
+The writers and the KEYS client are separate processes, so neither waits for the other's parsing.
 """
 
 import argparse
@@ -27,10 +28,10 @@ FILL_PIPELINE: Final = 1_000
 
 
 @dataclass
-class Asked:
-    """What the writers and the asking client saw."""
+class Measurements:
+    """The measurements of the writers and the KEYS client."""
 
-    keys: int = 0  # in all replies together, for each round of asking all nodes
+    keys: int = 0  # returned by all nodes together in the last round
     rounds: int = 0
     longest_reply_seconds: float = 0.0
     writes: int = 0
@@ -64,7 +65,7 @@ async def _fill(ports: list[int], count: int) -> None:
     await asyncio.gather(*[fill(port, keys) for port, keys in shares.items()])
 
 
-async def _write(ports: list[int], asked: Asked, writers: int, until: float) -> None:
+async def _write(ports: list[int], measured: Measurements, writers: int, until: float) -> None:
     async def write(number: int) -> None:
         connections = {port: await Connection.open(port) for port in set(ports)}
         serial = 0
@@ -78,19 +79,19 @@ async def _write(ports: list[int], asked: Asked, writers: int, until: float) -> 
                 continue
             if reply != b"OK":
                 raise RuntimeError(f"writing: {reply}")
-            asked.writes += 1
+            measured.writes += 1
             seconds = time.monotonic() - begun
-            asked.longest_write_seconds = max(asked.longest_write_seconds, seconds)
+            measured.longest_write_seconds = max(measured.longest_write_seconds, seconds)
 
     await asyncio.gather(*[write(number) for number in range(writers)])
 
 
-def _ask(
+def _run_reader(
     nodes: list[int], until: float, figures: "Synchronized[float]", command: list[bytes]
 ) -> None:
-    """The asking process: (keys of the last round, rounds, longest reply) in `figures`."""
+    """Run the KEYS client; store (keys of the last round, rounds, longest reply) in `figures`."""
 
-    async def ask() -> None:
+    async def read() -> None:
         connections = [await Connection.open(port) for port in nodes]
         while time.monotonic() < until:
             found = 0
@@ -102,7 +103,7 @@ def _ask(
             figures[0] = found  # type: ignore[index]
             figures[1] += 1  # type: ignore[index]
 
-    asyncio.run(ask())
+    asyncio.run(read())
 
 
 def _elections(nodes: list[TrioProcess]) -> int:
@@ -114,9 +115,9 @@ def _elections(nodes: list[TrioProcess]) -> int:
 
 def ask_while_writing(
     directory: Path, keys: int, seconds: float, writers: int, *options: str
-) -> Asked:
-    """Fill three nodes, then write and ask for so long."""
-    asked = Asked()
+) -> Measurements:
+    """Fill three nodes, then run the writers and the KEYS client for `seconds`."""
+    measured = Measurements()
     with Trio(directory, *options, default_timeout=True) as trio:
         ports = _leader_ports(trio)
         asyncio.run(_fill(ports, keys))
@@ -124,20 +125,20 @@ def ask_while_writing(
         until = time.monotonic() + seconds
         figures = multiprocessing.Array("d", 3)
         nodes = [node.port for node in trio.nodes]
-        asking = multiprocessing.Process(
-            target=_ask, args=(nodes, until, figures, [b"KEYS", b"*"]), daemon=True
+        reader = multiprocessing.Process(
+            target=_run_reader, args=(nodes, until, figures, [b"KEYS", b"*"]), daemon=True
         )
-        asking.start()
-        asyncio.run(_write(ports, asked, writers, until))
-        asking.join()
-        asked.elections = _elections(trio.nodes) - elections
-        asked.keys, asked.rounds = int(figures[0]), int(figures[1])
-        asked.longest_reply_seconds = figures[2]
-    return asked
+        reader.start()
+        asyncio.run(_write(ports, measured, writers, until))
+        reader.join()
+        measured.elections = _elections(trio.nodes) - elections
+        measured.keys, measured.rounds = int(figures[0]), int(figures[1])
+        measured.longest_reply_seconds = figures[2]
+    return measured
 
 
 def main() -> int:
-    """Run, print the figures, return 1 when somebody was elected."""
+    """Run and print the measurements; return 1 if there was an election."""
     parser = argparse.ArgumentParser(description="KEYS * in a loop, under load.")
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--seconds", type=float, default=30)
@@ -145,7 +146,7 @@ def main() -> int:
     parser.add_argument("--partitions", type=int, default=32)
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:
-        asked = ask_while_writing(
+        measured = ask_while_writing(
             Path(directory),
             arguments.keys,
             arguments.seconds,
@@ -154,12 +155,12 @@ def main() -> int:
             str(arguments.partitions),
         )
     print(
-        f"{asked.keys} keys in each of {asked.rounds} rounds, "
-        f"longest reply {asked.longest_reply_seconds * 1000:.0f} ms; "
-        f"{asked.writes} writes, longest {asked.longest_write_seconds * 1000:.0f} ms; "
-        f"{asked.elections} elections"
+        f"{measured.keys} keys in each of {measured.rounds} rounds, "
+        f"longest reply {measured.longest_reply_seconds * 1000:.0f} ms; "
+        f"{measured.writes} writes, longest {measured.longest_write_seconds * 1000:.0f} ms; "
+        f"{measured.elections} elections"
     )
-    return 1 if asked.elections else 0
+    return 1 if measured.elections else 0
 
 
 if __name__ == "__main__":

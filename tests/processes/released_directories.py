@@ -1,11 +1,11 @@
-"""Do the directories of released versions open, whole, and take in one more node?
+"""Checks that data directories of released versions open intact, and that a node can then join.
 
 python -m tests.processes.released_directories FOLDER
 
-The folder holds `fill.py HOST PORT check [--cluster]`, which compares what a server has with the
-JSON on its input, and the archives that `REQUIRED` lists. `one.tar.xz` is a server's directory and
-`three.tar.xz` that of a `respkv dev-cluster`, each with what must be read back (`one.json`,
-`three.json`).
+The folder holds the archives that `REQUIRED` lists, and `fill.py HOST PORT check [--cluster]`,
+which compares a server's data with the JSON on its input. `one.tar.xz` is the directory of a
+standalone server, and `three.tar.xz` that of a `respkv dev-cluster`. Each includes the expected
+data (`one.json`, `three.json`).
 """
 
 import contextlib
@@ -24,7 +24,7 @@ from tests.harness.local_cluster import Trio, TrioProcess
 from tests.harness.local_replicated import OneServer
 from tests.harness.wait import PATIENCE_SECONDS, wait_until
 
-WHOLE = "whole"
+INTACT = "whole"
 REQUIRED = (
     "fb1184d/one.tar.xz",
     "fb1184d/three.tar.xz",
@@ -35,32 +35,37 @@ REQUIRED = (
 
 
 def check(fill: Path, expected: Path, port: int, *options: str) -> str:
-    """Return what the check says: `whole`, or what differs."""
+    """Run the check, and return its last line: "whole", or the difference."""
     words = [sys.executable, str(fill), "127.0.0.1", str(port), "check", *options]
-    with expected.open() as said:
+    with expected.open() as expected_file:
         done = subprocess.run(
-            words, stdin=said, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
+            words,
+            stdin=expected_file,
+            capture_output=True,
+            text=True,
+            timeout=PATIENCE_SECONDS,
+            check=False,
         )
     return (done.stdout + done.stderr).strip().splitlines()[-1]
 
 
 def check_one(fill: Path, folder: Path) -> str:
-    """A single server on a released directory."""
+    """Check a standalone server's directory, then add a node and check that too."""
     with ServerProcess(folder / "one") as server:
-        said = check(fill, folder / "one.json", server.port)
-        if said != WHOLE:
-            return said
-        _order(server.port, "grow")
-        with _one_more(folder, server.port) as newcomer:
-            return check(fill, folder / "one.json", newcomer.port)
+        verdict = check(fill, folder / "one.json", server.port)
+        if verdict != INTACT:
+            return verdict
+        _run_admin_command(server.port, "grow")
+        with _added_node(folder, server.port) as joining_node:
+            return check(fill, folder / "one.json", joining_node.port)
 
 
 def check_three(fill: Path, folder: Path) -> str:
-    """Three nodes on theirs, at the ports that they have agreed on."""
+    """Check a dev-cluster's directory on its stored ports, then add a node and check that too."""
     directory = folder / "three"
-    kept = json.loads((directory / "dev-cluster.json").read_text())
-    ports = [node["port"] for node in kept["nodes"]]
-    is_replicated = kept.get("one_server", False)
+    stored = json.loads((directory / "dev-cluster.json").read_text())
+    ports = [node["port"] for node in stored["nodes"]]
+    is_replicated = stored.get("one_server", False)
     client_mode = () if is_replicated else ("--cluster",)
     node_mode = () if is_replicated else ("--cluster-enabled", "yes")
     log = folder / "dev-cluster.log"
@@ -81,33 +86,35 @@ def check_three(fill: Path, folder: Path) -> str:
             lambda: "".join(each.read_text() for each in (log, *directory.glob("*.log"))),
         )
         trio.wait_ready()
-        said = check(fill, folder / "three.json", ports[0], *client_mode)
-        if said != WHOLE:
-            return said
-        _order(ports[0], "upgrade")
-        with _one_more(folder, ports[0], *node_mode) as newcomer:
-            return check(fill, folder / "three.json", newcomer.port, *client_mode)
+        verdict = check(fill, folder / "three.json", ports[0], *client_mode)
+        if verdict != INTACT:
+            return verdict
+        _run_admin_command(ports[0], "upgrade")
+        with _added_node(folder, ports[0], *node_mode) as joining_node:
+            return check(fill, folder / "three.json", joining_node.port, *client_mode)
     finally:
         process.terminate()
         process.wait(PATIENCE_SECONDS)
 
 
 @contextlib.contextmanager
-def _one_more(folder: Path, port: int, *options: str) -> Iterator[ServerProcess]:
-    """Start another node, which the one at this port takes in."""
+def _added_node(folder: Path, port: int, *options: str) -> Iterator[ServerProcess]:
+    """Start another node, and add it through the node at `port`."""
     join = ("--cluster-join", f"127.0.0.1:{port}")
-    newcomer = ServerProcess(folder / "newcomer", *join, *options)
-    newcomer.launch()
+    joining_node = ServerProcess(folder / "newcomer", *join, *options)
+    joining_node.launch()
     try:
-        wait_until(lambda: "respkv cluster add" in newcomer.log.read_text(), newcomer.log.read_text)
-        _order(port, "add", f"127.0.0.1:{newcomer.port}")
-        newcomer.wait_ready()
-        yield newcomer
+        wait_until(
+            lambda: "respkv cluster add" in joining_node.log.read_text(), joining_node.log.read_text
+        )
+        _run_admin_command(port, "add", f"127.0.0.1:{joining_node.port}")
+        joining_node.wait_ready()
+        yield joining_node
     finally:
-        newcomer.stop()
+        joining_node.stop()
 
 
-def _order(port: int, *words: str) -> None:
+def _run_admin_command(port: int, *words: str) -> None:
     command = [sys.executable, "-m", "respkv", "cluster", *words, "--port", str(port)]
     done = subprocess.run(
         command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
@@ -117,7 +124,7 @@ def _order(port: int, *words: str) -> None:
 
 
 def _is_free(port: int) -> bool:
-    """Return whether a node may listen; a client's port is kept for a minute after its end."""
+    """Return whether a node can bind its ports; a closed client may hold one for a minute."""
     with contextlib.suppress(OSError):
         for wanted in (port, port + BUS_PORT_OFFSET):
             with socket.socket() as probe:
@@ -132,7 +139,7 @@ def _answers(node: TrioProcess) -> bool:
 
 
 def main() -> int:
-    """Print a line for each archive; 1 when one is missing or does not open whole."""
+    """Print a line for each archive; return 1 if one is missing or not intact."""
     source = Path(sys.argv[1])
     missing = [name for name in ("fill.py", *REQUIRED) if not (source / name).is_file()]
     if missing:
@@ -145,9 +152,9 @@ def main() -> int:
             with tarfile.open(archive) as packed:
                 packed.extractall(folder, filter="data")
             kind = check_one if archive.name.startswith("one") else check_three
-            said = kind(source / "fill.py", folder)
-        print(f"{archive.relative_to(source)}: {said}", flush=True)
-        wrong = wrong or said != WHOLE
+            verdict = kind(source / "fill.py", folder)
+        print(f"{archive.relative_to(source)}: {verdict}", flush=True)
+        wrong = wrong or verdict != INTACT
     return int(wrong)
 
 

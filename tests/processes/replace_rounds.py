@@ -1,9 +1,9 @@
-"""Nodes that lose their data under load: replaced, nothing acknowledged is lost.
+"""Replaces nodes that lose their data under load; no acknowledged write may be lost.
 
 python -m tests.processes.replace_rounds --rounds 10 [--seed N] [--writers 16]
 
-In each round one node loses everything it had (or finds its log damaged), comes back empty and gets
-its place back by `respkv cluster replace`; more goes wrong meanwhile. See `cluster_rounds`.
+In each round, one node is wiped or finds its log damaged. It restarts empty and is readmitted with
+`respkv cluster replace`, sometimes during a second fault. The checks are those of `cluster_rounds`.
 """
 
 import argparse
@@ -18,13 +18,13 @@ from typing import Final
 
 from tests.harness.local_cluster import Trio, TrioProcess
 from tests.processes.cluster_rounds import Round, Rounds
-from tests.processes.faults import Fault, Scene
+from tests.processes.faults import Fault, FaultContext
 
 REPLACED_BY_SECONDS: Final = 120.0
 LOGGED_BY_SECONDS: Final = 30.0
-COPYING_SECONDS: Final = 0.4  # into a replacement, when the next thing goes wrong
+COPYING_SECONDS: Final = 0.4  # the second fault comes within this time of the replacement
 SAVED_BY_SECONDS: Final = 150.0
-PARTITIONS: Final = "8"  # each has a process of its own for a snapshot
+PARTITIONS: Final = "8"  # each starts its own process for a snapshot
 
 
 def node_id(node: TrioProcess) -> str:
@@ -34,10 +34,12 @@ def node_id(node: TrioProcess) -> str:
     return found.decode()
 
 
-def replacing(asked: TrioProcess, old_id: str, *options: str) -> "subprocess.Popen[str]":
-    """Start the operator's command."""
+def start_replace_command(
+    contact: TrioProcess, old_id: str, *options: str
+) -> "subprocess.Popen[str]":
+    """Start `respkv cluster replace`."""
     command = [sys.executable, "-m", "respkv", "cluster", "replace", old_id]
-    command += ["--port", str(asked.port), "--timeout", str(REPLACED_BY_SECONDS), *options]
+    command += ["--port", str(contact.port), "--timeout", str(REPLACED_BY_SECONDS), *options]
     return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
 
@@ -53,11 +55,11 @@ async def _finish(command: "subprocess.Popen[str]") -> None:
         raise RuntimeError(f"respkv cluster replace: {shown}")
 
 
-async def _lose(scene: Scene) -> tuple[TrioProcess, list[TrioProcess], str]:
-    """A node is killed, and comes back with an empty directory; return it, the others, its old id."""
-    lost = scene.chance.choice(scene.nodes)
-    others = [node for node in scene.nodes if node is not lost]
-    if scene.chance.random() < 0.5:  # then the newcomer gets snapshots
+async def _lose(context: FaultContext) -> tuple[TrioProcess, list[TrioProcess], str]:
+    """Kill a node and restart it empty; return it, the other nodes, and its old id."""
+    lost = context.rng.choice(context.nodes)
+    others = [node for node in context.nodes if node is not lost]
+    if context.rng.random() < 0.5:  # then the replacement receives snapshots
         await asyncio.gather(
             *(asyncio.to_thread(node.call, "SAVE", seconds=SAVED_BY_SECONDS) for node in others)
         )
@@ -69,22 +71,22 @@ async def _lose(scene: Scene) -> tuple[TrioProcess, list[TrioProcess], str]:
     return lost, others, old_id
 
 
-async def lose_everything(scene: Scene) -> None:
-    """A node is wiped and replaced."""
-    lost, others, old_id = await _lose(scene)
-    await _finish(replacing(others[0], old_id))
+async def lose_everything(context: FaultContext) -> None:
+    """Wipe a node, and replace it."""
+    lost, others, old_id = await _lose(context)
+    await _finish(start_replace_command(others[0], old_id))
     await asyncio.to_thread(lost.wait_ready)
 
 
-async def damage_log(scene: Scene) -> None:
-    """A bit flips in the middle of a node's log."""
-    node = scene.chance.choice(scene.nodes)
+async def damage_log(context: FaultContext) -> None:
+    """Flip a bit in the middle of a node's log, then wipe and replace the node."""
+    node = context.rng.choice(context.nodes)
     old_id = await asyncio.to_thread(node_id, node)
     node.kill()
     segment = min(node.directory.glob("wal-*"))
     data = bytearray(segment.read_bytes())
     used = len(bytes(data).rstrip(b"\0"))
-    data[scene.chance.randrange(512, used // 2)] ^= 1 << scene.chance.randrange(8)
+    data[context.rng.randrange(512, used // 2)] ^= 1 << context.rng.randrange(8)
     segment.write_bytes(data)
     node.launch()
     if await asyncio.to_thread(node.process.wait, 30) != 1:
@@ -93,50 +95,51 @@ async def damage_log(scene: Scene) -> None:
     shutil.rmtree(node.directory)
     node.launch()
     await logged(node, f"respkv cluster replace {old_id} --with ")
-    other = next(other for other in scene.nodes if other is not node)
-    await _finish(replacing(other, old_id))
+    other = next(other for other in context.nodes if other is not node)
+    await _finish(start_replace_command(other, old_id))
     await asyncio.to_thread(node.wait_ready)
 
 
-async def _lose_with_newcomer_copying(
-    scene: Scene,
+async def _begin_replacement(
+    context: FaultContext,
 ) -> tuple[TrioProcess, list[TrioProcess], "subprocess.Popen[str]"]:
-    """Return the newcomer in the midst of copying, the others, and the command that goes on."""
-    lost, others, old_id = await _lose(scene)
-    command = replacing(others[0], old_id)
+    """Return a replacement that is catching up, the other nodes, and the running command."""
+    lost, others, old_id = await _lose(context)
+    command = start_replace_command(others[0], old_id)
     await logged(others[1], f"is in the place of {old_id}")
-    await asyncio.sleep(scene.chance.random() * COPYING_SECONDS)
+    await asyncio.sleep(context.rng.random() * COPYING_SECONDS)
     return lost, others, command
 
 
-async def kill_newcomer(scene: Scene) -> None:
-    """The newcomer is killed while it learns, and starts again."""
-    newcomer, _, command = await _lose_with_newcomer_copying(scene)
-    newcomer.kill()
-    newcomer.launch()
+async def kill_replacement(context: FaultContext) -> None:
+    """Kill and restart the replacement while it is a learner."""
+    replacement, _, command = await _begin_replacement(context)
+    replacement.kill()
+    replacement.launch()
     await _finish(command)
-    await asyncio.to_thread(newcomer.wait_ready)
+    await asyncio.to_thread(replacement.wait_ready)
 
 
-async def lose_newcomer(scene: Scene) -> None:
-    """The newcomer loses everything as well, and is replaced by the next."""
-    newcomer, others, command = await _lose_with_newcomer_copying(scene)
-    second_id = newcomer.log_text().rpartition("--with ")[2].split()[0]  # it may be loading yet
-    newcomer.kill()
-    shutil.rmtree(newcomer.directory)
-    newcomer.launch()
-    await logged(newcomer, f"respkv cluster replace {second_id} --with ")
-    await _finish(replacing(others[0], second_id))
+async def lose_replacement(context: FaultContext) -> None:
+    """Wipe the replacement as well, and replace it in turn."""
+    replacement, others, command = await _begin_replacement(context)
+    # It may still be loading
+    second_id = replacement.log_text().rpartition("--with ")[2].split()[0]
+    replacement.kill()
+    shutil.rmtree(replacement.directory)
+    replacement.launch()
+    await logged(replacement, f"respkv cluster replace {second_id} --with ")
+    await _finish(start_replace_command(others[0], second_id))
     await _finish(command)
-    await asyncio.to_thread(newcomer.wait_ready)
+    await asyncio.to_thread(replacement.wait_ready)
 
 
-async def kill_leader_meanwhile(scene: Scene) -> None:
-    """Another node is killed while the newcomer learns: for a while there is no majority."""
-    lost, others, old_id = await _lose(scene)
-    asked, killed = others
-    command = replacing(asked, old_id)
-    await asyncio.sleep(scene.chance.random() * 2 * COPYING_SECONDS)
+async def kill_leader_meanwhile(context: FaultContext) -> None:
+    """Kill another node while the replacement is a learner, so the quorum is lost for a while."""
+    lost, others, old_id = await _lose(context)
+    contact, killed = others
+    command = start_replace_command(contact, old_id)
+    await asyncio.sleep(context.rng.random() * 2 * COPYING_SECONDS)
     killed.kill()
     killed.launch()
     await asyncio.to_thread(killed.wait_ready)
@@ -145,12 +148,12 @@ async def kill_leader_meanwhile(scene: Scene) -> None:
 
 
 FAULTS: Final[list[Fault]] = [
-    lose_everything, damage_log, kill_newcomer, lose_newcomer, kill_leader_meanwhile,
+    lose_everything, damage_log, kill_replacement, lose_replacement, kill_leader_meanwhile,
 ]  # fmt: skip
 
 
 def run(directory: Path, rounds: int, seed: int, writers: int, show: bool = False) -> list[Round]:
-    """Run the rounds; stops after one that found something."""
+    """Run the rounds; stop after the first round with errors."""
     done: list[Round] = []
     with Trio(directory, "--cluster-partitions", PARTITIONS, default_timeout=True) as trio:
         cluster = Rounds(trio, writers, seed, "plain")
@@ -164,7 +167,7 @@ def run(directory: Path, rounds: int, seed: int, writers: int, show: bool = Fals
 
 
 def main() -> int:
-    """Print the table; 1 when a round found something."""
+    """Print the table; return 1 if a round found an error."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=10)
     parser.add_argument("--writers", type=int, default=16)

@@ -1,9 +1,9 @@
-"""Each node of a cluster is stopped and started again, while redis-py's cluster clients write.
+"""A rolling restart of a cluster while redis-py's cluster clients write.
 
 python -m tests.processes.rolling --rounds 3 [--writers 4] [--partitions 32]
 
-The clients have their default settings. What each of them was told is kept and read again at the
-end. A pause is the longest that any one command took, redirections and retries included.
+The clients have their default settings. Every acknowledged write is recorded and read back at the
+end. A phase's pause is its slowest command, including redirects and retries.
 """
 
 import argparse
@@ -23,14 +23,14 @@ import redis.asyncio
 from respkv.keyspace.slots import slot_of
 from tests.harness.local_cluster import Trio, TrioProcess
 
-KEYS: Final = 64  # of one writer, over all slots
+KEYS: Final = 64  # per writer, spread over the slots
 SETTLED_BY_SECONDS: Final = 60.0
 BEFORE_SECONDS: Final = 1.0
 
 
 @dataclass
 class Phase:
-    """One thing that was done to the cluster, and how long a command took meanwhile."""
+    """One step of the restart, and the latency of the writes during it."""
 
     name: str
     seconds: float = 0.0
@@ -39,22 +39,24 @@ class Phase:
 
 
 @dataclass
-class Rolled:
-    """What the clients saw."""
+class RollingResult:
+    """The phases, errors and writes that the clients recorded."""
 
     phases: list[Phase] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
-    told: dict[bytes, int] = field(default_factory=dict)  # key -> the last number acknowledged
+    acknowledged: dict[bytes, int] = field(
+        default_factory=dict
+    )  # key -> the last number acknowledged
     tried: dict[bytes, int] = field(default_factory=dict)
     lost: list[str] = field(default_factory=list)
 
-    def took(self, phase: Phase, seconds: float) -> None:
-        """Count an acknowledged write: it belongs to the phase in which it began."""
+    def record_write(self, phase: Phase, seconds: float) -> None:
+        """Count an acknowledged write in the phase in which it began."""
         phase.calls += 1
         phase.longest_seconds = max(phase.longest_seconds, seconds)
 
     def show(self) -> int:
-        """Print a line for each phase; return 1 when anything failed."""
+        """Print a line for each phase; return 1 if anything failed."""
         print("phase        seconds   writes  longest ms")
         for phase in self.phases:
             print(
@@ -69,11 +71,11 @@ class Rolled:
 
 
 class Writers:
-    """Threads with a synchronous client each, and one with as many tasks of an asyncio client."""
+    """`count` threads with a synchronous client each, and one with `count` asyncio tasks."""
 
-    def __init__(self, trio: Trio, count: int, rolled: Rolled) -> None:
+    def __init__(self, trio: Trio, count: int, result: RollingResult) -> None:
         self._port = trio.nodes[0].port
-        self._rolled = rolled
+        self._rolled = result
         self._stop = threading.Event()
         self._threads = [
             threading.Thread(target=self._write, args=(number,)) for number in range(count)
@@ -98,7 +100,7 @@ class Writers:
         serial = 0
         while not self._stop.is_set():
             serial += 1
-            key = self._begins(f"sync{number}", serial)
+            key = self._begin_write(f"sync{number}", serial)
             phase, begun = self._rolled.phases[-1], time.monotonic()
             try:
                 client.set(key, serial)
@@ -120,7 +122,7 @@ class Writers:
         serial = 0
         while not self._stop.is_set():
             serial += 1
-            key = self._begins(f"async{number}", serial)
+            key = self._begin_write(f"async{number}", serial)
             phase, begun = self._rolled.phases[-1], time.monotonic()
             try:
                 await client.set(key, serial)
@@ -129,49 +131,49 @@ class Writers:
             else:
                 self._acknowledged(key, serial, phase, time.monotonic() - begun)
 
-    def _begins(self, name: str, serial: int) -> bytes:
+    def _begin_write(self, name: str, serial: int) -> bytes:
         key = self._key(name, serial)
         self._rolled.tried[key] = serial
         return key
 
     def _acknowledged(self, key: bytes, serial: int, phase: Phase, seconds: float) -> None:
-        self._rolled.told[key] = serial
-        self._rolled.took(phase, seconds)
+        self._rolled.acknowledged[key] = serial
+        self._rolled.record_write(phase, seconds)
 
 
-def roll(directory: Path, rounds: int, writers: int, *options: str) -> Rolled:
-    """Stop and start every node in turn, so often; return what the clients saw."""
-    rolled = Rolled([Phase("undisturbed")])
+def roll(directory: Path, rounds: int, writers: int, *options: str) -> RollingResult:
+    """Restart every node in turn, `rounds` times, and return the clients' records."""
+    result = RollingResult([Phase("undisturbed")])
     with Trio(directory, *options, default_timeout=True) as trio:
         shares = shares_of(trio)
-        with Writers(trio, writers, rolled):
+        with Writers(trio, writers, result):
             time.sleep(BEFORE_SECONDS)
             for _ in range(rounds):
                 for number, node in enumerate(trio.nodes, 1):
-                    during(rolled, f"stop {number}", lambda node=node: stop(node))
-                    during(rolled, f"start {number}", lambda node=node: start(trio, node, shares))
-        read_back(trio, rolled)
-        rolled.errors += trio.faults_logged()
-    return rolled
+                    during(result, f"stop {number}", lambda node=node: stop(node))
+                    during(result, f"start {number}", lambda node=node: start(trio, node, shares))
+        read_back(trio, result)
+        result.errors += trio.faults_logged()
+    return result
 
 
-def during(rolled: Rolled, name: str, act: Callable[[], object]) -> None:
-    """Do something to the cluster, as a phase of its own."""
+def during(result: RollingResult, name: str, act: Callable[[], object]) -> None:
+    """Run an action on the cluster, and record it as a new phase."""
     phase = Phase(name)
-    rolled.phases.append(phase)
+    result.phases.append(phase)
     begun = time.monotonic()
     act()
     phase.seconds = time.monotonic() - begun
 
 
 def stop(node: TrioProcess) -> None:
-    """Stop it, as an operator does."""
+    """Stop a node with SIGTERM, and check its exit code."""
     if node.stop() != 0:
-        raise RuntimeError(f"node {node.port} did not stop in order:\n{node.log_text()}")
+        raise RuntimeError(f"node {node.port} did not stop cleanly:\n{node.log_text()}")
 
 
 def start(trio: Trio, node: TrioProcess, shares: dict[int, int]) -> None:
-    """Start it, and wait until it leads again what the ring wants it to lead."""
+    """Start a node, and wait until leadership is distributed as in `shares` again."""
     node.start()
     ends = time.monotonic() + SETTLED_BY_SECONDS
     while shares_of(trio) != shares:
@@ -188,35 +190,35 @@ def shares_of(trio: Trio) -> dict[int, int]:
     return shares
 
 
-def read_back(trio: Trio, rolled: Rolled) -> None:
-    """Read every key from its leader: it holds what was acknowledged, or a later attempt."""
+def read_back(trio: Trio, result: RollingResult) -> None:
+    """Check that every key holds its last acknowledged value, or that of a later attempt."""
     trio.wait_ready()
     ports: dict[int, TrioProcess] = {node.port: node for node in trio.nodes}
     slots = trio.nodes[0].led_slots()
-    for key, told in rolled.told.items():
+    for key, acknowledged in result.acknowledged.items():
         slot = slot_of(key)
         leader = next(port for first, last, port in slots if first <= slot <= last)
         found = int(ports[leader].call("GET", key) or 0)
-        if not told <= found <= rolled.tried[key]:
-            rolled.lost.append(f"{key!r} holds {found}, {told} was acknowledged")
+        if not acknowledged <= found <= result.tried[key]:
+            result.lost.append(f"{key!r} holds {found}, {acknowledged} was acknowledged")
 
 
 def main() -> int:
-    """Run, print a line for each phase, return 1 when anything failed."""
+    """Run and print a line for each phase; return 1 if anything failed."""
     parser = argparse.ArgumentParser(description="Rolling restarts under redis-py's clients.")
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--writers", type=int, default=4)
     parser.add_argument("--partitions", type=int, default=32)
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:
-        rolled = roll(
+        result = roll(
             Path(directory),
             arguments.rounds,
             arguments.writers,
             "--cluster-partitions",
             str(arguments.partitions),
         )
-    return rolled.show()
+    return result.show()
 
 
 if __name__ == "__main__":

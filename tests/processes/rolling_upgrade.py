@@ -1,10 +1,10 @@
-"""Three nodes of a released version are upgraded one after the other under load, go back, and forth.
+"""A rolling upgrade of three released nodes under load, then a downgrade and a second upgrade.
 
 python -m tests.processes.rolling_upgrade --released COMMIT [--writers 2]
 
-redis-py's cluster clients write all the time, with their default settings. Whenever a node has changed
-its version, commands of every type run, and all nodes must hold the same data. In the end
-`respkv cluster upgrade` switches on what is new.
+redis-py's cluster clients write throughout, with their default settings. After each node changes
+its version, commands of every data type run, and all nodes must hold the same data. Finally,
+`respkv cluster upgrade` enables the new semantics.
 """
 
 import argparse
@@ -30,7 +30,7 @@ from tests.harness.wait import wait_until
 from tests.processes.rolling import (
     BEFORE_SECONDS,
     Phase,
-    Rolled,
+    RollingResult,
     Writers,
     during,
     read_back,
@@ -40,9 +40,9 @@ from tests.processes.rolling import (
 )
 
 TAGS: Final = (b"{a}", b"{b}", b"{c}", b"{d}")
-CALLS: Final = 100  # for each tag, whenever a node has changed its version
+CALLS: Final = 100  # per tag, after each change of a node's version
 SCRIPT: Final = b"local r = redis.pcall(unpack(ARGV)) redis.call('SET', KEYS[1], cjson.encode({r}))"
-# What snapshots of different versions write in different ways.
+# Values that different versions encode differently in snapshots.
 LARGE: Final = """
     SET {}text 0123456789012345678901234567890123456789012345678901234567890123456789
     SADD {}ids 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20
@@ -54,13 +54,13 @@ LIBRARY: Final = "#!lua name=lib\nredis.register_function('f', function() return
 OPTIONS: Final = ("--cluster-partitions", "8", "--enable-debug-command", "local")
 
 
-class Varied:
-    """Commands of every type, of which each node must make the same."""
+class MixedWorkload:
+    """Sends random commands of every data type, which all versions must apply identically."""
 
     def __init__(self, trio: Trio) -> None:
         self._trio = trio
-        self._chance = SeededChance(1)
-        self._calls = {tag: Calls(self._chance, tag) for tag in TAGS}
+        self._rng = SeededChance(1)
+        self._calls = {tag: Calls(self._rng, tag) for tag in TAGS}
         for tag, calls in self._calls.items():
             large = [
                 line.replace("{}", tag.decode()).encode().split() for line in LARGE.split("\n")
@@ -68,7 +68,7 @@ class Varied:
             self._send(tag, [*calls.setup(), *filter(None, large)])
 
     def check(self) -> None:
-        """Run some, and wait until all nodes hold the same."""
+        """Send more commands, and wait until all nodes hold the same data."""
         for tag in TAGS:
             self._send(tag, [words for _ in range(CALLS) for words in self._some(tag)])
         names = [*ALL_KEYS.encode().split(), b"kept", b"text", b"texts", b"long"]
@@ -82,10 +82,10 @@ class Varied:
         wait_until(is_equal, lambda: f"nodes differ in {_differing(keys, held)}")
 
     def _some(self, tag: bytes) -> list[Argv]:
-        dice = self._chance.below(10)
-        if dice == 0:
+        roll = self._rng.below(10)
+        if roll == 0:
             return [[b"MULTI"], self._call(tag), self._call(tag), [b"EXEC"]]
-        if dice < 4:
+        if roll < 4:
             return [[b"EVAL", SCRIPT, b"1", tag + b"kept", *self._call(tag)]]
         return [self._call(tag)]
 
@@ -109,52 +109,52 @@ def _differing(keys: list[bytes], held: list[list[bytes]]) -> list[bytes]:
 
 
 def cluster_tool(trio: Trio, *words: str) -> tuple[int, str]:
-    """Run `respkv cluster` of this version; return its exit code and what it printed."""
+    """Run this version's `respkv cluster`; return its exit code and output."""
     words = ("-m", "respkv", "cluster", *words, "--port", str(trio.nodes[0].port))
     done = subprocess.run([sys.executable, *words], capture_output=True, text=True, check=False)
     return done.returncode, done.stdout + done.stderr
 
 
 def status_of(trio: Trio) -> dict[str, Any]:
-    """Return what `respkv cluster status --json` says."""
+    """Return the output of `respkv cluster status --json`."""
     found: dict[str, Any] = json.loads(cluster_tool(trio, "status", "--json")[1])
     return found
 
 
-def upgrade(directory: Path, released: Path, writers: int) -> Rolled:
-    """Upgrade the nodes, take them back, upgrade them again, and switch on what is new."""
-    rolled = Rolled([Phase("undisturbed")])
+def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
+    """Upgrade the nodes, downgrade them, upgrade them again, and enable the new semantics."""
+    result = RollingResult([Phase("undisturbed")])
     with Trio(directory, *OPTIONS, source=released) as trio:
         shares = shares_of(trio)
-        varied = Varied(trio)
+        workload = MixedWorkload(trio)
         released_semantics = _semantics_of(released)
-        with Writers(trio, writers, rolled):
+        with Writers(trio, writers, result):
             time.sleep(BEFORE_SECONDS)
-            for name, source in (("forth", None), ("back", released), ("again", None)):
+            for name, source in (("up", None), ("down", released), ("up again", None)):
                 for number, node in enumerate(trio.nodes, 1):
-                    if name == "back" and number == 1:  # it starts from the newer one's snapshot
+                    if name == "down" and number == 1:  # so it loads the newer version's snapshot
                         assert node.call("SAVE") == b"OK"
-                    during(rolled, f"stop {number}", lambda node=node: stop(node))
+                    during(result, f"stop {number}", lambda node=node: stop(node))
                     node.source = source
-                    during(rolled, f"{name} {number}", lambda node=node: start(trio, node, shares))
-                    varied.check()
-                    if name == "forth" and number == 1 and released_semantics < SEMANTICS:
-                        code, said = cluster_tool(trio, "upgrade")
-                        assert code == 1, said
-                        assert f"{trio.nodes[1].port} runs" in said, said
-            assert status_of(trio)["semantics"] == released_semantics, "switched on by nobody"
+                    during(result, f"{name} {number}", lambda node=node: start(trio, node, shares))
+                    workload.check()
+                    if name == "up" and number == 1 and released_semantics < SEMANTICS:
+                        code, output = cluster_tool(trio, "upgrade")
+                        assert code == 1, output
+                        assert f"{trio.nodes[1].port} runs" in output, output
+            assert status_of(trio)["semantics"] == released_semantics, "semantics changed by itself"
             if released_semantics < FUNCTIONS_SEMANTICS:
                 for node in trio.nodes:
                     assert "respkv cluster upgrade" in str(node.call("FUNCTION", "LOAD", LIBRARY))
                     assert node.call("FUNCTION", "LIST") == []
-            during(rolled, "switch on", lambda: _switch_on(trio))
+            during(result, "enable", lambda: _enable_new_semantics(trio))
             for node in trio.nodes:
                 assert node.call("FUNCTION", "LOAD", LIBRARY) == b"lib"
-            varied.check()
+            workload.check()
             time.sleep(BEFORE_SECONDS)
-        read_back(trio, rolled)
-        rolled.errors += trio.faults_logged()
-    return rolled
+        read_back(trio, result)
+        result.errors += trio.faults_logged()
+    return result
 
 
 def _semantics_of(source: Path) -> int:
@@ -163,12 +163,12 @@ def _semantics_of(source: Path) -> int:
     return int(subprocess.check_output([sys.executable, "-c", program], cwd=source))
 
 
-def _switch_on(trio: Trio) -> None:
-    code, said = cluster_tool(trio, "upgrade")
-    assert code == 0, said
+def _enable_new_semantics(trio: Trio) -> None:
+    code, output = cluster_tool(trio, "upgrade")
+    assert code == 0, output
     status = status_of(trio)
     assert (status["semantics"], status["upgrade"]) == (SEMANTICS, None), status
-    print(said, end="")
+    print(output, end="")
 
 
 def main() -> int:
@@ -179,8 +179,8 @@ def main() -> int:
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:
         released = unpack(arguments.released, Path(directory) / "released")
-        rolled = upgrade(Path(directory), released, arguments.writers)
-    return rolled.show()
+        result = upgrade(Path(directory), released, arguments.writers)
+    return result.show()
 
 
 if __name__ == "__main__":

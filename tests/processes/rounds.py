@@ -1,10 +1,10 @@
-"""Kill a loaded server again and again: what was acknowledged must be there afterwards.
+"""Repeatedly kills a standalone server under load; every acknowledged write must survive.
 
 python -m tests.processes.rounds --rounds 20 [--lossy] [--without-fdatasync] [--seed N]
 
-Plain: kill -9 of the server. `--lossy`: the server and its children are killed on a disk that keeps
-only what was synced, so this one fails when the syncs are taken out (`--without-fdatasync`). Every
-other round a snapshot is asked for, and is being written or just done when the kill comes.
+By default the server gets kill -9. With `--lossy`, the server and its children are killed on a disk
+that loses unsynced data, so the run must fail when the syncs are removed (`--without-fdatasync`).
+Every second round starts a snapshot, which is in progress or just finished at the kill.
 """
 
 import argparse
@@ -24,12 +24,12 @@ from tests.processes.load.writers import Promises, Verdict, judge, write
 
 WRITERS = 16
 SNAPSHOT_EVERY = 2  # rounds
-SNAPSHOT_AWAITED_EVERY = 4  # rounds: the kill comes when it is there
+SNAPSHOT_AWAITED_EVERY = 4  # rounds; the kill then waits for the snapshot to finish
 
 
 @dataclass
 class Round:
-    """One line of the table."""
+    """The result of one round: a row of the table."""
 
     number: int
     acknowledged: int
@@ -50,10 +50,10 @@ class Round:
 
 
 async def _load_then_kill(
-    server: ServerProcess, lossy: bool, number: int, chance: random.Random, promises: Promises
+    server: ServerProcess, lossy: bool, number: int, rng: random.Random, promises: Promises
 ) -> str:
-    """Return what a snapshot was doing when the kill came, "-" when none was asked for."""
-    enough = len(promises.acknowledged) + chance.randrange(200, 3000)
+    """Load and kill the server; return the snapshot's state at the kill, or "-" if none ran."""
+    enough = len(promises.acknowledged) + rng.randrange(200, 3000)
     writers = [
         asyncio.create_task(write(server.port, b"%d:%d" % (number, writer), promises))
         for writer in range(WRITERS)
@@ -66,9 +66,9 @@ async def _load_then_kill(
         if number % SNAPSHOT_EVERY == 0:
             await client.call([b"BGSAVE"])
             is_awaited = number % SNAPSHOT_AWAITED_EVERY == 0
-            until = time.monotonic() + (PATIENCE_SECONDS if is_awaited else chance.uniform(0, 0.3))
-            snapshot = "under way"
-            while time.monotonic() < until and snapshot == "under way":
+            until = time.monotonic() + (PATIENCE_SECONDS if is_awaited else rng.uniform(0, 0.3))
+            snapshot = "running"
+            while time.monotonic() < until and snapshot == "running":
                 info = (await client.call([b"INFO", b"persistence"]))[0]
                 assert isinstance(info, bytes)
                 if b"rdb_bgsave_in_progress:0" in info:
@@ -93,8 +93,8 @@ def run(
     without_fdatasync: bool = False,
     seed: int = 0,
 ) -> list[Round]:
-    """Run the rounds on one data directory; stops after one that has lost something."""
-    chance = random.Random(seed)
+    """Run the rounds on one data directory; stop after the first round with a violation."""
+    rng = random.Random(seed)
     program: tuple[str, ...] = ("respkv", "server")
     if lossy:
         program = ("tests.processes.injection.faulty_server", "--lossy")
@@ -105,7 +105,7 @@ def run(
     with ServerProcess(directory / "data", program=program) as server:
         for number in range(1, rounds + 1):
             before = len(promises.acknowledged)
-            snapshot = asyncio.run(_load_then_kill(server, lossy, number, chance, promises))
+            snapshot = asyncio.run(_load_then_kill(server, lossy, number, rng, promises))
             acknowledged = len(promises.acknowledged) - before
             unknown = len(promises.unknown)
             killed = time.monotonic()
@@ -121,7 +121,7 @@ def run(
 
 
 def main() -> int:
-    """Print the table; 1 when a round broke a promise."""
+    """Print the table; return 1 if a round found a violation."""
     parser = argparse.ArgumentParser(prog="python -m tests.processes.rounds", description=__doc__)
     parser.add_argument("--rounds", type=int, default=20)
     parser.add_argument("--lossy", action="store_true")
@@ -130,7 +130,7 @@ def main() -> int:
     parser.add_argument("--report", type=Path, help="file for the table, as Markdown")
     options = parser.parse_args()
     if options.without_fdatasync and not options.lossy:
-        parser.error("only a disk that loses what was not synced shows that syncs are missing")
+        parser.error("--without-fdatasync needs --lossy: missing syncs show only on a lossy disk")
     print(f"seed {options.seed}\n{Round.HEAD}")
     with tempfile.TemporaryDirectory() as directory:
         done = run(

@@ -38,7 +38,7 @@ BLOCKING_CALLS = (
 )
 CANCELLATIONS = ("close", "reset", "kill", "unblock")
 
-Samples = dict[str, list[tuple[float, Usage]]]  # by process: the share of the run so far, and usage
+Samples = dict[str, list[tuple[float, Usage]]]  # by process: (fraction of the run, usage)
 
 
 class Workload:
@@ -50,7 +50,7 @@ class Workload:
         self._numbers = itertools.count()
 
     def round(self, node: TrioProcess) -> None:
-        """Do one of everything at this node."""
+        """Run each kind of client work once against this node."""
         self._write(node)
         self._run_scripts(node)
         self._subscribe(node)
@@ -115,7 +115,7 @@ def _leads(node: TrioProcess) -> bool:
 
 
 def soak(cluster: OneServer, seconds: float, workload: Workload) -> Samples:
-    """Run the workload and the faults; return what the processes held between rounds."""
+    """Run the workload and the faults; return the processes' usage, sampled between rounds."""
     samples: Samples = defaultdict(list)
     fault_seconds = min(FAULT_SECONDS_MAX, seconds / FAULTS_MIN)
     victim = cluster.followers()[0]
@@ -123,7 +123,7 @@ def soak(cluster: OneServer, seconds: float, workload: Workload) -> Samples:
     while (share := (time.monotonic() - began) / seconds) < 1:
         for number, node in enumerate(cluster.nodes, 1):
             if not node.is_running:
-                raise SystemExit(f"node {number} has ended:\n{node.log_text()[-4000:]}")
+                raise SystemExit(f"node {number} has exited:\n{node.log_text()[-4000:]}")
             with contextlib.suppress(ConnectionError):  # an unknown outcome closes the connection
                 workload.round(node)
             for usage in usages(node.process.pid):
@@ -147,7 +147,7 @@ def judge(samples: Samples) -> tuple[list[str], bool]:
             lines.append(f"| {name} | | | | | too few samples |")
             all_flat = all_flat and is_transient
             continue
-        typical = max if is_transient else statistics.median  # each one starts from nothing
+        typical = max if is_transient else statistics.median  # each such process starts from zero
         megabytes = [typical([usage.megabytes for usage in part]) for part in (before, after)]
         files = [typical([usage.descriptors for usage in part]) for part in (before, after)]
         is_flat = (

@@ -1,4 +1,4 @@
-"""Rounds of faults on three nodes, few here; `python -m tests.processes.cluster_rounds` runs more."""
+"""A few fault rounds on three nodes; `python -m tests.processes.cluster_rounds` runs more."""
 
 from pathlib import Path
 
@@ -27,4 +27,4 @@ def test_a_loss_of_power_on_one_two_and_all_nodes_loses_nothing(tmp_path: Path) 
 
 def test_without_fdatasync_a_loss_of_power_is_noticed(tmp_path: Path) -> None:
     done = run(tmp_path, [kill_all] * 4, seed=0, writers=64, lossy=True, without_fdatasync=True)
-    assert done[-1].lost > 0  # it ends with the first round that has lost something
+    assert done[-1].lost > 0  # the run stops at the first round that loses data

@@ -1,4 +1,4 @@
-"""KEYS over many keys, in slices: whole replies; `long_replies` shows that nobody is elected."""
+"""Incremental KEYS returns complete replies; `long_replies` checks that it causes no election."""
 
 import socket
 from pathlib import Path
@@ -14,13 +14,13 @@ pytestmark = pytest.mark.system
 
 
 def test_every_round_names_every_key_while_others_write(tmp_path: Path) -> None:
-    asked = ask_while_writing(tmp_path, 40_000, 1, 4)
-    assert asked.rounds > 0
-    # A busy machine may make nodes elect others meanwhile: then a round asks for some keys twice.
-    assert asked.keys == 40_000 or asked.elections
+    measured = ask_while_writing(tmp_path, 40_000, 1, 4)
+    assert measured.rounds > 0
+    # On a busy machine leaders may change, and a round then lists some keys twice.
+    assert measured.keys == 40_000 or measured.elections
 
 
-def test_keys_keeps_its_place_matches_and_leaves_out_what_has_expired(tmp_path: Path) -> None:
+def test_keys_replies_in_order_matches_and_omits_expired_keys(tmp_path: Path) -> None:
     with Trio(tmp_path, "--cluster-partitions", "2") as trio:
         node = trio.leader_of(b"{tag}")
         with socket.create_connection(("127.0.0.1", node.port), PATIENCE_SECONDS) as connection:
@@ -37,7 +37,7 @@ def test_keys_keeps_its_place_matches_and_leaves_out_what_has_expired(tmp_path: 
         assert sorted(matched) == [b"{tag}:4%d99" % digit for digit in range(10)]
 
 
-def test_a_client_that_leaves_in_the_middle_leaves_nothing(tmp_path: Path) -> None:
+def test_a_client_that_disconnects_during_keys_is_cleaned_up(tmp_path: Path) -> None:
     with Trio(tmp_path, "--cluster-partitions", "2") as trio:
         node = trio.leader_of(b"{tag}")
         with socket.create_connection(("127.0.0.1", node.port), PATIENCE_SECONDS) as connection:

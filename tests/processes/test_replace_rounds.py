@@ -1,4 +1,4 @@
-"""One round of lost data, its replacement lost as well; `python -m tests.processes.replace_rounds`."""
+"""One round that loses a node and its replacement; `tests.processes.replace_rounds` runs more."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Rounds of kill -9 under load, few here; `python -m tests.processes.rounds` runs as many as asked."""
+"""A few rounds of kill -9 under load; `python -m tests.processes.rounds` runs more."""
 
 from pathlib import Path
 
@@ -11,13 +11,13 @@ from tests.processes.rounds import run
 
 @pytest.mark.system
 @pytest.mark.parametrize("lossy", [False, True], ids=["kill -9", "power loss"])
-def test_what_was_acknowledged_survives(tmp_path: Path, lossy: bool) -> None:
-    """Also when a snapshot is being written (the second round)."""
+def test_acknowledged_writes_survive(tmp_path: Path, lossy: bool) -> None:
+    """The second round kills the server during a snapshot."""
     done = run(tmp_path, rounds=3, lossy=lossy)
     assert [round_.verdict for round_ in done] == [Verdict()] * 3
     assert all(round_.acknowledged for round_ in done)
     assert done[1].snapshot != "-"
-    if lossy:  # otherwise the one that was writing it may have been a moment longer alive
+    if lossy:  # otherwise the snapshot process may outlive the server briefly
         assert not list(tmp_path.glob("data/snapshot-*.new"))
 
 

@@ -1,1 +1,1 @@
-"""Deterministic simulation: whole replicas on virtual time, a bad network and bad disks."""
+"""Deterministic simulation: complete nodes on virtual time, with network and disk faults."""

@@ -1,7 +1,8 @@
 """Run seeds: `python -m tests.simulation --seed N | --seeds A..B [--seconds 60] [--jobs 2]`.
 
-A failure prints one line that replays it; Ctrl-C ends a run with what it has found. Over many
-seeds, a kind of trouble that never came, or too few successes while all was well, fails it too.
+A failure prints the command that replays it. Ctrl-C stops the run and prints the totals so far. A
+run of many seeds also fails if some kind of fault never occurred, or if too few operations
+succeeded after healing.
 """
 
 import sys
@@ -13,7 +14,7 @@ from tests.simulation.runs import add_up, parser_of, seeds_of, show
 
 
 def main() -> int:
-    """Run the seeds asked for; 0 when nothing was violated."""
+    """Run the selected seeds; return 0 if there was no violation."""
     parser = parser_of("tests.simulation", 60)
     parser.add_argument("--profile", choices=PROFILES, help="only the seeds that have this one")
     parser.add_argument("--share", choices=SHARES, help="only the seeds that have this as well")

@@ -1,6 +1,6 @@
-"""A faster simulator: `python -m tests.simulation.compiled FOLDER` builds it, with mypyc.
+"""Builds a faster simulator with mypyc: `python -m tests.simulation.compiled FOLDER`.
 
-It clones the commit that is checked out into the folder and compiles product and simulator there.
+The current commit is cloned into the folder, where the product and the simulator are compiled.
 `python -m tests.simulation`, started in that folder, then runs the same histories in less time.
 """
 
@@ -15,13 +15,13 @@ from mypyc.build import mypycify
 from setuptools import Distribution
 
 ROOT = Path(__file__).resolve().parent.parent.parent
-# The simulator has others in place of classes that these hold, or that they name.
+# The simulator substitutes its own classes for ones that these modules hold or name.
 INTERPRETED = (
     "respkv/network/",
     "respkv/node/runtime/asyncio_runtime.py",
     "respkv/replica/recovery.py",
 )
-BUSY_AS_WELL = (  # here, where a second brings few commands and many turns
+ALSO_HOT = (  # hot only in the simulator, which has few commands and many turns per second
     *("respkv/log/recovery.py", "respkv/log/snapshot.py", "respkv/node/acl/access_control.py"),
     *("respkv/node/cluster/coordinator.py", "respkv/node/cluster/rebalancer.py"),
     "respkv/node/routing/leader_rpc.py",
@@ -31,15 +31,15 @@ BUSY_AS_WELL = (  # here, where a second brings few commands and many turns
         for name in ("rng", "host", "machine", "machines", "peers", "world")
     ],
 )
-# `limits` changes them, and a constant would be compiled into the code.
+# `limits` patches these values, and mypyc would inline a `Final` constant.
 NOT_CONSTANT = {
     "respkv/consensus/raft.py": "APPEND_ENTRIES_MAX",
     "respkv/replica/protocol/snapshot_transfer.py": "CHUNK_BYTES",
     "respkv/replica/core/writes.py": "ENTRY_BYTES_MAX",
     "respkv/scripts/lua_state.py": "READ_LOOKS_MAX",
 }
-# These hold exception classes, which mypyc cannot compile, or run once.
-OF_SIMULATOR = sorted(
+# The excluded modules define exception classes, which mypyc cannot compile, or run only once.
+SIMULATOR_MODULES = sorted(
     path.relative_to(ROOT).as_posix()
     for path in Path(__file__).parent.rglob("[!_]*.py")
     if not path.name.startswith("test_")
@@ -49,7 +49,7 @@ OF_SIMULATOR = sorted(
 
 
 def build(folder: Path) -> None:
-    """Clone the project into the folder, or bring it up to date, and compile what has changed."""
+    """Clone the project into the folder, or update the clone, and compile the changed modules."""
     if not folder.exists():
         subprocess.run(["git", "clone", "-q", ROOT, folder], check=True)
     os.chdir(folder)
@@ -60,14 +60,14 @@ def build(folder: Path) -> None:
         path = Path(name)
         path.write_text(path.read_text().replace(f"\n{limit}: Final =", f"\n{limit} ="))
     subprocess.run(["git", "update-index", "--assume-unchanged", *NOT_CONSTANT], check=True)
-    for made in [*Path("respkv").rglob("*.so"), *Path("tests").rglob("*.so")]:
-        made.unlink()  # its module may not be compiled any more
+    for extension in [*Path("respkv").rglob("*.so"), *Path("tests").rglob("*.so")]:
+        extension.unlink()  # its module may not be compiled any more
     hot: list[str] = runpy.run_path("respkv/_build/hot_modules.py")["hot_modules"]()
     modules = [name for name in hot if not name.startswith(INTERPRETED)]
-    shutil.rmtree(".mypy_cache", ignore_errors=True)  # mypyc fails on what a class looked like
+    shutil.rmtree(".mypy_cache", ignore_errors=True)  # mypyc fails on cached class definitions
     options = ["--config-file=", "--ignore-missing-imports"]
     extensions = mypycify(
-        [*options, *modules, *BUSY_AS_WELL, *OF_SIMULATOR], opt_level="1", separate=True
+        [*options, *modules, *ALSO_HOT, *SIMULATOR_MODULES], opt_level="1", separate=True
     )
     command = Distribution({"ext_modules": extensions}).get_command_obj("build_ext")
     command.inplace, command.parallel = True, os.cpu_count()

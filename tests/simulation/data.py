@@ -1,9 +1,9 @@
-"""Random commands of every type in the midst of all troubles, on nodes whose options differ.
+"""Random commands of every data type under all faults, on nodes with different options.
 
 python -m tests.simulation.data [--seed N | --seeds A..B] [--seconds 60]
 
-Crashes, snapshots and changes of leaders come between and inside the sequences; after every few entries
-the replicas of a partition must hold the same, whatever they have been through.
+Crashes, snapshots and leader changes occur between and within command sequences. Every few entries,
+the replicas of a partition must have the same digest.
 """
 
 import sys
@@ -19,13 +19,13 @@ from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.connection import SimulatedConnection
 from tests.simulation.runs import run_seeds
+from tests.simulation.workloads.clients import SimulatedClient
 from tests.simulation.workloads.keys import Call
-from tests.simulation.workloads.users import User
 
-USERS: Final = 4
-SLOTS: Final = 3  # that they work on
+CLIENTS: Final = 4
+SLOTS: Final = 3  # hash slots in use
 BURST_MAX: Final = 12
-STRAYS: Final = 100  # per mille: bursts without regard to who leads
+STRAYS: Final = 100  # per mille: bursts that ignore which node leads the slot
 NOT_RUN: Final = (
     b"MOVED",
     b"CLUSTERDOWN",
@@ -35,61 +35,61 @@ NOT_RUN: Final = (
     b"OOM",
     b"UNBLOCKED",
 )
-KEEPING_ITS_REPLY: Final = b"""
+STORE_REPLY_SCRIPT: Final = b"""
     local reply = redis.call(unpack(ARGV))
     redis.call("SET", KEYS[1], cjson.encode({reply}))
     return reply
 """
 
 
-class DataUser(User):
-    """A command's own error is an answer like any other."""
+class DataClient(SimulatedClient):
+    """A client that counts a command's own error as a normal reply."""
 
     def _failed(self, error: CommandError) -> None:
         if error.text.startswith(NOT_RUN):
             super()._failed(error)
             return
-        self.world.count("refused by their command")
+        self.world.count("command errors")
         self.cluster.outcome(True)
 
 
-class Data:
-    """Calls of any command, alone, in transactions and in scripts."""
+class DataWorkload:
+    """A workload of arbitrary commands, sent alone, in transactions and in scripts."""
 
     def __init__(self, world: World, databases: int) -> None:
         self._world = world
         self._databases = databases
         self._calls = [Calls(world.chance, b"{d%d}" % slot) for slot in range(SLOTS)]
 
-    def burst(self, user: User) -> list[Call]:
-        """Return the next few calls, all of one slot, mostly of one that the user's node leads."""
+    def burst(self, client: SimulatedClient) -> list[Call]:
+        """Return the next few calls, all for one slot, usually one that the client's node leads."""
         slots = list(range(SLOTS))
         if not self._world.happens(STRAYS):
-            slots = [slot for slot in slots if user.expects_here(b"{d%d}" % slot)] or slots
+            slots = [slot for slot in slots if client.expects_here(b"{d%d}" % slot)] or slots
         slot = slots[self._world.chance.below(len(slots))]
         return [self._next(slot) for _ in range(self._world.between(1, BURST_MAX))]
 
     def _next(self, slot: int) -> Call:
-        dice = self._world.chance.below(100)
+        roll = self._world.chance.below(100)
         db = self._world.chance.below(self._databases)
         tag = b"{d%d}" % slot
-        if dice < 10:
+        if roll < 10:
             setup = self._calls[slot].setup()
             commands = [setup[self._world.chance.below(len(setup))]]
         else:
-            commands = [self._command(slot) for _ in range(3 if dice < 25 else 1)]
+            commands = [self._command(slot) for _ in range(3 if roll < 25 else 1)]
 
         def submit(connection: SimulatedConnection) -> None:
             if len(commands) > 1:
                 connection.transaction(db, commands)
-            elif dice < 40:
+            elif roll < 40:
                 connection.command(
-                    db, b"EVAL", KEEPING_ITS_REPLY, b"1", tag + b"kept", *commands[0]
+                    db, b"EVAL", STORE_REPLY_SCRIPT, b"1", tag + b"kept", *commands[0]
                 )
             else:
                 connection.command(db, *commands[0])
 
-        def done(_: User, operation: Operation) -> None:
+        def done(_: SimulatedClient, operation: Operation) -> None:
             self._world.count("commands of every type answered")
 
         return Call("data", tag, None, submit, done)
@@ -97,11 +97,11 @@ class Data:
     def _command(self, slot: int) -> Argv:
         while True:
             argv = self._calls[slot].of_any()
-            if b"BLOCK" not in argv and self._is_of(argv, slot):
+            if b"BLOCK" not in argv and self._is_in_slot(argv, slot):
                 return argv
 
-    def _is_of(self, argv: Argv, slot: int) -> bool:
-        """Return whether all its keys are of one slot, as far as that is known."""
+    def _is_in_slot(self, argv: Argv, slot: int) -> bool:
+        """Return whether the command has keys, and all of them are in this slot."""
         try:
             keys = keys_of(resolve(argv), argv)
         except (CommandError, IndexError):
@@ -110,20 +110,23 @@ class Data:
 
 
 class DataCluster(Cluster):
-    """Its users ask for anything.
+    """A cluster whose clients send arbitrary commands.
 
-    In every second seed what is long is made in steps from two items on.
+    Every second seed lowers the threshold for incremental replies to two items.
     """
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
-        self._makes_long = seed % 2 == 0
-        data = Data(self.world, self.databases)
-        self.users = [self.users[0], *[DataUser(self, 1 + user, data) for user in range(USERS)]]
+        self._lowers_threshold = seed % 2 == 0
+        data = DataWorkload(self.world, self.databases)
+        self.clients = [
+            self.clients[0],
+            *[DataClient(self, 1 + client, data) for client in range(CLIENTS)],
+        ]
 
     def run(self, seconds: int) -> None:
-        """Run as others do."""
-        with made_long(self._makes_long):
+        """Run the simulation with this seed's threshold for incremental replies."""
+        with made_long(self._lowers_threshold):
             super().run(seconds)
 
 

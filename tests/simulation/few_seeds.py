@@ -1,4 +1,4 @@
-"""Runs a few seeds of a simulation for a test, and makes sure that they have exercised something."""
+"""Runs a few seeds of a simulation for a test, and checks that they exercised its subject."""
 
 from collections import Counter
 from collections.abc import Callable
@@ -15,9 +15,9 @@ def run_until_exercised(
     is_exercised: Callable[[Counter[str]], bool],
     times: int,
 ) -> None:
-    """Run seeds from 1 on until the counts of so many satisfy `is_exercised`; none may fail.
+    """Run seeds from 1 until `times` of them satisfy `is_exercised`; none may fail.
 
-    Any change of the product changes what a seed does, so tests do not name seeds.
+    Any change to the product changes what a seed does, so tests do not name seeds.
     """
     for seed in range(1, SEEDS_MAX + 1):
         result = run_seed(simulation, seed, seconds)

@@ -1,10 +1,10 @@
-"""Members lose everything, one after the other, in the midst of all other troubles.
+"""Members lose their disks and are replaced one at a time, under all other faults.
 
 python -m tests.simulation.replacement [--seed N | --seeds A..B] [--seconds 90]
 
-A machine comes back with an empty disk, and asks to join; an operator gives it the place that it had
-(`respkv cluster replace`). Only when nobody is being replaced the next one is lost: a majority of the
-voters keeps what was acknowledged.
+A machine restarts with an empty disk and asks to join, and an operator runs `respkv cluster
+replace`. The next disk is lost only when no replacement is in progress, so a majority of the voters
+always holds every acknowledged write.
 """
 
 import sys
@@ -21,14 +21,14 @@ from tests.simulation.runs import run_seeds
 
 FIRST_LOSS = 6 * SECOND
 BETWEEN_LOSSES_MS = (500, 6000)
-ASK_AGAIN = 300 * MILLISECOND
+RETRY_INTERVAL = 300 * MILLISECOND
 AFTER_RESTART = 8 * SECOND
 
 SHOWN = ("members lost", "replacements decided", "leaders", "snapshots installed", "ok")
 
 
-class ReplacingCluster(Cluster):
-    """An operator looks after it."""
+class ReplacementCluster(Cluster):
+    """A cluster whose operator replaces each member that loses its disk."""
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
@@ -36,16 +36,16 @@ class ReplacingCluster(Cluster):
         self.troubles.destructions = 0
         self.world.after(FIRST_LOSS, self._lose_one)
 
-    def is_whole(self) -> bool:
-        """Whether every partition's latest leader has committed that its members of now vote."""
+    def is_intact(self) -> bool:
+        """Return whether each partition's leader has committed the current members as voters."""
         if any(node.is_lost or not node.booted for node in self.nodes.values()):
             return False
-        for partition, place in self.register().places.items():
+        for partition, placement in self.topology().places.items():
             serving = self.leading(partition)
             if not serving:
                 return False
             raft = max((replica.raft for replica in serving), key=lambda raft: raft.term)
-            members = {self.nodes[self.places[number]].number for number in place.target()}
+            members = {self.nodes[self.places[number]].number for number in placement.target()}
             if not raft.configuration_is_committed or set(raft.voters) != members:
                 return False
         return True
@@ -56,50 +56,52 @@ class ReplacingCluster(Cluster):
             return
         world.after(world.between(*BETWEEN_LOSSES_MS) * MILLISECOND, self._lose_one)
         node = self.nodes[world.between(1, self.size)]
-        if node.booted and self.is_whole():
+        if node.booted and self.is_intact():
             world.count("members lost")
-            old_id = node.told_id
+            old_id = node.announced_id
             node.wipe()
             self._replace(node, old_id)
 
     def _replace(self, node: SimulatedNode, old_id: str) -> None:
-        """Go on asking until it is decided, as `respkv cluster replace` does."""
-        for asked in self.nodes.values():
-            if asked.booted and old_id in asked.member.register.gone:
+        """Repeat the request until it is committed, as `respkv cluster replace` does."""
+        for contact in self.nodes.values():
+            if contact.booted and old_id in contact.member.register.gone:
                 self.world.count("replacements decided")
                 return
-        self.world.after(ASK_AGAIN, lambda: self._replace(node, old_id))
-        for asked in self.nodes.values():
-            if asked.booted:
-                asked.handle(partial(self._ask, asked, node, old_id))
+        self.world.after(RETRY_INTERVAL, lambda: self._replace(node, old_id))
+        for contact in self.nodes.values():
+            if contact.booted:
+                contact.handle(partial(self._request_replacement, contact, node, old_id))
                 break
 
-    def _ask(self, asked: SimulatedNode, node: SimulatedNode, old_id: str) -> None:
-        if node.told_id:
-            self.let_in.add(node.told_id)
-            self.places[newcomer_number(node.told_id)] = node.id
-            order = [b"REPLACE", old_id.encode(), node.told_id.encode()]
-            asked.member.metadata.order(order, self._answered)
+    def _request_replacement(
+        self, contact: SimulatedNode, node: SimulatedNode, old_id: str
+    ) -> None:
+        if node.announced_id:
+            self.readmitted.add(node.announced_id)
+            self.places[newcomer_number(node.announced_id)] = node.id
+            order = [b"REPLACE", old_id.encode(), node.announced_id.encode()]
+            contact.member.metadata.order(order, self._answered)
 
     def _answered(self, reply: Reply) -> None:
-        self.world.count("replacements put off", isinstance(reply, CommandError))
+        self.world.count("replacements deferred", isinstance(reply, CommandError))
 
-    def _check_peace(self) -> None:
-        super()._check_peace()
-        if not self.is_whole():
+    def _check_healed(self) -> None:
+        super()._check_healed()
+        if not self.is_intact():
             raise Violation("after healing a replacement is not done")
         for node in self.nodes.values():
             node.crash(power_loss=True)
         self.world.run_until(self.world.now + AFTER_RESTART)
-        for partition, place in self.register().places.items():
-            for replica in self.copies(partition):
+        for partition, placement in self.topology().places.items():
+            for replica in self.replicas(partition):
                 self.world.count("voters compared")
-                if set(replica.raft.voters) != set(place.voters):
+                if set(replica.raft.voters) != set(placement.voters):
                     raise Violation(
-                        f"a replica of {partition}, started again, takes {replica.raft.voters} for "
-                        "the voters"
+                        f"a replica of {partition}, restarted, has {replica.raft.voters} as "
+                        "its voters"
                     )
 
 
 if __name__ == "__main__":
-    sys.exit(run_seeds("tests.simulation.replacement", ReplacingCluster, 90, SHOWN))
+    sys.exit(run_seeds("tests.simulation.replacement", ReplacementCluster, 90, SHOWN))

@@ -1,4 +1,4 @@
-"""Totals over seeds, and whether they prove anything."""
+"""Totals over seeds, and the coverage check: every listed event must have occurred."""
 
 from collections.abc import Sequence
 
@@ -15,7 +15,7 @@ MUST_HAPPEN = (
     "nodes joined",
     "forming questions",
     "forming refused",
-    "crashes while forming",
+    "crashes during bootstrap",
     "wiped nodes",
     "redirections",
     "kills",
@@ -39,12 +39,12 @@ MUST_HAPPEN = (
     "messages doubled",
     "messages late",
     "transactions done",
-    "transactions stopped",
+    "transactions aborted",
     "transfers",
     "transfers lost",
     "disks hung",
     "reads confirmed late",
-    "clients that close while they wait",
+    "disconnects while blocked",
     "overtakings",
     "reads in a lease",
     "connections closed with an unknown outcome",
@@ -52,14 +52,14 @@ MUST_HAPPEN = (
     "digests compared",
     "keys checked",
     "slots checked for cycles",
-    "transactions over one slot",
+    "single-slot transactions",
     "transactions of unknown outcome",
     "queues checked",
     "elements popped from queues",
     "sorted sets checked",
     "elements popped from sorted sets",
-    "waits ended by others",
-    "waits served before their end",
+    "blocked calls unblocked",
+    "blocked calls served before unblock",
     "pops of unknown outcome",
     "blocked pops served",
     "blocked pops timed out",
@@ -68,17 +68,17 @@ MUST_HAPPEN = (
     "stream entries acknowledged",
     "stream entries claimed",
     "blocked consumers served",
-    "keys of scripts checked",
+    "script keys checked",
     "scripts sent",
-    "scripts called by name",
-    "scripts not known",
+    "scripts called by SHA",
+    "NOSCRIPT errors",
     "scripts failed half-way",
     "scripts without effect in transactions",
     "scripts left in the middle",
-    "scripts ended",
-    "scripts not ended",
-    "users told that their script was ended",
-    "calls refused beside a long script",
+    "scripts killed",
+    "scripts unkillable",
+    "script-killed errors received",
+    "calls refused with BUSY",
     "batches that ran first",
     "batches cut in two",
     "states lost",
@@ -88,10 +88,10 @@ MUST_HAPPEN = (
     "batches of a lost leader handed on",
     "waits that another leader took over",
     "states made anew",
-    "fatal entries",
-    "deaths in an entry",
-    "fatal entries left out",
-    "messages of scripts",
+    "poison entries",
+    "crashes on poison entries",
+    "poison entries skipped",
+    "script messages published",
     "marks read",
     "marks listed",
 )
@@ -115,11 +115,11 @@ FAULTS = (
     "messages doubled",
     "messages late",
 )
-MANY_SEEDS = 100  # from here on, what never happened is a failure
+MANY_SEEDS = 100  # with at least this many seeds, an event that never occurred is a failure
 
 
 class Totals:
-    """Counts of all seeds together."""
+    """The sums of the counters of all seeds."""
 
     def __init__(self) -> None:
         self.counts: dict[str, int] = {}
@@ -127,34 +127,34 @@ class Totals:
         self.violations = 0
 
     def add(self, counts: dict[str, int], violated: bool) -> None:
-        """Add one seed's."""
+        """Add the counters of one seed."""
         self.seeds += 1
         self.violations += violated
-        for what, count in counts.items():
-            self.counts[what] = self.counts.get(what, 0) + count
+        for name, count in counts.items():
+            self.counts[name] = self.counts.get(name, 0) + count
 
     def table(self, shown: Sequence[str] = ()) -> list[str]:
-        """Return a line for each of these counts, or for all."""
+        """Return a line for each counter in `shown`, or for every counter."""
         kinds = shown or sorted(self.counts)
-        return [f"{what:<44}{self.counts.get(what, 0):>12,}" for what in kinds]
+        return [f"{name:<44}{self.counts.get(name, 0):>12,}" for name in kinds]
 
     def summary(self, seconds: int) -> str:
-        """Return the figures to quote."""
-        faults = sum(self.counts.get(what, 0) for what in FAULTS)
+        """Return a one-line summary of the run."""
+        faults = sum(self.counts.get(name, 0) for name in FAULTS)
         return (
             f"{self.seeds} seeds, {self.seeds * seconds / 3600:.1f} simulated hours, "
             f"{faults:,} faults, {self.violations} violations"
         )
 
     def unproved(self) -> list[str]:
-        """Return what many seeds should have shown and did not."""
+        """Return the coverage failures of a run with many seeds."""
         if self.seeds < MANY_SEEDS:
             return []
         found = [
-            f"nothing was proved about: {what} (it never happened)"
-            for what in MUST_HAPPEN
-            if not self.counts.get(what)
+            f"not covered: {name} (the count is zero)"
+            for name in MUST_HAPPEN
+            if not self.counts.get(name)
         ]
         if self.counts.get("healthy ok", 0) < self.counts.get("healthy not ok", 0):
-            found.append("fewer than half of the operations succeeded while all was well")
+            found.append("fewer than half of the operations succeeded after healing")
         return found

@@ -1,7 +1,8 @@
-"""Users are created and deleted, and a function is replaced, while nodes and leaders come and go.
+"""ACL users are created and deleted, and a function is replaced, under all faults.
 
-Nothing may run for a user that was sent after its deletion was acknowledged. No call may run a
-function whose successor was acknowledged before. In the end all partitions have the same of both.
+No command may run as a user if it was sent after the user's deletion was acknowledged. No call may
+run a function after its replacement was acknowledged. At the end, all partitions must have the same
+users and functions.
 
 python -m tests.simulation.revoking [--seed N | --seeds A..B] [--seconds 60]
 """
@@ -17,33 +18,33 @@ from tests.simulation.model.sender import Sender
 from tests.simulation.runs import run_seeds
 
 WRITERS = 2
-ASKERS = 4  # no write keeps them waiting or sends them on, so they stay at a node that is cut off
+READERS = 4  # never delayed or redirected by a write, so they stay at an isolated node
 CALLERS = 2
-CUTS_PER_MILLE = 200  # of deletions, while there are other troubles
+CUTS_PER_MILLE = 200  # of deletions, until the other faults are healed
 CUT_MS = 5_000
-LAST_CUT_SECONDS = HEAL_SECONDS - 3  # before the end: one cut has the cluster to itself
+LAST_CUT_SECONDS = HEAL_SECONDS - 3  # before the end, so one cut occurs without other faults
 LIBRARY = b"#!lua name=changing\nredis.register_function('version', function() return %d end)"
 SHOWN = (
-    *("deletions", "writes of the user", "refused to the user"),
+    *("deletions", "ACL user writes", "ACL user errors"),
     *("functions replaced", "functions called", "leaders", "restarts"),
 )
 
 
 class Admin(Sender):
-    """Creates one user after the other, and deletes each."""
+    """Creates and deletes one ACL user after another."""
 
     def __init__(self, cluster: Cluster) -> None:
         super().__init__(cluster)
-        self.name = self._tried = b"nobody"  # the latest user that was acknowledged, and sent
+        self.name = self._tried = b"nobody"  # the latest user acknowledged, and attempted
         self.deleted: set[bytes] = set()
-        self.logged_in_at: set[int] = set()  # nodes where it asks
+        self.logged_in_at: set[int] = set()  # nodes at which readers are logged in as that user
         self._exists = False
         self._until = 0
         self.cuts_until = 0
 
     def request(self) -> list[bytes]:
-        """Create a user, let it work for a while, or delete it."""
-        if not self._exists:  # never the same again: an attempt without an answer may yet be done
+        """Create a user, wait while it works, or delete it."""
+        if not self._exists:  # always a new name: an unanswered attempt may still take effect
             self._tried = b"bob%d" % self.world.now
             return [b"ACL", b"SETUSER", self._tried, *b"on nopass ~bob:* +set +config".split()]
         if self.world.now < self._until:
@@ -52,7 +53,7 @@ class Admin(Sender):
         return [b"ACL", b"DELUSER", self.name]
 
     def _cut_a_node_off(self) -> None:
-        """Now and then have a node miss the deletion: other troubles seldom last long enough."""
+        """Sometimes make a node miss the deletion; other faults rarely last long enough."""
         cluster, world = self.cluster, self.world
         others = self.logged_in_at - {self.connection.node.id if self.connection else 0}
         is_calm = world.now < self.cuts_until and not cluster.network.cut
@@ -61,7 +62,7 @@ class Admin(Sender):
             world.after(CUT_MS * MILLISECOND, lambda: cluster.network.mend(links))
 
     def answered(self, reply: Any) -> None:
-        """Go on with the next step, once this is done."""
+        """Advance to the next step if the command succeeded."""
         if reply == b"OK":
             self.name, self._exists = self._tried, True
             self.logged_in_at.clear()
@@ -72,8 +73,8 @@ class Admin(Sender):
             self._exists = False
 
 
-class Bob(Sender):
-    """Is the latest user, as long as it may; `forbidden` has the keys that it has sent too late."""
+class RevokedClient(Sender):
+    """Acts as the latest user; `forbidden` lists keys that it sent after the user's deletion."""
 
     def __init__(self, cluster: Cluster, admin: Admin, writes: bool) -> None:
         super().__init__(cluster)
@@ -84,11 +85,11 @@ class Bob(Sender):
         self._logged_in = self._is_late = False
 
     def opened(self) -> None:
-        """It has to log in first."""
+        """Log in again on each new connection."""
         self._logged_in = False
 
     def request(self) -> list[bytes]:
-        """Log in, write a new key, or ask what a node could answer without a leader."""
+        """Log in, write a new key, or send a command that needs no leader."""
         if not self._logged_in:
             self._name = self._admin.name
             return [b"AUTH", self._name, b""]
@@ -101,9 +102,9 @@ class Bob(Sender):
         return [b"SET", key, b""]
 
     def answered(self, reply: Any) -> None:
-        """Count what was allowed."""
+        """Count the reply, and check that no command ran for a deleted user."""
         if isinstance(reply, CommandError):
-            self.world.count("refused to the user")
+            self.world.count("ACL user errors")
         elif not self._logged_in:
             self._logged_in = True
             if self.connection is not None and not self._writes:
@@ -111,20 +112,20 @@ class Bob(Sender):
         elif self._is_late:
             raise Violation(f"a command has run for {self._name!r} after its deletion")
         elif reply == b"OK":
-            self.world.count("writes of the user")
+            self.world.count("ACL user writes")
 
 
-class Librarian(Sender):
-    """Replaces a function by one that returns the next number."""
+class FunctionLoader(Sender):
+    """Repeatedly replaces a function by one that returns the next version number."""
 
     def __init__(self, cluster: Cluster) -> None:
         super().__init__(cluster)
-        self.acknowledged = 0  # the latest
-        self.unsure: set[int] = set()  # these may be loaded at any time
+        self.acknowledged = 0  # the latest acknowledged version
+        self.unsure: set[int] = set()  # unacknowledged versions, which may load at any time
         self._version = 0
 
     def request(self) -> list[bytes]:
-        """Load the next version, now and then."""
+        """Occasionally load the next version."""
         if self.world.chance.below(8):
             return [b"PING"]
         self._version += 1
@@ -132,7 +133,7 @@ class Librarian(Sender):
         return [b"FUNCTION", b"LOAD", b"REPLACE", LIBRARY % self._version]
 
     def answered(self, reply: Any) -> None:
-        """Note what every partition has to have from now on."""
+        """Record the version that every partition must have from now on."""
         if reply == b"changing":
             self.world.count("functions replaced")
             self.acknowledged = self._version
@@ -140,47 +141,49 @@ class Librarian(Sender):
 
 
 class Caller(Sender):
-    """Calls that function in any partition."""
+    """Calls the function in a random partition."""
 
-    def __init__(self, cluster: Cluster, librarian: Librarian) -> None:
+    def __init__(self, cluster: Cluster, loader: FunctionLoader) -> None:
         super().__init__(cluster)
-        self._librarian = librarian
+        self._loader = loader
         self._oldest = 0
 
     def request(self) -> list[bytes]:
-        """Call it."""
-        self._oldest = self._librarian.acknowledged
+        """Call the function, and record the oldest version that may run."""
+        self._oldest = self._loader.acknowledged
         return [b"FCALL", b"version", b"1", b"called:%d" % self.world.chance.below(100)]
 
     def answered(self, reply: Any) -> None:
         """Check which version has run."""
         if isinstance(reply, int):
             self.world.count("functions called")
-            if reply < self._oldest and reply not in self._librarian.unsure:
+            if reply < self._oldest and reply not in self._loader.unsure:
                 raise Violation(f"version {reply} of a function has run after {self._oldest}")
         elif self._oldest and b"Function not found" in reply.text:
             raise Violation("a function that was loaded is missing")
 
 
-class RevokingCluster(Cluster):
-    """A cluster with these users beside the others."""
+class RevocationCluster(Cluster):
+    """A cluster with these clients in addition to the usual ones."""
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
-        admin, librarian = Admin(self), Librarian(self)
+        admin, loader = Admin(self), FunctionLoader(self)
         self._admin = admin
-        self._bobs = [Bob(self, admin, number < WRITERS) for number in range(WRITERS + ASKERS)]
-        callers = [Caller(self, librarian) for _ in range(CALLERS)]
-        self.users += [admin, librarian, *self._bobs, *callers]  # type: ignore[list-item]
+        self._revoked_clients = [
+            RevokedClient(self, admin, number < WRITERS) for number in range(WRITERS + READERS)
+        ]
+        callers = [Caller(self, loader) for _ in range(CALLERS)]
+        self.clients += [admin, loader, *self._revoked_clients, *callers]  # type: ignore[list-item]
 
     def run(self, seconds: int) -> None:
-        """Run it, then look at what the partitions hold."""
+        """Run the simulation, then check the users, functions and keys of all partitions."""
         self._admin.cuts_until = (seconds - LAST_CUT_SECONDS) * SECOND
         super().run(seconds)
         keyspaces = [self.leading(partition)[0].keyspace for partition in range(self.partitions)]
         if len({(each.users.dump(), each.libraries.dump()) for each in keyspaces}) > 1:
             raise Violation("the partitions differ in their users or functions")
-        for key in [key for bob in self._bobs for key in bob.forbidden]:
+        for key in [key for client in self._revoked_clients for key in client.forbidden]:
             keyspace = keyspaces[self.partition_of(key)]
             keyspace.select(0)
             if keyspace.contains(key):
@@ -188,4 +191,4 @@ class RevokingCluster(Cluster):
 
 
 if __name__ == "__main__":
-    sys.exit(run_seeds("tests.simulation.revoking", RevokingCluster, 60, SHOWN))
+    sys.exit(run_seeds("tests.simulation.revoking", RevocationCluster, 60, SHOWN))

@@ -1,4 +1,4 @@
-"""Runs the seeds of a simulation, and adds up what they count."""
+"""Runs the seeds of a simulation in worker processes, and sums their counters."""
 
 import argparse
 import gc
@@ -22,13 +22,13 @@ from tests.simulation.model.cluster import HEAL_SECONDS, Cluster
 from tests.simulation.model.faults import profile_of
 from tests.simulation.report import Totals
 
-IGNORE_INTERRUPT = (signal.SIGINT, signal.SIG_IGN)  # of the processes that run seeds
-SEEDS_OF_A_PROCESS = 200
+IGNORE_INTERRUPT = (signal.SIGINT, signal.SIG_IGN)  # in the worker processes
+SEEDS_PER_WORKER = 200
 
 
 @dataclass
 class Result:
-    """One seed's run; `failure` is empty when nothing was violated."""
+    """The result of one seed; `failure` is empty if there was no violation."""
 
     seed: int
     counts: dict[str, int]
@@ -38,10 +38,10 @@ class Result:
 
 def run_seed(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> Result:
     """Run one seed in this process."""
-    gc.disable()  # a tenth of the time; what refers to itself goes between seeds
+    gc.disable()  # saves a tenth of the time; cycles are collected between seeds
     gc.collect()
     if not gc.get_freeze_count():
-        gc.freeze()  # the modules; later it would keep what is still held of the seed before
+        gc.freeze()  # only the modules; a later freeze would retain the previous seed's objects
     logging.disable(logging.CRITICAL)
     cluster = simulation(seed)
     internal_errors = transaction.internal_errors
@@ -61,28 +61,28 @@ def run_seed(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> R
 
 
 def _run_length(text: str) -> int:
-    """Parse --seconds. A run without time to heal would report violations that are none."""
+    """Parse --seconds. A run without time to heal would report false violations."""
     if int(text) <= HEAL_SECONDS:
         raise argparse.ArgumentTypeError(f"use more than {HEAL_SECONDS}: healing takes that long")
     return int(text)
 
 
 def parser_of(name: str, seconds: int) -> argparse.ArgumentParser:
-    """Return the options that every simulation has."""
+    """Return a parser of the options that all simulations share."""
     parser = argparse.ArgumentParser(prog=f"python -m {name}")
     parser.add_argument("--seed", type=int)
     parser.add_argument("--seeds", default="1..20", help="A..B, both included")
     parser.add_argument("--seconds", type=_run_length, default=seconds, help="virtual, per seed")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
-    parser.add_argument("--minutes", type=float, default=0, help="begin no seed later; 0: run all")
-    parser.add_argument("--failures", type=int, default=0, help="stop at so many; 0: run all seeds")
+    parser.add_argument("--minutes", type=float, default=0, help="time limit; 0: run all seeds")
+    parser.add_argument("--failures", type=int, default=0, help="stop after this many; 0: no limit")
     parser.add_argument("--report", type=Path, help="file for the table, as Markdown")
     parser.set_defaults(command=parser.prog)
     return parser
 
 
 def seeds_of(arguments: argparse.Namespace) -> list[int]:
-    """Return the seeds that the options name."""
+    """Return the seeds that the options select."""
     if arguments.seed is not None:
         return [arguments.seed]
     first, _, last = arguments.seeds.partition("..")
@@ -92,8 +92,8 @@ def seeds_of(arguments: argparse.Namespace) -> list[int]:
 def _results(
     run: Callable[[int], Result], seeds: list[int], jobs: int
 ) -> Generator[Result, None, None]:
-    """Yield in the order of the seeds, from new processes now and then: each seed leaves them slower."""
-    step = jobs * SEEDS_OF_A_PROCESS
+    """Yield results in seed order. Workers are replaced periodically, as each seed slows them."""
+    step = jobs * SEEDS_PER_WORKER
     for some in [seeds[first : first + step] for first in range(0, len(seeds), step)]:
         pool = ProcessPoolExecutor(min(jobs, len(some)), None, signal.signal, IGNORE_INTERRUPT)
         try:
@@ -105,7 +105,7 @@ def _results(
 def add_up(
     simulation: Callable[[int], Cluster], seeds: list[int], arguments: argparse.Namespace
 ) -> Totals:
-    """Run seeds until all are done, a limit of the options is reached, or Ctrl-C is pressed."""
+    """Run seeds until all are done, --minutes or --failures is reached, or Ctrl-C is pressed."""
     totals = Totals()
     run = partial(run_seed, simulation, seconds=arguments.seconds)
     started = time.monotonic()
@@ -130,7 +130,7 @@ def add_up(
 
 
 def show(lines: list[str], arguments: argparse.Namespace) -> None:
-    """Print the lines, and write the report if one is asked for."""
+    """Print the lines, and write them to the --report file if one is given."""
     print("\n".join(lines))
     if arguments.report is not None:
         write_report(arguments.report, arguments.command, "Simulation", ["```", *lines, "```"])
@@ -139,7 +139,7 @@ def show(lines: list[str], arguments: argparse.Namespace) -> None:
 def run_seeds(
     name: str, simulation: Callable[[int], Cluster], seconds: int, shown: Sequence[str] = ()
 ) -> int:
-    """Run the seeds asked for; 0 when nothing was violated. `shown`: these counts, or all."""
+    """Run the selected seeds and print the counters in `shown`, or all; return the exit code."""
     arguments = parser_of(name, seconds).parse_args()
     totals = add_up(simulation, seeds_of(arguments), arguments)
     show([*totals.table(shown), totals.summary(arguments.seconds)], arguments)

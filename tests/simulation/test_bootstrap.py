@@ -1,4 +1,4 @@
-"""Forming on simulated nodes: interrupted at every effect, it ends in one genesis, once and for all."""
+"""Bootstrap on simulated nodes: however it is interrupted, it yields one initial cluster."""
 
 from collections.abc import Callable
 
@@ -16,15 +16,15 @@ from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.faults import PROFILES
 from tests.simulation.model.node import SimulatedNode
 
-PATIENCE = 12 * SECOND
+TIMEOUT = 12 * SECOND
 
 
 def calm_cluster() -> Cluster:
-    """Three nodes, right clocks, no troubles but those a test makes."""
+    """Return three nodes with correct clocks, and no faults except those that the test injects."""
     seed = 0
     while (cluster := Cluster(seed)).size != 3:
         seed += len(PROFILES)  # the other profiles attack each new leader
-    cluster.troubles.forming_crashes = 0
+    cluster.troubles.bootstrap_crashes = 0
     for node in cluster.nodes.values():
         node.power_losses = 0
     return cluster
@@ -37,56 +37,58 @@ def boot(cluster: Cluster) -> None:
 
 
 def run_until(cluster: Cluster, done: Callable[[], bool]) -> None:
-    deadline = cluster.world.now + PATIENCE
+    deadline = cluster.world.now + TIMEOUT
     while not done():
         assert cluster.world.now < deadline, [node.complaint for node in cluster.nodes.values()]
         cluster.world.run_until(cluster.world.now + MILLISECOND)
 
 
-def run_until_formed(cluster: Cluster) -> None:
+def run_until_bootstrapped(cluster: Cluster) -> None:
     run_until(cluster, lambda: all(node.booted for node in cluster.nodes.values()))
 
 
-def geneses(cluster: Cluster) -> set[bytes]:
-    return {node.told for node in cluster.nodes.values()}
+def initial_clusters(cluster: Cluster) -> set[bytes]:
+    return {node.announced_cluster for node in cluster.nodes.values()}
 
 
-def assert_it_lasts(cluster: Cluster) -> None:
-    """All power is lost; everybody is back in the same cluster (the invariants watch as well)."""
-    kept = geneses(cluster)
-    assert len(kept) == 1
+def assert_survives_power_loss(cluster: Cluster) -> None:
+    """Assert that all nodes return to the same cluster after a power loss."""
+    before = initial_clusters(cluster)
+    assert len(before) == 1
     for node in cluster.nodes.values():
         node.crash(power_loss=True)
     boot(cluster)
-    run_until_formed(cluster)
-    assert geneses(cluster) == kept
+    run_until_bootstrapped(cluster)
+    assert initial_clusters(cluster) == before
 
 
-def disk_operations_of_forming() -> int:
+def disk_operations_of_bootstrap() -> int:
     cluster = calm_cluster()
     boot(cluster)
-    run_until_formed(cluster)
+    run_until_bootstrapped(cluster)
     return min(node.disk.operations for node in cluster.nodes.values())
 
 
 @pytest.mark.parametrize(
     ("number", "power_losses"), [(1, 0), (2, 1000), (3, 0)], ids=["killed", "power lost", "last"]
 )
-def test_a_crash_at_any_disk_operation_leaves_one_genesis(number: int, power_losses: int) -> None:
-    for operation in range(disk_operations_of_forming()):
+def test_a_crash_at_any_disk_operation_leaves_one_initial_cluster(
+    number: int, power_losses: int
+) -> None:
+    for operation in range(disk_operations_of_bootstrap()):
         cluster = calm_cluster()
         node = cluster.nodes[number]
         node.power_losses = power_losses
         node.disk.crash_at = operation
         boot(cluster)
-        run_until_formed(cluster)
+        run_until_bootstrapped(cluster)
         node.disk.crash_at = -1
-        assert_it_lasts(cluster)
+        assert_survives_power_loss(cluster)
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_what_a_node_has_told_survives_a_kill_and_then_a_power_loss(seed: int) -> None:
-    """A rename that only the page cache has seen is not yet a promise."""
+def test_an_announced_node_id_survives_a_kill_and_then_a_power_loss(seed: int) -> None:
+    """A rename that is only in the page cache is not durable yet."""
     operation = 0
     while True:
         disk = FaultyDisk(SeededChance(seed), crash_at=operation)
@@ -95,34 +97,38 @@ def test_what_a_node_has_told_survives_a_kill_and_then_a_power_loss(seed: int) -
             return
         except SimulatedCrash:
             disk = disk.after_kill()
-        told = Membership(disk, DIRECTORY).node_id
-        assert Membership(disk.after_power_loss(), DIRECTORY).node_id == told
+        announced_id = Membership(disk, DIRECTORY).node_id
+        assert Membership(disk.after_power_loss(), DIRECTORY).node_id == announced_id
         operation += 1
 
 
 class InterruptedCluster(Cluster):
-    """At the question that is counted as `at`, something happens."""
+    """Calls `interrupt` at bootstrap request number `at`."""
 
     at = -1
     asked = 0
     interrupt: Callable[["InterruptedCluster", SimulatedNode, int], None]
 
     def ask(
-        self, asker: SimulatedNode, number: int, argv: list[bytes], take: Callable[[Answer], None]
+        self,
+        requester: SimulatedNode,
+        number: int,
+        argv: list[bytes],
+        on_reply: Callable[[Answer], None],
     ) -> None:
-        """Interrupt, then ask, or not."""
+        """Send the request, after injecting the fault if this is the chosen one."""
         self.asked += 1
         if self.asked - 1 == self.at:
-            self.interrupt(asker, number)
-        super().ask(asker, number, argv, take)
+            self.interrupt(requester, number)
+        super().ask(requester, number, argv, on_reply)
 
 
-def _cut_question(cluster: InterruptedCluster, asker: SimulatedNode, number: int) -> None:
-    _cut(cluster, asker.id, number)
+def _cut_request(cluster: InterruptedCluster, requester: SimulatedNode, number: int) -> None:
+    _cut(cluster, requester.id, number)
 
 
-def _cut_answer(cluster: InterruptedCluster, asker: SimulatedNode, number: int) -> None:
-    _cut(cluster, number, asker.id)
+def _cut_reply(cluster: InterruptedCluster, requester: SimulatedNode, number: int) -> None:
+    _cut(cluster, number, requester.id)
 
 
 def _cut(cluster: InterruptedCluster, sender: int, recipient: int) -> None:
@@ -130,28 +136,30 @@ def _cut(cluster: InterruptedCluster, sender: int, recipient: int) -> None:
     cluster.world.after(5 * MILLISECOND, cluster.network.cut.clear)
 
 
-def _asker_dies(cluster: InterruptedCluster, asker: SimulatedNode, _: int) -> None:
-    cluster.world.after(0, lambda: asker.crash(power_loss=True))
+def _requester_crashes(cluster: InterruptedCluster, requester: SimulatedNode, _: int) -> None:
+    cluster.world.after(0, lambda: requester.crash(power_loss=True))
 
 
-def _asked_dies(cluster: InterruptedCluster, _: SimulatedNode, number: int) -> None:
+def _responder_crashes(cluster: InterruptedCluster, _: SimulatedNode, number: int) -> None:
     cluster.world.after(
         3 * MILLISECOND, lambda: cluster.nodes[number].crash(power_loss=True)
-    )  # it has answered, or is about to
+    )  # the node has replied, or is about to
 
 
-@pytest.mark.parametrize("interrupt", [_cut_question, _cut_answer, _asker_dies, _asked_dies])
-def test_any_question_may_be_the_last(
+@pytest.mark.parametrize(
+    "interrupt", [_cut_request, _cut_reply, _requester_crashes, _responder_crashes]
+)
+def test_bootstrap_survives_a_fault_at_any_request(
     interrupt: Callable[[InterruptedCluster, SimulatedNode, int], None],
 ) -> None:
     at, questions = 0, 1
     while at < questions:
         cluster = InterruptedCluster(calm_cluster().world.seed)
-        cluster.troubles.forming_crashes = 0
+        cluster.troubles.bootstrap_crashes = 0
         cluster.at, cluster.interrupt = at, interrupt.__get__(cluster)
         boot(cluster)
-        run_until_formed(cluster)
-        assert_it_lasts(cluster)
+        run_until_bootstrapped(cluster)
+        assert_survives_power_loss(cluster)
         questions = min(cluster.asked, 60)
         at += 1
 
@@ -160,7 +168,7 @@ def membership(node: SimulatedNode) -> Membership:
     return Membership(node.disk, DIRECTORY)
 
 
-def genesis_of(cluster: Cluster, cluster_id: str) -> Genesis:
+def initial_cluster_of(cluster: Cluster, cluster_id: str) -> Genesis:
     members = [
         Member(membership(node).node_id, "127.0.0.1", 7000 + node.id, 17000 + node.id, "")
         for node in cluster.nodes.values()
@@ -168,54 +176,54 @@ def genesis_of(cluster: Cluster, cluster_id: str) -> Genesis:
     return Genesis(cluster_id, cluster.partitions, 3, members)
 
 
-def test_a_node_that_starts_again_proposes_the_same_genesis() -> None:
-    """The first may reach one peer late, and the second the others."""
+def test_a_restarted_node_proposes_the_same_initial_cluster() -> None:
+    """Otherwise a late first proposal could reach one peer, and a second one the others."""
     nodes = list(calm_cluster().nodes.values())
 
     def proposal() -> bytes:
-        lives = [FormingNode(membership(node), node.config) for node in nodes]
-        questions = lives[0].round()
+        processes = [FormingNode(membership(node), node.config) for node in nodes]
+        questions = processes[0].round()
         question = next(questions)
         while question[0] != GENESIS:
             question = questions.send(
-                [life.answer(lives[0].command(question), 0) for life in lives]
+                [process.answer(processes[0].command(question), 0) for process in processes]
             )
         return question[1]
 
     assert proposal() == proposal()
 
 
-def test_nodes_that_keep_different_geneses_never_form() -> None:
+def test_nodes_with_different_initial_clusters_never_bootstrap() -> None:
     cluster = calm_cluster()
     for number, cluster_id in ((1, "a"), (2, "a"), (3, "b")):
-        membership(cluster.nodes[number]).accept(genesis_of(cluster, cluster_id))
+        membership(cluster.nodes[number]).accept(initial_cluster_of(cluster, cluster_id))
     boot(cluster)
-    cluster.world.run_until(PATIENCE)
+    cluster.world.run_until(TIMEOUT)
     assert not any(node.booted for node in cluster.nodes.values())
     assert "keep different geneses" in cluster.nodes[1].complaint
 
 
-def test_a_directory_wiped_before_all_have_confirmed_stops_forming() -> None:
+def test_a_directory_wiped_before_all_have_confirmed_stops_bootstrap() -> None:
     cluster = calm_cluster()
-    genesis = genesis_of(cluster, "a")
+    initial_cluster = initial_cluster_of(cluster, "a")
     for number in (1, 3):
-        membership(cluster.nodes[number]).accept(genesis)
+        membership(cluster.nodes[number]).accept(initial_cluster)
     cluster.nodes[2].disk = FaultyDisk(cluster.nodes[2].chance)
     boot(cluster)
-    cluster.world.run_until(PATIENCE)
+    cluster.world.run_until(TIMEOUT)
     assert not any(node.booted for node in cluster.nodes.values())
     assert "at 127.0.0.1:7002 is a new node" in cluster.nodes[1].complaint
     assert "start all nodes with empty ones" in cluster.nodes[1].complaint
 
 
 @pytest.mark.parametrize("number", [1, 2, 3])
-def test_a_wiped_node_is_refused_and_the_others_go_on(number: int) -> None:
+def test_a_wiped_node_is_refused_and_the_others_continue(number: int) -> None:
     cluster = calm_cluster()
     boot(cluster)
-    run_until_formed(cluster)
+    run_until_bootstrapped(cluster)
     wiped = cluster.nodes[number]
     wiped.wipe()
-    cluster.world.run_until(cluster.world.now + PATIENCE)
+    cluster.world.run_until(cluster.world.now + TIMEOUT)
     assert not wiped.booted
     assert "respkv cluster replace" in wiped.complaint
     others = [node for node in cluster.nodes.values() if node is not wiped]

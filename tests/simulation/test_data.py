@@ -6,7 +6,7 @@ from tests.simulation.data import DataCluster
 from tests.simulation.few_seeds import run_until_exercised
 
 
-def test_replicas_stay_alike_through_every_trouble() -> None:
+def test_replicas_stay_identical_under_all_faults() -> None:
     def is_exercised(counts: Counter[str]) -> bool:
         return (
             counts["commands of every type answered"] > 100

@@ -1,13 +1,13 @@
-"""A few seeds of clusters that grow and shrink; more by `python -m tests.simulation.growth`."""
+"""A few seeds of clusters that grow and shrink; `python -m tests.simulation.growth` runs more."""
 
 from collections import Counter
 
 from tests.simulation.few_seeds import run_until_exercised
-from tests.simulation.model.scaling import GrowingCluster
+from tests.simulation.model.scaling import ScalingCluster
 
 
-def test_copies_end_where_they_are_wanted() -> None:
+def test_replicas_end_up_where_the_topology_places_them() -> None:
     def is_exercised(counts: Counter[str]) -> bool:
-        return counts["orders done"] > 0 and counts["copies moved"] > 0
+        return counts["admin requests done"] > 0 and counts["replicas moved"] > 0
 
-    run_until_exercised(GrowingCluster, 60, is_exercised, times=1)
+    run_until_exercised(ScalingCluster, 60, is_exercised, times=1)

@@ -1,4 +1,4 @@
-"""The simulator's chance is the product's."""
+"""The simulator's bulk random number generator matches the product's."""
 
 import pytest
 

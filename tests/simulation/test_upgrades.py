@@ -1,4 +1,4 @@
-"""A few seeds of switching semantics on; `python -m tests.simulation.upgrades` runs more."""
+"""A few seeds of a semantics upgrade; `python -m tests.simulation.upgrades` runs more."""
 
 from collections import Counter
 
@@ -6,8 +6,8 @@ from tests.simulation.few_seeds import run_until_exercised
 from tests.simulation.upgrades import UpgradedCluster
 
 
-def test_replicas_stay_alike_while_semantics_are_switched_on() -> None:
+def test_replicas_stay_identical_during_a_semantics_upgrade() -> None:
     def is_exercised(counts: Counter[str]) -> bool:
-        return counts["entries by the semantics before"] > 20 and counts["digests compared"] > 20
+        return counts["entries before the upgrade"] > 20 and counts["digests compared"] > 20
 
     run_until_exercised(UpgradedCluster, 45, is_exercised, times=3)

@@ -1,9 +1,9 @@
-"""Clusters that a release before has formed, in which the newest semantics are switched on.
+"""A cluster that an earlier release bootstrapped is upgraded to the newest semantics.
 
 python -m tests.simulation.upgrades [--seed N | --seeds A..B] [--seconds 50]
 
-One node is told, in the midst of all troubles, and the others hear of it. Replicas must hold the same
-before, while and after they do.
+One node receives the upgrade under all faults, and announces it to the others. Replicas must stay
+identical before, during and after the upgrade.
 """
 
 import sys
@@ -17,44 +17,44 @@ from tests.simulation.data import DataCluster
 from tests.simulation.model.node import SimulatedNode
 from tests.simulation.runs import run_seeds
 
-STATUS_FIELDS = 7  # of an answer in that release
+STATUS_FIELDS = 7  # in a bootstrap reply of the earlier release
 
 
 class UpgradedCluster(DataCluster):
-    """Its nodes have answered as that release does, while they formed it."""
+    """A cluster whose nodes reply to bootstrap requests as the earlier release does."""
 
     def ask(
         self,
-        asker: SimulatedNode,
+        requester: SimulatedNode,
         number: int,
         argv: list[bytes],
-        take: Callable[[Answer], None],
+        on_reply: Callable[[Answer], None],
     ) -> None:
-        """Leave out of every answer what that release does not say."""
+        """Send a bootstrap request, and drop the reply's fields that the earlier release lacks."""
 
-        def take_as_before(answer: Answer) -> None:
-            take(answer[:STATUS_FIELDS] if isinstance(answer, list) else answer)
+        def truncate_reply(answer: Answer) -> None:
+            on_reply(answer[:STATUS_FIELDS] if isinstance(answer, list) else answer)
 
-        super().ask(asker, number, argv, take_as_before)
+        super().ask(requester, number, argv, truncate_reply)
 
     def run(self, seconds: int) -> None:
-        """Switch the newest semantics on some time before the troubles end."""
-        self.world.after(self.world.between(5, 20) * SECOND, self._switch_on)
+        """Run the simulation, with an upgrade before the faults are healed."""
+        self.world.after(self.world.between(5, 20) * SECOND, self._upgrade)
         super().run(seconds)
         used = {node.member.view.semantics for node in self.nodes.values() if node.booted}
         if used != {SEMANTICS}:
             raise Violation(f"in the end nodes use semantics {sorted(used)}")
 
-    def _switch_on(self) -> None:
-        """Tell a node, until one knows; have those that know tell it again, as when links open."""
-        self.world.after(SECOND, self._switch_on)
+    def _upgrade(self) -> None:
+        """Upgrade one node if none is upgraded; upgraded nodes announce it, as on a new link."""
+        self.world.after(SECOND, self._upgrade)
         running = [node for node in self.nodes.values() if node.booted and not node.paused]
-        knowing = [node for node in running if node.member.view.semantics == SEMANTICS]
-        for node in knowing:
+        upgraded = [node for node in running if node.member.view.semantics == SEMANTICS]
+        for node in upgraded:
             node.handle(node.member._tell_peers)
-        if running and not knowing:
+        if running and not upgraded:
             applied = [each.applied_index for each in self.invariants.partitions.values()]
-            self.world.count("entries by the semantics before", sum(applied))
+            self.world.count("entries before the upgrade", sum(applied))
             node = running[self.world.chance.below(len(running))]
             node.handle(lambda: node.member.upgrading.learn(SEMANTICS))
 

@@ -19,7 +19,7 @@ TIERS = {
     "system": "real processes: signals, sockets, disks, TLS, the CLI",
 }
 RETRIED_TIERS = ("system", "ecosystem")
-REFERENCE_FIXTURE = "redis_programs"  # whoever uses it, also through others, is in `reference`
+REFERENCE_FIXTURE = "redis_programs"  # any test that uses it, even indirectly, is in `reference`
 
 # The only skips that CI accepts. Each depends on the kernel or the container, not on a package.
 ALLOWED_SKIPS = {

@@ -1,6 +1,6 @@
-"""fdatasync that fails in one process while a file beside the directory names it.
+"""Makes fdatasync fail in the process whose id is in a flag file next to the data directory.
 
-A server syncs its log in two: a helper process, and itself when the batch is small and the disk quick.
+Two processes sync the log: a helper, and the server itself if the batch is small and the disk fast.
 """
 
 import errno
@@ -10,12 +10,12 @@ from pathlib import Path
 
 
 def failing_sync_flag(directory: str | Path) -> Path:
-    """Return the path that says in which process (its id) syncs of a data directory fail."""
+    """Return the path of the flag file that holds the id of the process whose syncs fail."""
     return Path(f"{directory}.failing-syncs")
 
 
 def failing(datasync: Callable[[int], None], directory: str) -> Callable[[int], None]:
-    """Return `datasync`, with that fault."""
+    """Wrap `datasync` so that it fails with EIO while the flag file names this process."""
     flag = failing_sync_flag(directory)
 
     def sync(fd: int) -> None:

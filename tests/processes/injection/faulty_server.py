@@ -1,11 +1,12 @@
-"""`respkv server` on a disk and a clock that tests put faults into.
+"""Runs `respkv server` with a disk and a clock into which tests inject faults.
 
 python -m tests.processes.injection.faulty_server [--lossy [--without-fdatasync] | --quick-syncs]
     OPTIONS OF respkv server
 
-The disk can be full (`full_disk`) or slow (`slow_disk`), its syncs can fail (`failing_sync`) and the clock be wrong
-(`wrong_clock`) at any time. `--lossy`: the disk keeps only what was synced (`lossy_filesystem`).
-`--quick-syncs`: they take no time, on any disk, so that the server does them in its loop.
+At any time the disk can be full (`full_disk`) or slow (`slow_disk`), its syncs can fail
+(`failing_fsync`), and the clock can be wrong (`wrong_clock`). With `--lossy`, the disk loses
+unsynced data (`lossy_filesystem`). With `--quick-syncs`, syncs take no time, so that the server
+always syncs inline.
 """
 
 import glob
@@ -24,7 +25,7 @@ from tests.processes.injection.failing_fsync import failing
 from tests.processes.injection.full_disk import full_flag
 from tests.processes.injection.lossy_filesystem import LossyFileSystem, apply_journal
 from tests.processes.injection.slow_disk import SlowDisk
-from tests.processes.injection.wrong_clock import wear_clock
+from tests.processes.injection.wrong_clock import patch_clock
 
 SNAPSHOT_CHILD = "tests.processes.injection.faulty_snapshot_child"
 IS_LOSSY = "FAULTY_SERVER_IS_LOSSY"  # in the environment, for the snapshot child
@@ -39,7 +40,7 @@ def faulty_disk(directory: str) -> SlowDisk:
 
 
 def _no_sync(fd: int) -> None:
-    """A sync of the log that does nothing: a planted bug, or a disk that is quick."""
+    """Skip the sync of the log, to simulate a bug or a very fast disk."""
 
 
 def main(arguments: list[str]) -> int:
@@ -51,14 +52,14 @@ def main(arguments: list[str]) -> int:
         if arguments[:1] == ["--without-fdatasync"]:
             arguments, datasync = arguments[1:], _no_sync
     elif arguments[:1] == ["--quick-syncs"]:
-        time.perf_counter = lambda: 0.0  # writing counts too, and a busy disk is slow at that
+        time.perf_counter = lambda: 0.0  # the write is timed too, and is slow on a busy disk
         arguments, datasync = arguments[1:], _no_sync
 
     def serve_with_faults(config: Config) -> None:
         directory = config["dir"]
         for left_behind in glob.glob(f"{directory}.contents-*"):
             shutil.rmtree(left_behind)
-        wear_clock(Path(directory))
+        patch_clock(Path(directory))
         serve(config, faulty_disk(directory), failing(datasync, directory), SNAPSHOT_CHILD)
 
     return server(arguments, serve_with_faults)

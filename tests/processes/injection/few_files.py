@@ -1,4 +1,4 @@
-"""Starts another program with limits of open files that it cannot raise, not even as root.
+"""Runs a program with open-file limits that it cannot raise, even as root.
 
 python -m tests.processes.injection.few_files SOFT HARD PROGRAM ARGUMENT...
 """

@@ -1,4 +1,4 @@
-"""The disk of `faulty_server` is full while a file beside its directory says so."""
+"""Makes the disk of `faulty_server` full while a flag file exists next to its data directory."""
 
 from pathlib import Path
 
@@ -12,6 +12,6 @@ def full_flag(directory: str | Path) -> Path:
 
 
 def make_full(directory: Path) -> None:
-    """Fill the disk once the log has its spares; before that, a large write would wait for room."""
+    """Fill the disk once the log has its spare segments; earlier, a large write would wait."""
     wait_until(lambda: len(list(directory.glob("spare-*"))) >= SPARES_KEPT)
     full_flag(directory).touch()

@@ -1,10 +1,9 @@
-"""A `FileSystem` that keeps nothing it was not asked to sync: writes and names die with the process.
+"""A `FileSystem` that loses all unsynced writes and directory changes when the process dies.
 
-kill -9 alone leaves the page cache, so a server that never syncs would survive it. Here a write goes
-to a journal in memory; whoever syncs the descriptor, this process or the one that syncs the log,
-applies the journal to the disk. Names work alike: creations, renames and removals reach the
-directory in `sync_directory`. Kill the server and its children, and what is left is what a power
-loss leaves at worst.
+kill -9 leaves the page cache intact, so a server that never syncs would survive it. Here each write
+goes to an in-memory journal, which is applied to the disk when the server or its sync helper syncs
+the descriptor. Likewise, creations, renames and removals reach the directory only in
+`sync_directory`. Killing the server and its children thus gives the worst case of a power loss.
 """
 
 import fcntl
@@ -17,8 +16,8 @@ from pathlib import Path
 from respkv.log.files import NOTHING_STAGED
 from respkv.log.filesystem import RealFileSystem
 
-# A journal: how far it is applied, the path it is applied to, then records: offset, size, and the
-# bytes unless they are all zero (spare segments are 16 MiB of them).
+# Journal layout: the applied position, the target path, then records of offset, size and data.
+# All-zero data is omitted, since a spare segment is 16 MiB of zeros.
 _APPLIED = struct.Struct("<Q")
 _PATH = struct.Struct("<H")
 _RECORD = struct.Struct("<QQ?")
@@ -26,16 +25,16 @@ _FIRST_RECORD_AT = 4096
 
 
 def apply_journal(journal: int) -> None:
-    """Make durable what was written to an open file; its descriptor may be of another process."""
+    """Apply a file's journal to the disk; the descriptor may come from another process."""
     fcntl.lockf(journal, fcntl.LOCK_EX)
     try:
         start = _APPLIED.unpack(os.pread(journal, _APPLIED.size, 0))[0]
         end = start
         disk = os.open(_disk_path(journal), os.O_WRONLY)
         try:
-            for offset, data, behind in _records(journal, start):
+            for offset, data, next_record in _records(journal, start):
                 os.pwrite(disk, data, offset)
-                end = behind
+                end = next_record
         finally:
             os.close(disk)
         os.pwrite(journal, _APPLIED.pack(end), 0)
@@ -49,7 +48,7 @@ def _disk_path(journal: int) -> bytes:
 
 
 def _records(journal: int, at: int) -> Iterator[tuple[int, bytes, int]]:
-    """Yield each record's offset and bytes, and where the next one begins."""
+    """Yield each record's offset and data, and the position of the next record."""
     end = os.fstat(journal).st_size
     while at < end:
         offset, size, is_zero = _RECORD.unpack(os.pread(journal, _RECORD.size, at))
@@ -74,7 +73,7 @@ class LossyFile:
         self._size = os.stat(disk_path).st_size
 
     def read_at(self, offset: int, size: int) -> bytes:
-        """Return up to `size` bytes, written or synced."""
+        """Return up to `size` bytes, including unsynced writes."""
         start = _APPLIED.unpack(os.pread(self.fd, _APPLIED.size, 0))[0]
         size = max(0, min(size, self._size - offset))
         disk = os.open(self.disk_path, os.O_RDONLY)
@@ -103,14 +102,14 @@ class LossyFile:
         self.write_at(0, bytes(size))
 
     def staged(self) -> tuple[int, memoryview]:
-        """Nothing is."""
+        """Return no staged data: this file never stages writes."""
         return NOTHING_STAGED
 
     def staged_written(self) -> None:
-        """Nothing was staged."""
+        """Do nothing: this file never stages writes."""
 
     def write_staged(self) -> None:
-        """Nothing is staged."""
+        """Do nothing: this file never stages writes."""
 
     def size(self) -> int:
         """Return the file's length in bytes."""
@@ -121,11 +120,11 @@ class LossyFile:
         apply_journal(self.fd)
 
     def close(self) -> None:
-        """Nothing is synced, and nothing is lost while the process lives."""
+        """Do nothing: closing does not sync, and the journal lasts as long as the process."""
 
 
 class LossyFileSystem(RealFileSystem):
-    """Contents lie in a directory beside, by number; a durable name is a hard link to one."""
+    """Stores contents as numbered files in a sibling directory; a durable name is a hard link."""
 
     def __init__(self, directory: str) -> None:
         super().__init__()
@@ -134,9 +133,9 @@ class LossyFileSystem(RealFileSystem):
                 prefix=f"{os.path.basename(directory)}.contents-", dir=os.path.dirname(directory)
             )
         )
-        self._made = 0
-        self._files: dict[str, LossyFile | None] = {}  # as seen here; None: removed
-        self._unsynced: list[tuple[str, ...]] = []  # what the directory does not say yet
+        self._content_count = 0
+        self._files: dict[str, LossyFile | None] = {}  # this process's view; None: removed
+        self._unsynced: list[tuple[str, ...]] = []  # directory changes that are not durable yet
 
     def names(self, directory: str) -> list[str]:
         """Return the names in a directory, sorted."""
@@ -163,17 +162,17 @@ class LossyFileSystem(RealFileSystem):
         return file
 
     def open_log(self, path: str) -> LossyFile:  # type: ignore[override]
-        """Open for batches that are synced."""
+        """Open a log segment, like any other file."""
         return self.open(path)
 
     def read_disk(self, path: str) -> bytes:
-        """Return a whole file as the disk has it, once all that was written to it is synced."""
+        """Sync a file, and return its entire contents."""
         file = self.open(path)
         file.datasync()
         return file.read_at(0, file.size())
 
     def rename(self, source: str, destination: str) -> None:
-        """Rename, replacing what is there."""
+        """Rename a file, replacing any existing destination."""
         file = self.open(source)
         self._files[source] = None
         self._files[destination] = file
@@ -201,5 +200,5 @@ class LossyFileSystem(RealFileSystem):
             del self._files[path]
 
     def _new_content_path(self) -> str:
-        self._made += 1
-        return str(self._contents / str(self._made))
+        self._content_count += 1
+        return str(self._contents / str(self._content_count))

@@ -1,4 +1,4 @@
-"""`respkv server` with a command that ends whoever applies it: APPEND of "fatal", or of "endless".
+"""Runs `respkv server` with poison commands: APPEND of "fatal" crashes it, "endless" hangs it.
 
 python -m tests.processes.injection.poison_server OPTIONS OF respkv server
 """
@@ -15,7 +15,7 @@ from respkv.wire.reply import Reply
 
 
 def main(arguments: list[str]) -> int:
-    """Serve until SIGTERM, or until the command comes."""
+    """Serve until SIGTERM, or until a poison command is applied."""
     watchdog.TURN_SECONDS_MAX = 2.0
     command = lookup(b"APPEND")
     assert command is not None

@@ -1,4 +1,4 @@
-"""A `FileSystem` that neither reads the log nor makes spares while a file beside the directory says so."""
+"""A `FileSystem` that stalls log reads and new spare segments while a flag file exists."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -9,21 +9,21 @@ from tests.harness.wait import wait_until
 
 
 def slow_flag(directory: str | Path) -> Path:
-    """Return the path whose existence keeps a log from being read, and new spares from being synced."""
+    """Return the path of the flag file that stalls log reads and syncs of new spare segments."""
     return Path(f"{directory}.slow")
 
 
 class SlowDisk(FullDisk):
-    """Another disk, slow at times."""
+    """Wraps a disk, which can then be full or stalled."""
 
     def __init__(self, disk: FileSystem, is_full: Callable[[], bool]) -> None:
         super().__init__(disk, is_full)
 
-        def read_at_last(path: str) -> bytes:
+        def stalled_read(path: str) -> bytes:
             wait_until(lambda: not slow_flag(Path(path).parent).exists())
             return disk.read_disk(path)
 
-        self.read_disk = read_at_last
+        self.read_disk = stalled_read
 
     def open(self, path: str, create: bool = False) -> FullDiskFile:
         """Open for reading and writing; `create` makes a new, empty file."""
@@ -31,9 +31,9 @@ class SlowDisk(FullDisk):
         if create and Path(path).name.startswith("spare"):
             flag, datasync = slow_flag(Path(path).parent), file.datasync
 
-            def sync_at_last() -> None:
+            def stalled_sync() -> None:
                 wait_until(lambda: not flag.exists())
                 datasync()
 
-            file.datasync = sync_at_last
+            file.datasync = stalled_sync
         return file

@@ -1,8 +1,8 @@
-"""Clients of a cluster that never send anything twice, and remember all they saw.
+"""Cluster clients that never retry a command that may have run, and record their histories.
 
-Raw connections that follow MOVED by themselves: a redirected command has certainly not run, so
-it may be sent to the leader. A broken connection leaves its commands' outcomes unknown; other errors
-mean that they did not run.
+They use raw connections and follow MOVED themselves: a redirected command has certainly not run, so
+it may be sent to the leader. A broken connection leaves the outcomes of its commands unknown. Any
+other error means that the command did not run.
 """
 
 import asyncio
@@ -36,17 +36,17 @@ from tests.simulation.workloads.append_steps import (
     command_of,
     key_of,
     reads_of,
-    take_replies,
+    record_replies,
 )
 
 KEYS: Final = 96  # shared by all clients
-SLOTS: Final = 8  # whose keys transactions append to
+SLOTS: Final = 8  # hash slots for list-append transactions
 STEPS_MAX: Final = 4
 KEYS_THAT_EXPIRE: Final = b"expiring:"
 DEADLINES_MS: Final = (20, 500, 5_000, 3_600_000)
-CALL_SECONDS: Final = 1.0  # a paused node answers nobody: then ask another, the outcome unknown
+CALL_SECONDS: Final = 1.0  # a paused node never answers; the outcome is then unknown
 REDIRECTIONS_MAX: Final = 8
-REDIS_PY_EVERY: Final = 16  # writers: one is redis-py's cluster client, its retries off
+REDIS_PY_EVERY: Final = 16  # one writer in this many uses redis-py, without retries
 WITHOUT_EFFECT: Final = ("CLUSTERDOWN", "TRYAGAIN", "LOADING", "MOVED", "EXECABORT", "MISCONF")
 
 
@@ -55,12 +55,12 @@ class Unknown(Exception):
 
 
 class Refused(Exception):
-    """An error reply that says that the command has not run."""
+    """An error reply that guarantees that the command did not run."""
 
 
 @dataclass
-class Seen:
-    """What all clients together did and saw."""
+class Observations:
+    """The histories and counters of all clients."""
 
     histories: dict[bytes, list[Operation]] = field(default_factory=dict)
     slots: dict[bytes, list[Transaction]] = field(default_factory=dict)
@@ -69,11 +69,11 @@ class Seen:
     refused: int = 0
     unexpected: list[str] = field(default_factory=list)  # errors that no fault explains
     last_write_at: float = 0.0
-    longest_pause: float = 0.0  # between two acknowledged writes of anybody
+    longest_pause: float = 0.0  # between two acknowledged writes of any clients
     in_flight: Counter[int] = field(default_factory=Counter)  # by the port they were sent to
 
     def write_acknowledged(self) -> None:
-        """Count it, and how long nobody had one."""
+        """Count an acknowledged write, and update the longest pause."""
         now = time.monotonic()
         if self.last_write_at:
             self.longest_pause = max(self.longest_pause, now - self.last_write_at)
@@ -82,27 +82,29 @@ class Seen:
 
 
 class ClusterClient:
-    """One client with a connection for each node that it was sent to."""
+    """A client with one connection to each node that it has contacted."""
 
     kinds = ("set", "set", "get", "delete", "incr", "transaction", "set expiring", "get expiring")
 
-    def __init__(self, ports: list[int], chance: random.Random, seen: Seen | None = None) -> None:
-        self._in_flight = Seen().in_flight if seen is None else seen.in_flight
+    def __init__(
+        self, ports: list[int], rng: random.Random, seen: Observations | None = None
+    ) -> None:
+        self._in_flight = Observations().in_flight if seen is None else seen.in_flight
         self._ports = ports
-        self._chance = chance
+        self._rng = rng
         self._connections: dict[int, Connection] = {}
         self._leaders: dict[bytes, int] = {}
 
     async def call(self, key: bytes, *commands: list[bytes]) -> list[Any]:
-        """Run commands of one key, a transaction as a whole.
+        """Run a command or a transaction at the leader of a key, following redirects.
 
         Raises:
-            Unknown: they may have run.
-            Refused: they have not.
+            Unknown: the commands may have run.
+            Refused: the commands did not run.
         """
-        port = self._leaders.get(key) or self._chance.choice(self._ports)
+        port = self._leaders.get(key) or self._rng.choice(self._ports)
         for _ in range(REDIRECTIONS_MAX):
-            replies = await self._ask(port, key, list(commands))
+            replies = await self._request(port, key, list(commands))
             errors = [str(reply) for reply in replies if isinstance(reply, hiredis.ReplyError)]
             moved = [error for error in errors if error.startswith("MOVED ")]
             if not moved:
@@ -113,7 +115,7 @@ class ClusterClient:
             port = int(moved[0].rpartition(":")[2])
         raise Refused("CLUSTERDOWN too many redirections")
 
-    async def _ask(self, port: int, key: bytes, commands: list[list[bytes]]) -> list[Any]:
+    async def _request(self, port: int, key: bytes, commands: list[list[bytes]]) -> list[Any]:
         connection = self._connections.get(port)
         if connection is not None and connection.is_closed:
             connection.close()
@@ -124,7 +126,7 @@ class ClusterClient:
             except (OSError, TimeoutError):
                 self._leaders.pop(key, None)
                 await asyncio.sleep(0.02)
-                raise Refused("CLUSTERDOWN nobody listens there") from None
+                raise Refused("CLUSTERDOWN the node is unreachable") from None
             self._connections[port] = connection
         self._in_flight[port] += 1
         try:
@@ -144,11 +146,11 @@ class ClusterClient:
 
 
 class RedisPyClient:
-    """redis-py's cluster client, which follows redirections and repeats nothing else."""
+    """redis-py's cluster client, which follows redirects but retries nothing else."""
 
     kinds = ("set", "set", "get", "delete", "incr", "set expiring", "get expiring")
 
-    def __init__(self, ports: list[int], chance: random.Random) -> None:
+    def __init__(self, ports: list[int], rng: random.Random) -> None:
         self._client: Any = redis.asyncio.RedisCluster(
             startup_nodes=[ClusterNode("127.0.0.1", port) for port in ports],
             retry=Retry(NoBackoff(), 0),
@@ -158,11 +160,11 @@ class RedisPyClient:
         )
 
     async def call(self, key: bytes, *commands: list[bytes]) -> list[Any]:
-        """Run one command of a key.
+        """Run one command.
 
         Raises:
-            Unknown: it may have run.
-            Refused: it has not.
+            Unknown: the command may have run.
+            Refused: the command did not run.
         """
         (argv,) = commands
         try:
@@ -180,30 +182,32 @@ class RedisPyClient:
         await self._client.aclose()
 
 
-async def work(number: int, ports: list[int], seen: Seen, stop: asyncio.Event, seed: int) -> None:
-    """Call again and again until told to stop; each client's values are its own."""
-    chance = random.Random(f"{seed}:{number}")
-    client: ClusterClient | RedisPyClient = ClusterClient(ports, chance, seen)
+async def work(
+    number: int, ports: list[int], seen: Observations, stop: asyncio.Event, seed: int
+) -> None:
+    """Run one client until `stop` is set; every value that it writes is unique."""
+    rng = random.Random(f"{seed}:{number}")
+    client: ClusterClient | RedisPyClient = ClusterClient(ports, rng, seen)
     if number % REDIS_PY_EVERY == REDIS_PY_EVERY - 1:
-        client = RedisPyClient(ports, chance)
+        client = RedisPyClient(ports, rng)
     serial = 0
     while not stop.is_set():
         serial += 1
         value = b"%d:%d:%d" % (seed, number, serial)
-        if isinstance(client, ClusterClient) and chance.random() < 0.2:
-            await _appends(client, b"%d:%d" % (seed, chance.randrange(SLOTS)), chance, value, seen)
+        if isinstance(client, ClusterClient) and rng.random() < 0.2:
+            await _appends(client, b"%d:%d" % (seed, rng.randrange(SLOTS)), rng, value, seen)
         else:
-            await _operation(client, chance, value, seen)
+            await _operation(client, rng, value, seen)
     await client.close()
 
 
 async def _operation(
-    client: ClusterClient | RedisPyClient, chance: random.Random, value: bytes, seen: Seen
+    client: ClusterClient | RedisPyClient, rng: random.Random, value: bytes, seen: Observations
 ) -> None:
-    place = chance.randrange(KEYS)
-    kind = chance.choice(client.kinds)
-    counter, key = b"counter:%d" % (place % (KEYS // 4)), b"{key:%d}" % place
-    expiring = KEYS_THAT_EXPIRE + b"%d" % (place % (KEYS // 4))
+    key_number = rng.randrange(KEYS)
+    kind = rng.choice(client.kinds)
+    counter, key = b"counter:%d" % (key_number % (KEYS // 4)), b"{key:%d}" % key_number
+    expiring = KEYS_THAT_EXPIRE + b"%d" % (key_number % (KEYS // 4))
     parts: list[tuple[bytes, str, Any]]
     if kind == "transaction":
         second = key + b":second"
@@ -214,14 +218,14 @@ async def _operation(
     elif kind == "set":
         commands, parts = [[b"SET", key, value]], [(key, "set", value)]
     elif kind == "set expiring":
-        # Clocks may be wrong by hours: gone at any time is right, and once gone it stays gone.
-        deadline_ms = chance.choice(DEADLINES_MS)
+        # Clocks may be wrong by hours, so the key may expire at any time, but must not reappear.
+        deadline_ms = rng.choice(DEADLINES_MS)
         commands = [[b"SET", expiring, value, b"PX", b"%d" % deadline_ms]]
         parts = [(expiring, kind, (value, 0, UNKNOWN))]
     elif kind == "delete":
         commands, parts = [[b"DEL", key]], [(key, "delete", None)]
     else:
-        key = chance.choice((key, key + b":second", counter))
+        key = rng.choice((key, key + b":second", counter))
         if kind == "get expiring":
             kind, key = "get", expiring
         commands, parts = [[b"GET", key]], [(key, "get", None)]
@@ -232,8 +236,8 @@ async def _operation(
         if kind == "get":
             return
         seen.unknown += 1
-        for name_of, name, argument in parts:
-            seen.histories.setdefault(name_of, []).append(Operation(name, argument, invoked))
+        for part_key, name, argument in parts:
+            seen.histories.setdefault(part_key, []).append(Operation(name, argument, invoked))
         return
     except Refused as error:
         seen.refused += 1
@@ -241,23 +245,23 @@ async def _operation(
             seen.unexpected.append(f"{commands}: {error}")
         return
     completed = time.monotonic_ns()
-    for name_of, name, argument in parts:
+    for part_key, name, argument in parts:
         result = {"incr": [reply], "get": reply, "delete": reply}.get(name)
         operation = Operation(name, argument, invoked, completed, result)
-        seen.histories.setdefault(name_of, []).append(operation)
+        seen.histories.setdefault(part_key, []).append(operation)
     if kind != "get":
         seen.write_acknowledged()
 
 
 async def _appends(
-    client: ClusterClient, slot: bytes, chance: random.Random, value: bytes, seen: Seen
+    client: ClusterClient, slot: bytes, rng: random.Random, value: bytes, seen: Observations
 ) -> None:
     """Append to keys of one slot and read them, in one transaction."""
     steps = []
-    for number in range(chance.randint(1, STEPS_MAX)):
-        key = key_of(slot, chance.randrange(KEYS_PER_SLOT))
+    for number in range(rng.randint(1, STEPS_MAX)):
+        key = key_of(slot, rng.randrange(KEYS_PER_SLOT))
         token = b"%b:%d" % (value, number)
-        steps.append(Step(APPEND, key, token) if chance.random() < 0.5 else Step(READ, key))
+        steps.append(Step(APPEND, key, token) if rng.random() < 0.5 else Step(READ, key))
     transaction = Transaction(steps, time.monotonic_ns())
     seen.slots.setdefault(slot, []).append(transaction)
     writes = any(step.kind == APPEND for step in steps)
@@ -282,27 +286,29 @@ async def _execute(client: ClusterClient, transaction: Transaction) -> None:
         replies = await client.call(key, *commands)
     else:
         replies = (await client.call(key, [b"MULTI"], *commands, [b"EXEC"]))[-1]
-    take_replies(transaction, replies, time.monotonic_ns())
+    record_replies(transaction, replies, time.monotonic_ns())
 
 
-async def read_all(ports: list[int], seen: Seen) -> None:
-    """Read every key once more, so that nothing acknowledged can hide."""
+async def read_all(ports: list[int], seen: Observations) -> None:
+    """Read every key once more, so that any lost write is detected."""
     client = ClusterClient(ports, random.Random(0))
     for key, history in seen.histories.items():
-        invoked, replies = await _insist(client, key, [b"GET", key])
+        invoked, replies = await _read_with_retries(client, key, [b"GET", key])
         history.append(Operation("get", None, invoked, time.monotonic_ns(), replies[0]))
     for slot, transactions in seen.slots.items():
         steps = reads_of(slot)
         commands = [[b"MULTI"], *map(command_of, steps), [b"EXEC"]]
-        invoked, replies = await _insist(client, steps[0].key, *commands)
+        invoked, replies = await _read_with_retries(client, steps[0].key, *commands)
         last = Transaction(steps, invoked)
-        take_replies(last, replies[-1], time.monotonic_ns())
+        record_replies(last, replies[-1], time.monotonic_ns())
         transactions.append(last)
     await client.close()
 
 
-async def _insist(client: ClusterClient, key: bytes, *reads: list[bytes]) -> tuple[int, list[Any]]:
-    """Return when the attempt that succeeded began, and its replies."""
+async def _read_with_retries(
+    client: ClusterClient, key: bytes, *reads: list[bytes]
+) -> tuple[int, list[Any]]:
+    """Retry reads until they succeed; return that attempt's start time and replies."""
     until = time.monotonic() + PATIENCE_SECONDS
     while True:
         invoked = time.monotonic_ns()

@@ -1,8 +1,7 @@
-"""Clients of queues in a cluster: some push, some wait for elements, and all is accounted for.
+"""Producers and blocking consumers of queues in a cluster, with a check of every element.
 
-Each element is pushed once, by a client that never repeats a command whose outcome it does not
-know. So no element may ever be seen twice, and one that is nowhere was popped for a connection
-that broke.
+Each element is pushed once, by a client that never retries after an unknown outcome. So no element
+may be seen twice, and a missing one must have been popped for a connection that broke.
 """
 
 import asyncio
@@ -14,21 +13,21 @@ from tests.harness.wait import until
 from tests.processes.load.cluster_writers import ClusterClient, Refused, Unknown
 
 QUEUES: Final = 6
-WAIT_SECONDS: Final = b"0.7"  # less than the client's patience
+WAIT_SECONDS: Final = b"0.7"  # less than the client's timeout
 DONE: Final = b":done"
 NOT_RUN: Final = ("CLUSTERDOWN", "TRYAGAIN", "LOADING", "MOVED", "UNBLOCKED")
 
 
 def queue(number: int) -> bytes:
-    """Return the key of a queue; with DONE behind it, of what was moved on from there."""
+    """Return the key of a queue; with DONE appended, that of the list to which BLMOVE moves."""
     return b"{queue:%d}" % (number % QUEUES)
 
 
 class Workers:
-    """All clients together, and what they know."""
+    """All producers and consumers, and their records."""
 
     def __init__(self, ports: list[int], seed: int) -> None:
-        self.taken: list[tuple[int, bytes]] = []  # by whom, in the order of the replies
+        self.taken: list[tuple[int, bytes]] = []  # (consumer, element), in reply order
         self._ports = ports
         self._seed = seed
         self._stop = asyncio.Event()
@@ -39,7 +38,7 @@ class Workers:
         self._tasks: list[asyncio.Task[None]] = []
 
     def start(self) -> None:
-        """Two clients that push for each queue, and three that wait in different ways."""
+        """Start two producers per queue, and three consumers with different blocking commands."""
         for number in range(QUEUES):
             for kind in range(2):
                 self._tasks.append(asyncio.create_task(self._push(number, kind)))
@@ -48,7 +47,7 @@ class Workers:
             self._tasks.append(asyncio.create_task(self._move(number)))
 
     async def taken_more(self, count: int) -> None:
-        """Wait until so many more elements have come to who waited for them."""
+        """Wait until the consumers have received `count` more elements."""
         enough = len(self.taken) + count
         await until(lambda: len(self.taken) >= enough or any(task.done() for task in self._tasks))
         for task in self._tasks:
@@ -56,7 +55,7 @@ class Workers:
                 task.result()
 
     async def stop(self) -> None:
-        """End all clients after their current command."""
+        """Stop all clients after their current command."""
         self._stop.set()
         await asyncio.gather(*self._tasks)
 
@@ -84,17 +83,17 @@ class Workers:
         argv = [name, key, WAIT_SECONDS]
         if name == b"BLMPOP":
             argv = [name, WAIT_SECONDS, b"1", key, b"LEFT", b"COUNT", b"3"]
-        await self._take(number, f"{name!r}", argv)
+        await self._consume(number, f"{name!r}", argv)
 
     async def _move(self, number: int) -> None:
         key = queue(number)
-        await self._take(
+        await self._consume(
             number, "moves", [b"BLMOVE", key, key + DONE, b"LEFT", b"RIGHT", WAIT_SECONDS]
         )
 
-    async def _take(self, number: int, kind: str, argv: list[bytes]) -> None:
+    async def _consume(self, number: int, kind: str, argv: list[bytes]) -> None:
         client = ClusterClient(self._ports, random.Random(f"{self._seed}:{number}:{kind}"))
-        who = len(self._tasks)
+        consumer = len(self._tasks)
         while not self._stop.is_set():
             try:
                 reply = (await client.call(queue(number), argv))[0]
@@ -104,11 +103,11 @@ class Workers:
             except Refused as error:
                 self._note(error)
                 continue
-            if isinstance(reply, bytes):  # moved on: it is still there, see `check`
-                self.taken.append((who, b""))
+            if isinstance(reply, bytes):  # moved, so `check` will find it in the other list
+                self.taken.append((consumer, b""))
             elif reply is not None:
                 elements = reply[1] if isinstance(reply[1], list) else reply[1:]
-                self.taken += [(who, element) for element in elements]
+                self.taken += [(consumer, element) for element in elements]
         await client.close()
 
     def _note(self, error: Refused, *also: str) -> None:
@@ -116,7 +115,7 @@ class Workers:
             self._unexpected.append(str(error))
 
     async def check(self) -> None:
-        """Prove that every element is where it belongs, and nowhere else."""
+        """Assert that no element was duplicated, invented, or lost without explanation."""
         assert self._unexpected == []
         seen = [element for _, element in self.taken if element]
         client = ClusterClient(self._ports, random.Random(0))

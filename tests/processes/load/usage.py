@@ -1,4 +1,4 @@
-"""What a server's processes hold, from Linux's /proc."""
+"""Reads the memory and file descriptors of a server's processes from Linux's /proc."""
 
 import contextlib
 import os
@@ -15,12 +15,12 @@ class Usage:
 
     pid: int
     role: str
-    megabytes: float  # resident, and backed by no file
+    megabytes: float  # resident memory that is not file-backed
     descriptors: int
 
 
 def usages(server_pid: int) -> list[Usage]:
-    """Return the server's usage and that of its children; one that is ending is left out."""
+    """Return the usage of the server and its children, omitting any that is exiting."""
     pids = [server_pid]
     for listed in Path(f"/proc/{server_pid}/task").glob("*/children"):
         with contextlib.suppress(OSError):

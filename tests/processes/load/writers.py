@@ -1,8 +1,8 @@
-"""Clients that write under load and remember what they were promised.
+"""Writers that load a standalone server and record which writes were acknowledged.
 
-Raw connections, so that nothing is ever sent twice. A key is written once: what was acknowledged
-must be there after every later crash; an outcome nobody knows may be either, and stays what the
-next read finds.
+They use raw connections and never retry. Each key is written once. An acknowledged key must exist
+after every later crash. A key with an unknown outcome may exist or not, but must then stay as the
+next read finds it.
 """
 
 from dataclasses import dataclass, field
@@ -15,19 +15,20 @@ KEYS_PER_READ = 1000
 
 @dataclass
 class Promises:
-    """What all writers together were told."""
+    """The keys of all writers, by the outcome of their write."""
 
     acknowledged: set[bytes] = field(default_factory=set)
     unknown: set[bytes] = field(default_factory=set)
-    absent: set[bytes] = field(default_factory=set)  # once unknown, then read as not there
+    # Had an unknown outcome, then was read as absent
+    absent: set[bytes] = field(default_factory=set)
 
 
 @dataclass
 class Verdict:
-    """What a recovered server holds against the promises."""
+    """The violations that were found on a recovered server."""
 
     lost: int = 0
-    revived: int = 0  # absent before, there now
+    revived: int = 0  # absent earlier, present now
     torn: int = 0  # counters that disagree with the keys set in the same transactions
 
 
@@ -37,7 +38,7 @@ def value_of(key: bytes) -> bytes:
 
 
 async def write(port: int, name: bytes, promises: Promises) -> None:
-    """Write until the server is gone; `name` makes the keys this writer's own."""
+    """Write until the connection breaks; `name` is the prefix of this writer's keys."""
     client = await Connection.open(port)
     number = 0
     try:
@@ -60,7 +61,7 @@ async def write(port: int, name: bytes, promises: Promises) -> None:
 
 
 async def judge(port: int, promises: Promises) -> Verdict:
-    """Compare what the server holds with the promises; unknown outcomes are known afterwards."""
+    """Compare the server's keys with the recorded outcomes, and resolve the unknown ones."""
     client = await Connection.open(port)
     verdict = Verdict()
     in_transactions: dict[bytes, int] = {}
@@ -70,18 +71,18 @@ async def judge(port: int, promises: Promises) -> Verdict:
         values = (await client.call([b"MGET", *chunk]))[0]
         assert isinstance(values, list)
         for key, value in zip(chunk, values, strict=True):
-            there = value == value_of(key)
+            is_present = value == value_of(key)
             if key in promises.acknowledged:
-                verdict.lost += not there
+                verdict.lost += not is_present
             elif key in promises.absent:
-                verdict.revived += there
-            elif there:
+                verdict.revived += is_present
+            elif is_present:
                 promises.acknowledged.add(key)
             else:
                 promises.absent.add(key)
             name, in_transaction, _ = key.partition(b":in-transaction:")
             if in_transaction:
-                in_transactions[name] = in_transactions.get(name, 0) + there
+                in_transactions[name] = in_transactions.get(name, 0) + is_present
     promises.unknown.clear()
     for name, expected in in_transactions.items():
         counted = (await client.call([b"GET", name]))[0]

@@ -1,10 +1,10 @@
-"""Strict serializability of transactions over append-only values (Kingsbury and Alvaro, Elle 2020).
+"""Checks list-append transactions for strict serializability (Kingsbury and Alvaro, Elle 2020).
 
-A value is the tokens ever appended to its key, in order. A read shows who came before whom: the
-*version order* of each key is the longest value anybody read, and every other read is a prefix of
-it. From it follow the dependencies between transactions (Adya 1999): *ww* (its token is the next
-one), *wr* (it read the token), *rw* (it read the value before the token), and *rt* (it was
-answered before the other was asked for). A cycle of them is an anomaly, named by what it needs.
+A value is the sequence of tokens appended to its key, so a read reveals the order of the writers. A
+key's *version order* is the longest value that was read; every other read must be a prefix of it.
+It yields the dependencies between transactions (Adya 1999): *ww* (appended the next token), *wr*
+(read the token), *rw* (read the value before the token), and *rt* (completed before the other was
+invoked). A cycle is an anomaly, and is classified by the kinds of its edges.
 """
 
 from collections.abc import Iterable, Iterator
@@ -14,7 +14,7 @@ from itertools import pairwise
 from tests.simulation.workloads.append_steps import APPEND, Token, Transaction
 
 WW, WR, RW, RT = "ww", "wr", "rw", "rt"
-# What a cycle is called by the dependencies it is made of; the first that fits is the worst.
+# Anomaly classes by the kinds of edges in the cycle, the most severe first.
 _CLASSES = (("G0", (WW,)), ("G1c", (WW, WR)))
 
 Edges = dict[int, dict[int, set[str]]]
@@ -22,7 +22,7 @@ Edges = dict[int, dict[int, set[str]]]
 
 @dataclass
 class _History:
-    """Transactions by the tokens they append, and every key's version order."""
+    """The transactions, the writer of each token, and each key's version order."""
 
     transactions: list[Transaction]
     writers: dict[tuple[bytes, Token], int] = field(default_factory=dict)
@@ -31,21 +31,21 @@ class _History:
 
 
 def anomalies(transactions: list[Transaction]) -> list[str]:
-    """Return what no serial execution explains; nothing for a strictly serializable history.
+    """Return the anomalies of a history; none if it is strictly serializable.
 
-    An unknown transaction counts as one that ran once any of its tokens was read; else it bears
-    on nothing, since it may still run after everything else.
+    A transaction with an unknown outcome counts as executed once any of its tokens was read.
+    Otherwise it is ignored, since it may still run after all others.
     """
     history = _History(transactions)
-    found = list(_take_writers(history))
-    found += _take_orders(history)
-    found += _reads_of_what_never_was(history)
-    found += _reads_inside(history)
-    found += _lost(history)
+    found = list(_index_writers(history))
+    found += _find_version_orders(history)
+    found += _invalid_reads(history)
+    found += _internal_anomalies(history)
+    found += _lost_appends(history)
     return found or _cycles(history)
 
 
-def _take_writers(history: _History) -> Iterator[str]:
+def _index_writers(history: _History) -> Iterator[str]:
     for number, transaction in enumerate(history.transactions):
         for step in transaction.steps:
             if step.key not in history.orders:
@@ -53,12 +53,12 @@ def _take_writers(history: _History) -> Iterator[str]:
                 history.keys.append(step.key)
             if step.kind == APPEND:
                 if (step.key, step.token) in history.writers:
-                    yield f"the history is unusable: {step.token!r} is appended by two"
+                    yield f"the history is unusable: {step.token!r} is appended twice"
                 history.writers[step.key, step.token] = number
 
 
-def _take_orders(history: _History) -> Iterator[str]:
-    """Find each key's longest value; any two values must agree as far as both go."""
+def _find_version_orders(history: _History) -> Iterator[str]:
+    """Find each key's version order; of any two values, one must be a prefix of the other."""
     for transaction in history.transactions:
         for step, _ in transaction.reads():
             value = step.value
@@ -75,14 +75,14 @@ def _take_orders(history: _History) -> Iterator[str]:
                 history.orders[step.key] = value
 
 
-def _reads_of_what_never_was(history: _History) -> Iterator[str]:
-    """G1a: of a refused transaction. G1b: of the middle of one."""
+def _invalid_reads(history: _History) -> Iterator[str]:
+    """Yield reads of unwritten tokens, aborted reads (G1a) and intermediate reads (G1b)."""
     for number, transaction in enumerate(history.transactions):
         for step, _ in transaction.reads():
             for token in step.value or ():
                 writer = history.writers.get((step.key, token))
                 if writer is None:
-                    yield f"garbage: {step.key!r} holds {token!r}, which nobody appended"
+                    yield f"unwritten token: {step.key!r} holds {token!r}, which nobody appended"
                 elif history.transactions[writer].refused:
                     yield f"G1a: {step.key!r} holds {token!r} of a refused transaction"
             if not step.value:
@@ -94,8 +94,8 @@ def _reads_of_what_never_was(history: _History) -> Iterator[str]:
                 yield f"G1b: {step.key!r} was read between two appends of one transaction"
 
 
-def _reads_inside(history: _History) -> Iterator[str]:
-    """A transaction sees its own appends at once, and nobody else's between its steps."""
+def _internal_anomalies(history: _History) -> Iterator[str]:
+    """Check that a transaction sees its own appends, and no others between its steps."""
     for transaction in history.transactions:
         before: dict[bytes, list[Token]] = {}
         for step, own in transaction.reads():
@@ -103,11 +103,11 @@ def _reads_inside(history: _History) -> Iterator[str]:
                 continue
             start = step.value[: len(step.value) - len(own)]
             if step.value[len(start) :] != own or start != before.setdefault(step.key, start):
-                yield f"internal: {step.key!r} was {step.value} behind the appends {own}"
+                yield f"internal: {step.key!r} was {step.value} after its own appends {own}"
 
 
-def _lost(history: _History) -> Iterator[str]:
-    """An acknowledged append that is missing in a read which began later, for good."""
+def _lost_appends(history: _History) -> Iterator[str]:
+    """Yield acknowledged appends that no read contains, although a read began after them."""
     for transaction in history.transactions:
         if not transaction.known:
             continue
@@ -123,7 +123,7 @@ def _lost(history: _History) -> Iterator[str]:
                 yield f"lost append: {step.token!r} of {step.key!r} was acknowledged"
 
 
-# --- dependencies ----------------------------------------------------------------------------
+# --- dependencies ------------------------------------------------------------------------------
 
 
 def _ran(history: _History) -> list[int]:
@@ -149,7 +149,7 @@ def _dependencies(history: _History) -> Edges:
     unread: dict[bytes, list[int]] = {key: [] for key in history.keys}
     for (key, token), writer in history.writers.items():
         if writer in edges and token not in history.orders[key]:
-            unread[key].append(writer)  # it ran, behind everything that anybody read
+            unread[key].append(writer)  # ran after all appends that were read
     for key in history.keys:
         writers = [history.writers[key, token] for token in history.orders[key]]
         for before, after in pairwise(writers):
@@ -166,7 +166,7 @@ def _dependencies(history: _History) -> Edges:
             if length:
                 depend(history.writers[step.key, order[length - 1]], number, WR)
             if own:
-                continue  # what comes next is its own
+                continue  # the next token is its own
             if length < len(order):
                 depend(number, history.writers[step.key, order[length]], RW)
             else:
@@ -177,9 +177,9 @@ def _dependencies(history: _History) -> Edges:
 
 
 def _add_real_time(history: _History, edges: Edges) -> None:
-    """Order by the clock through a chain of moments, so that n transactions need O(n) edges.
+    """Add real-time edges through a chain of moments, so that n transactions need O(n) edges.
 
-    A moment stands for "all of these have been answered"; it is a node of its own, numbered below 0.
+    A moment is an extra node with a negative number. It means "all of these have completed".
     """
     running = sorted(edges, key=lambda number: history.transactions[number].invoked)
     answered = sorted(
@@ -205,53 +205,53 @@ def _add_real_time(history: _History, edges: Edges) -> None:
 
 
 def _cycles(history: _History) -> list[str]:
-    """Name one cycle of each strongly connected part, by the least it needs."""
+    """Describe one cycle of each strongly connected component, in its most severe class."""
     edges = _dependencies(history)
-    return [_name_cycle(history, edges, set(part)) for part in _tangles(edges)]
+    return [_name_cycle(history, edges, set(component)) for component in _components(edges)]
 
 
-def _name_cycle(history: _History, edges: Edges, part: set[int]) -> str:
+def _name_cycle(history: _History, edges: Edges, component: set[int]) -> str:
     for realtime in (set(), {RT}):
         for name, kinds in _CLASSES:
-            cycle = _find_cycle(edges, part, {*kinds, *realtime}, set(kinds))
+            cycle = _find_cycle(edges, component, {*kinds, *realtime}, set(kinds))
             if cycle:
                 return _describe(history, name, cycle, bool(realtime))
-        for before in sorted(part):
+        for before in sorted(component):
             for after, found in sorted(edges[before].items()):
-                if RW in found and after in part:
-                    back = _path(edges, part, after, before, {WW, WR, *realtime})
+                if RW in found and after in component:
+                    back = _path(edges, component, after, before, {WW, WR, *realtime})
                     if back:
                         return _describe(history, "G-single", [before, *back], bool(realtime))
-        cycle = _find_cycle(edges, part, {WW, WR, RW, *realtime}, {RW})
+        cycle = _find_cycle(edges, component, {WW, WR, RW, *realtime}, {RW})
         if cycle:
             return _describe(history, "G2", cycle, bool(realtime))
-    raise AssertionError("a tangle without a cycle")
+    raise AssertionError("a strongly connected component has no cycle")
 
 
-def _find_cycle(edges: Edges, part: set[int], kinds: set[str], needed: set[str]) -> list[int]:
-    """Return a cycle of these kinds through an edge of one that is needed, else nothing."""
-    for before in sorted(part):
+def _find_cycle(edges: Edges, component: set[int], kinds: set[str], needed: set[str]) -> list[int]:
+    """Return a cycle of `kinds` edges with at least one `needed` edge, or an empty list."""
+    for before in sorted(component):
         for after, found in sorted(edges[before].items()):
-            if after in part and found & needed:
-                back = _path(edges, part, after, before, kinds)
+            if after in component and found & needed:
+                back = _path(edges, component, after, before, kinds)
                 if back:
                     return [before, *back]
     return []
 
 
-def _path(edges: Edges, part: set[int], start: int, end: int, kinds: set[str]) -> list[int]:
-    """Return the shortest way from start to end, both included; nothing when there is none."""
+def _path(edges: Edges, component: set[int], start: int, end: int, kinds: set[str]) -> list[int]:
+    """Return the shortest path from start to end, inclusive, or an empty list."""
     came_from = {start: start}
     queue = [start]
-    for place in queue:
-        if place == end:
-            way = [end]
-            while way[-1] != start:
-                way.append(came_from[way[-1]])
-            return way[::-1]
-        for after, found in sorted(edges[place].items()):
-            if after in part and after not in came_from and found & kinds:
-                came_from[after] = place
+    for node in queue:
+        if node == end:
+            path = [end]
+            while path[-1] != start:
+                path.append(came_from[path[-1]])
+            return path[::-1]
+        for after, found in sorted(edges[node].items()):
+            if after in component and after not in came_from and found & kinds:
+                came_from[after] = node
                 queue.append(after)
     return []
 
@@ -261,8 +261,8 @@ def _describe(history: _History, name: str, cycle: list[int], realtime: bool) ->
     return f"{name}{' in real time' if realtime else ''}: {steps}"
 
 
-def _tangles(edges: Edges) -> Iterable[list[int]]:
-    """Return the strongly connected parts of more than one node (Tarjan 1972, without recursion)."""
+def _components(edges: Edges) -> Iterable[list[int]]:
+    """Yield the strongly connected components of several nodes (Tarjan 1972, iterative)."""
     order: dict[int, int] = {}
     low: dict[int, int] = {}
     stack: list[int] = []
@@ -290,9 +290,9 @@ def _tangles(edges: Edges) -> Iterable[list[int]]:
                 if work:
                     low[work[-1][0]] = min(low[work[-1][0]], low[node])
                 if low[node] == order[node]:
-                    part: list[int] = []
-                    while not part or part[-1] != node:
-                        part.append(stack.pop())
-                        on_stack.discard(part[-1])
-                    if len(part) > 1:
-                        yield part
+                    component: list[int] = []
+                    while not component or component[-1] != node:
+                        component.append(stack.pop())
+                        on_stack.discard(component[-1])
+                    if len(component) > 1:
+                        yield component

@@ -1,24 +1,24 @@
-"""Linearizability of one key's history (Wing and Gong 1993; Lowe 2017, with memoised states)."""
+"""Checks one key's history for linearizability (Wing and Gong 1993; memoized as in Lowe 2017)."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-UNKNOWN = 1 << 62  # completion time of an operation that may have happened, at any time or never
+UNKNOWN = 1 << 62  # completion time of an operation that may take effect at any time, or never
 STATES_MAX = 1_000_000
-READS = ("get", "exists", "read")  # they change nothing, wherever they fit
+READS = ("get", "exists", "read")  # operations that never change the state
 ANONYMOUS = b"?"
 
-# A key's value (None: absent), or (value, earliest, latest) of one that expires: it is gone for
-# nobody before the earliest time and for everybody after the latest; once gone it stays gone.
-# Checkers of other keys have states of their own.
+# A key's value (None: absent), or (value, earliest, latest) for a key with a TTL. Such a key never
+# expires before the earliest time, has always expired after the latest, and never reappears. Other
+# checkers define their own states.
 State = Any
-Loses = Callable[[State, State, int], bool]  # before, after, and what else is done, as bits
+Loses = Callable[[State, State, int], bool]  # state before, state after, bitmask of operations done
 
 
 @dataclass(slots=True)
 class Operation:
-    """One call of a client; failed ones (certainly without effect) do not enter a history."""
+    """One call of a client. Refused calls had no effect, and do not enter a history."""
 
     name: str
     argument: Any
@@ -33,7 +33,7 @@ class Operation:
 
 
 def step(state: State, operation: Operation) -> list[State]:
-    """Return the states an operation may lead to; none when its result does not fit."""
+    """Return the states that an operation may lead to; none if its result is impossible."""
     if not isinstance(state, tuple):
         return _step_from(state, state, operation)
     after: list[State] = []
@@ -58,11 +58,11 @@ def _step_from(state: State, value: bytes | None, operation: Operation) -> list[
         return [state] if bool(result) == (value is not None) else []
     if name == "delete":
         return [None] if not known or bool(result) == (value is not None) else []
-    if name == "incr":  # `argument` times, all at once
+    if name == "incr":  # `argument` increments, atomically
         number = int(value or 0)
         results = [number + count for count in range(1, argument + 1)]
         return [b"%d" % results[-1]] if not known or result == results else []
-    if name == "swap":  # a transaction that a watched key did not stop
+    if name == "swap":  # a transaction that WATCH did not abort
         before, after = argument
         return [after] if value == before else []
     raise ValueError(name)
@@ -74,9 +74,9 @@ def explain(
     step: Callable[[State, Operation], list[State]] = step,
     loses: Loses | None = None,
 ) -> str | None:
-    """Return None for a linearizable history, else the operations around the point it breaks.
+    """Return None for a linearizable history, or else the operations around the violation.
 
-    `loses` tells whether a step takes something away for good that is seen later.
+    `loses` prunes the search: it reports a step that destroys something that is observed later.
     """
     operations = _with_anonymous_values(sorted(history, key=lambda operation: operation.invoked))
     twins = _earlier_twins(operations)
@@ -96,7 +96,8 @@ def explain(
         for number in _candidates(operations, twins, done):
             afterwards = step(state, operations[number])
             if operations[number].name in READS and afterwards == [state]:
-                following = [(done | 1 << number, state)]  # no later place can suit it better
+                # A matching read is never better placed later
+                following = [(done | 1 << number, state)]
                 break
             following += [
                 (done | 1 << number, after) for after in afterwards if not loses(state, after, done)
@@ -111,7 +112,7 @@ def explain(
 
 
 def _losing(operations: list[Operation]) -> Loses:
-    """Return whether a value goes that somebody is still to see, and only one operation writes."""
+    """Return a test for steps that overwrite a uniquely written value before its last read."""
     written: dict[Any, int] = {}
     for operation in operations:
         if operation.name in ("set", "set expiring", "swap"):
@@ -120,7 +121,7 @@ def _losing(operations: list[Operation]) -> Loses:
                 value = value[operation.name == "swap"]
             written[value] = written.get(value, 0) + 1
         elif operation.name == "incr":
-            return lambda *_: False  # it may write what another one has written
+            return lambda *_: False  # an increment may repeat another operation's value
     readers = {value: 0 for value, count in written.items() if count == 1}
     for number, operation in enumerate(operations):
         if operation.name == "get" and operation.known and operation.result in readers:
@@ -139,9 +140,9 @@ def _value(state: State) -> bytes | None:
 
 
 def _candidates(operations: list[Operation], twins: list[int], done: int) -> list[int]:
-    """Return what may come next: whatever was invoked before the first missing result.
+    """Return the operations that may come next: those invoked before any pending one completes.
 
-    The last of them is tried first: the earliest completion, and unknown outcomes at the very end.
+    The last one is tried first. That is the earliest to complete; unknown outcomes are tried last.
     """
     earliest_end = UNKNOWN + 1
     number = (~done & (done + 1)).bit_length() - 1  # the first that is not done
@@ -161,9 +162,9 @@ def _candidates(operations: list[Operation], twins: list[int], done: int) -> lis
 
 
 def _with_anonymous_values(operations: list[Operation]) -> list[Operation]:
-    """Give unknown writes whose value nobody ever saw one common value: they are all alike."""
+    """Give one common value to all unknown writes that no client saw: they are interchangeable."""
     if any(operation.name == "incr" for operation in operations):
-        return operations  # its result tells of the value as well
+        return operations  # an increment's result also reveals the value
     observed = {op.result for op in operations if op.name == "get"}
     observed |= {op.argument[0] for op in operations if op.name == "swap"}
     found: list[Operation] = []
@@ -183,19 +184,19 @@ def _with_anonymous_values(operations: list[Operation]) -> list[Operation]:
 
 
 def _earlier_twins(operations: list[Operation]) -> list[int]:
-    """Return for each unknown operation the one before it that does the same, else -1.
+    """Return, for each unknown operation, the index of the previous identical one, or -1.
 
-    Of two that do the same, it never matters which took effect, so the earlier one goes first;
-    without this, n lost replies would mean 2**n histories.
+    It never matters which of two identical operations took effect, so the earlier one goes first.
+    Without this rule, n lost replies would mean 2**n histories.
     """
     last: dict[tuple[str, object], int] = {}
     twins: list[int] = []
     for number, operation in enumerate(operations):
         twin = -1
         if not operation.known:
-            what = (operation.name, operation.argument)
-            twin = last.get(what, -1)
-            last[what] = number
+            signature = (operation.name, operation.argument)
+            twin = last.get(signature, -1)
+            last[signature] = number
         twins.append(twin)
     return twins
 

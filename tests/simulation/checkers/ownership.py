@@ -1,7 +1,7 @@
-"""To whom does an entry of a stream's group belong? To one consumer at a time, until acknowledged.
+"""Checks that a consumer group's entry has one owner at a time, until it is acknowledged.
 
-A linearizable register for each entry: None as long as it is new, then its owner, in the end
-nobody's (`ACKNOWLEDGED`).
+Each entry is modelled as a linearizable register: None until it is delivered, then its consumer's
+name, and finally `ACKNOWLEDGED`.
 """
 
 from collections.abc import Iterator
@@ -21,7 +21,7 @@ ACKNOWLEDGED = b""
 
 
 def step(owner: State, operation: Operation) -> list[State]:
-    """Return the states an operation may lead to; none when its result does not fit."""
+    """Return the states that an operation may lead to; none if its result is impossible."""
     name, consumer, result = operation.name, operation.argument, operation.result
     is_pending = owner not in (None, ACKNOWLEDGED)
     if name == "deliver":
@@ -38,7 +38,7 @@ def step(owner: State, operation: Operation) -> list[State]:
 
 
 def problem(calls: list[Observed], stream: Stream) -> str:
-    """Return what is wrong with the owners of a stream's entries, or nothing."""
+    """Return a description of an entry with an impossible sequence of owners, or ""."""
     for entry in stream.entries:
         owner = stream.pending.get(entry.id)
         if owner is None and entry.id <= stream.last_delivered:
@@ -47,12 +47,12 @@ def problem(calls: list[Observed], stream: Stream) -> str:
         history.append(Operation("state", None, UNKNOWN - 1, UNKNOWN - 1, owner))
         broken = explain(history, step=step)
         if broken is not None:
-            return f"{entry} cannot have belonged to those: {broken}"
+            return f"{entry} cannot have belonged to these consumers: {broken}"
     return ""
 
 
 def _operations(calls: list[Observed], entry_id: EntryId) -> Iterator[Operation]:
-    """Yield what happened to one entry, or may have happened."""
+    """Yield the operations that affected one entry, or may have."""
     for call in calls:
         name, argument = "", None
         result: bool | None = None
@@ -62,13 +62,13 @@ def _operations(calls: list[Observed], entry_id: EntryId) -> Iterator[Operation]
         elif isinstance(call, Claim):
             name, argument = "claim", call.consumer
             result = call.result(entry_id)
-            if result is None and (call.known or not call.may_take(entry_id)):
+            if result is None and (call.known or not call.covers(entry_id)):
                 continue
         elif isinstance(call, OwnEntries):
             name, argument = "own", call.consumer
             result = any(entry.id == entry_id for entry in call.entries)
             if not call.known:
-                continue  # it changes nothing
+                continue  # a read with no result constrains nothing
         elif isinstance(call, Acknowledgement) and entry_id in call.ids:
             name = "acknowledge"
             if call.known:

@@ -1,8 +1,8 @@
-"""Are lists, from which blocked clients pop, what they should be? First in, first out.
+"""Checks that lists with blocking pops behave as FIFO queues.
 
-An element is delivered once and never from nowhere, in the order in which elements were pushed, and
-nobody goes away empty-handed while there is one (Henzinger, Sezgin and Vafeiadis, CONCUR 2013, with
-what is known of blocked clients: those who waited longer are served first).
+Only pushed elements are delivered, each once and in push order, and no pop returns nil while the
+list is nonempty (Henzinger, Sezgin and Vafeiadis, CONCUR 2013). In addition, the client that has
+been blocked longest must be served first.
 """
 
 from collections.abc import Callable, Iterator
@@ -15,9 +15,9 @@ Element = bytes
 
 @dataclass(slots=True)
 class Step:
-    """One command: it pushes elements, or takes up to `count` from the first of its sources.
+    """One command: it pushes elements, or pops up to `count` from its first nonempty source.
 
-    What it takes goes `into` another list if that is named. `taken` is its result, with the list.
+    Pushed and moved elements go to the list `into`. `taken` holds the popped (key, element) pairs.
     """
 
     argv: list[bytes]
@@ -26,7 +26,7 @@ class Step:
     sources: list[bytes] = field(default_factory=list)
     count: int = 1
     taken: list[tuple[bytes, Element]] = field(default_factory=list)
-    waits_ms: int = 0  # at most, outside a transaction
+    waits_ms: int = 0  # the blocking timeout, which does not apply in a transaction
 
 
 @dataclass(slots=True, eq=False)
@@ -38,40 +38,40 @@ class QueueCall(Observed):
 
 @dataclass(slots=True)
 class Event:
-    """An element was pushed or popped, by one of the commands of a call."""
+    """The push or pop of an element by one command of a call."""
 
     call: QueueCall
     position: int
 
     def precedes(self, other: "Event") -> bool:
-        """Return whether it certainly happened first."""
+        """Return whether this event certainly happened before the other."""
         if self.call is other.call:
             return self.position < other.position
         return self.call.precedes(other.call)
 
 
 class History:
-    """What happened to one list; `left` is what it holds at the end."""
+    """The history of one list; `left` holds its final elements."""
 
     def __init__(self, left: list[Element]) -> None:
         self.left = left
         self.pushes: dict[Element, Event] = {}
         self.pops: dict[Element, Event] = {}
-        self.empty: list[QueueCall] = []  # that found nothing
-        self.waits: list[QueueCall] = []  # that were seen parked, and answered
-        # A call of unknown outcome, once for each element that it may have taken.
+        self.empty: list[QueueCall] = []  # pops that returned nil
+        self.waits: list[QueueCall] = []  # calls that blocked and were answered
+        # Each call with an unknown outcome, repeated for every element that it may have popped.
         self.unknown_pops: list[QueueCall] = []
-        self.unknown_moves = 0  # elements that such calls may have brought from another list
+        self.unknown_moves = 0  # elements that such calls may have moved here from another list
 
     def problem(self, elsewhere: set[Element]) -> str:
-        """Return what is wrong, or nothing; those `elsewhere` may have come by unknown moves."""
+        """Return a violation, or "". Elements in `elsewhere` may have arrived by unknown moves."""
         left = set(self.left)
         seen = [*self.pops, *self.left]
         if len(left) != len(self.left) or left & self.pops.keys():
             return f"delivered, and still there: {left & self.pops.keys() or self.left}"
-        strange = [element for element in seen if element not in self.pushes]
-        if len(strange) > self.unknown_moves or not elsewhere.issuperset(strange):
-            return f"nobody has pushed {strange} ({self.unknown_moves} moves are unknown)"
+        unexplained = [element for element in seen if element not in self.pushes]
+        if len(unexplained) > self.unknown_moves or not elsewhere.issuperset(unexplained):
+            return f"nobody has pushed {unexplained} ({self.unknown_moves} moves are unknown)"
         lost = [
             element
             for element, push in self.pushes.items()
@@ -80,18 +80,18 @@ class History:
         if len(lost) > len(self.unknown_pops):
             return f"{lost} are lost: only {len(self.unknown_pops)} may have been popped unseen"
         return (
-            next(self._served_to_the_gone(lost), "")
+            next(self._served_to_gone_clients(lost), "")
             or next(self._wrong_order(), "")
             or next(self._unseen_elements(), "")
             or next(self._served_too_late(), "")
         )
 
-    def _served_to_the_gone(self, lost: list[Element]) -> Iterator[str]:
-        """Yield elements that only a consumer which was known to be gone can have taken."""
+    def _served_to_gone_clients(self, lost: list[Element]) -> Iterator[str]:
+        """Yield elements that only a client that was known to be gone can have popped."""
         for element, pop in self.pops.items():
             if element in self.pushes and pop.call.was_gone_before(self.pushes[element].call):
                 yield f"{element!r} went to {pop.call}, which was gone"
-        takers: dict[int, Element] = {}  # by place in `unknown_pops`
+        takers: dict[int, Element] = {}  # by index in `unknown_pops`
 
         def find_taker(element: Element, tried: set[int]) -> bool:
             """Extend the matching of elements and calls by an augmenting path."""
@@ -108,7 +108,7 @@ class History:
                 yield f"{element!r} went to a consumer that was gone"
 
     def _wrong_order(self) -> Iterator[str]:
-        """Yield pairs of elements that left in another order than they came in."""
+        """Yield violations of FIFO order."""
         place = {element: number for number, element in enumerate(self.left)}
         for later, push in self.pushes.items():
             pop = self.pops.get(later)
@@ -130,7 +130,7 @@ class History:
                     yield f"{later!r} overtakes {earlier!r}"
 
     def _certain(self) -> list[tuple[int, int]]:
-        """Return when the list had each of its elements for certain, sorted by time."""
+        """Return the sorted intervals during which each element was certainly in the list."""
         times = []
         for element, push in self.pushes.items():
             pop = self.pops.get(element)
@@ -139,12 +139,12 @@ class History:
         return sorted(times)
 
     def _unseen_elements(self) -> Iterator[str]:
-        """Yield calls that found nothing although there was something all the time."""
+        """Yield calls that returned nil although the list was nonempty throughout."""
         certain = self._certain()
         for call in self.empty:
             reached = call.invoked
             for since, until in certain:
-                if call.parked and max(since, call.parked) < min(until, call.times_out):
+                if call.blocked_at and max(since, call.blocked_at) < min(until, call.times_out):
                     yield f"an element was there from {since} on, and not given to {call}"
                 if since < reached < until:
                     reached = until
@@ -152,10 +152,10 @@ class History:
                 yield f"there were elements all the time that {call} took"
 
     def _served_too_late(self) -> Iterator[str]:
-        """Yield calls that waited when another, sent later, was given an element."""
+        """Yield blocked calls that were passed over in favour of a later call."""
         for element, pop in self.pops.items():
             if len(pop.call.steps) > 1:
-                continue  # what a transaction pushes it may pop before anybody is served
+                continue  # a transaction may pop its own pushes before blocked calls are served
             for waiting in self.waits:
                 if waiting.waited_before(pop.call) and self._serves_later(waiting, pop, element):
                     yield f"{waiting} waited when {element!r} was given to {pop.call}"
@@ -176,7 +176,7 @@ def problem(
     left: dict[bytes, list[Element]],
     history_of: Callable[[list[Element]], History] = History,
 ) -> str:
-    """Return what is wrong with the keys of one slot, or nothing; `left` is what they hold now."""
+    """Return a violation on the keys of one slot, or ""; `left` holds their final elements."""
     histories = {key: history_of(elements) for key, elements in left.items()}
     for call in calls:
         if call.refused:
@@ -210,7 +210,7 @@ def _note_pop(histories: dict[bytes, History], call: QueueCall, number: int, ste
             histories[step.into].unknown_moves += step.count
         return ""
     for source in step.sources:
-        if call.parked:
+        if call.blocked_at:
             histories[source].waits.append(call)
         if not step.taken:
             histories[source].empty.append(call)

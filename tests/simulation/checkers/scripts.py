@@ -1,6 +1,6 @@
-"""What scripts do to the keys of one slot, as values: users' histories have to fit this.
+"""A sequential model of the script workload, for the linearizability checker.
 
-A step is (name, argument, whether a script does it); an operation takes some, at once.
+A step is (name, argument, whether a script runs it). An operation runs its steps atomically.
 """
 
 from collections.abc import Callable
@@ -11,28 +11,28 @@ from typing import Any
 from respkv.scripts.lua_state import KILLED
 from tests.simulation.checkers.linearizability import ANONYMOUS, Loses, Operation
 
-State = Any  # of one slot's keys; None: they are not there
+State = Any  # of one slot's keys; None if they do not exist
 Step = tuple[str, Any, bool]
 
-COUNT_MAX = 20  # beyond, the script of a counter refuses
-AMOUNT_MAX = 3  # that a script counts on by, as chance has it
-MANY_CALLS = 6  # of redis.call, by one script
+COUNT_MAX = 20  # the counter script refuses to exceed this
+AMOUNT_MAX = 3  # the largest random increment of a script
+MANY_CALLS = 6  # calls of redis.call in one script
 
 UNSEEN = object()  # the reply to a step of unknown outcome
 
-# What becomes of a script that the node does not know, that gets no memory, or that somebody ends
-# before it writes: it does nothing.
+# Errors of a script that had no effect: it was unknown, lacked memory, or was killed before its
+# first write.
 WITHOUT_EFFECT = (b"NOSCRIPT", b"OOM", KILLED)
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """An error reply; where one is expected, what it begins with."""
+    """An error reply, or the prefix of an expected one."""
 
     text: bytes
 
 
-Outcomes = list[tuple[State, Any]]  # of one step: states it may lead to, and the replies then
+Outcomes = list[tuple[State, Any]]  # the possible (next state, reply) pairs of one step
 
 
 def _acquire(holder: State, token: bytes) -> Outcomes:
@@ -52,7 +52,7 @@ def _count_up(count: State, amount: int) -> Outcomes:
     return [(total, total) if total <= COUNT_MAX else (count, -1)]
 
 
-def _count_on(count: State, _: None) -> Outcomes:
+def _count_randomly(count: State, _: None) -> Outcomes:
     totals = [(amount, (count or 0) + amount) for amount in range(1, AMOUNT_MAX + 1)]
     return [(total, [amount, total]) for amount, total in totals]
 
@@ -66,7 +66,7 @@ def _increment(count: State, _: None) -> Outcomes:
     return [((count or 0) + 1, (count or 0) + 1)]
 
 
-def _forget(count: State, _: None) -> Outcomes:
+def _delete(count: State, _: None) -> Outcomes:
     return [(None, int(count is not None))]
 
 
@@ -104,7 +104,7 @@ def _push(elements: State, element: bytes) -> Outcomes:
     return [(after, [side, len(after)]) for side, after in sides]
 
 
-def _take(elements: State, _: None) -> Outcomes:
+def _pop(elements: State, _: None) -> Outcomes:
     if not elements:
         return [((), None)]
     return [(elements[1:], elements[0]), (elements[:-1], elements[-1])]
@@ -119,10 +119,10 @@ EFFECTS: dict[str, Callable[[State, Any], Outcomes]] = {
     "release": _release,
     "read": _read,
     "count up": _count_up,
-    "count on": _count_on,
+    "count on": _count_randomly,
     "count many": _count_many,
     "increment": _increment,
-    "forget": _forget,
+    "forget": _delete,
     "read count": _read_count,
     "deposit": _deposit,
     "move": _move,
@@ -130,13 +130,13 @@ EFFECTS: dict[str, Callable[[State, Any], Outcomes]] = {
     "write": _write,
     "write and fail": _write_and_fail,
     "push": _push,
-    "take": _take,
+    "take": _pop,
     "read elements": _read_elements,
 }
 
 
 def with_anonymous_tokens(history: list[Operation]) -> list[Operation]:
-    """Give what unknown operations write, and nobody ever saw, one common token: it is all alike."""
+    """Give one common token to all unknown writes that no client saw: they are interchangeable."""
     seen: set[bytes] = set()
     for operation in history:
         for reply in operation.result or ():
@@ -153,9 +153,9 @@ def _anonymous(operation: Operation, seen: set[bytes]) -> Operation:
 
 
 def losing_elements(history: list[Operation]) -> Loses:
-    """Return whether a list can no longer become what was read of it, last at the history's end.
+    """Return a test for list states that contradict the reads, of which the last is final.
 
-    Each element is pushed once: it does not come back, and never changes places with another.
+    Each element is pushed once, so it never returns, and never changes places with another.
     """
     at_end = history[-1].result[0]
     in_order: set[tuple[bytes, bytes]] = set()
@@ -173,7 +173,7 @@ def losing_elements(history: list[Operation]) -> Loses:
 
 
 def step(state: State, operation: Operation) -> list[State]:
-    """Return the states an operation may lead to; none when its replies do not fit."""
+    """Return the states that an operation may lead to; none if its replies are impossible."""
     steps: tuple[Step, ...] = operation.argument
     replies = operation.result if operation.known else [UNSEEN] * len(steps)
     if len(replies) != len(steps):
@@ -187,7 +187,7 @@ def step(state: State, operation: Operation) -> list[State]:
 
 
 def _after(state: State, step: Step, reply: Any) -> list[State]:
-    """Return what one step may lead to; what a script chose is taken from its reply."""
+    """Return the states that one step may lead to; its reply reveals a script's random choice."""
     name, argument, by_script = step
     if isinstance(reply, Failure) and reply.text.startswith(WITHOUT_EFFECT):
         return [state]

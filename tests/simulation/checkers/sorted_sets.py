@@ -1,7 +1,7 @@
-"""Are sorted sets, from which blocked clients pop, what they should be? Least first, or greatest.
+"""Checks that sorted sets with blocking pops behave as priority queues.
 
-All else is as with lists (`queue_checker.py`). Members begin with their score, in two digits, so
-that bytes compare as members of one set do.
+All other rules are those of lists (`queues.py`). Each member starts with its two-digit score, so
+that byte order equals the order of the set.
 """
 
 from collections.abc import Iterator
@@ -10,14 +10,14 @@ from tests.simulation.checkers.queues import Element, Event, History, QueueCall
 
 
 class SortedHistory(History):
-    """What happened to one sorted set, from which the least member is popped, or the greatest."""
+    """The history of one sorted set, from which either the minimum or the maximum is popped."""
 
     def __init__(self, left: list[Element], greatest_first: bool) -> None:
         super().__init__(left)
         self._greatest_first = greatest_first
 
     def _wrong_order(self) -> Iterator[str]:
-        """Yield members that were popped while one that goes before them was there."""
+        """Yield members that were popped while one with a higher priority was in the set."""
         left = set(self.left)
         if self.left != sorted(self.left, reverse=self._greatest_first):
             yield f"{self.left} are not in order"
@@ -34,7 +34,7 @@ class SortedHistory(History):
                     yield f"{element!r} was popped while {better!r} was there"
 
     def _serves_later(self, waiting: QueueCall, pop: Event, element: Element) -> bool:
-        """Members that one call added are given away by their order, not by that of the call."""
+        """Exempt members that one call added: they are served by score, not in argument order."""
         taken = waiting.steps[0].taken
         push = self.pushes.get(taken[0][1]) if taken else None
         other = self.pushes.get(element)

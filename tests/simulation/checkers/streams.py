@@ -1,8 +1,7 @@
-"""Is a stream, with a group that reads it, what it should be?
+"""Checks the history of a stream with one consumer group.
 
-Ids never go back; acknowledged entries stay, and each read sees a piece without gaps. The group
-gives each entry to one consumer, in order, and keeps it in that one's name until another one claims
-it or it is acknowledged.
+Ids increase, acknowledged XADDs are never lost, and each read returns a contiguous range. The group
+delivers each entry to one consumer, in order, which owns it until it is claimed or acknowledged.
 """
 
 from collections.abc import Iterator
@@ -21,17 +20,17 @@ from tests.simulation.workloads.stream_calls import (
 
 
 def problem(calls: list[Observed], stream: Stream) -> str:
-    """Return what is wrong, or nothing."""
+    """Return a description of the first violation, or an empty string."""
     calls = [call for call in calls if not call.refused]
     checker = _Checker(calls, stream)
-    for look in (
+    for check in (
         checker.ids_go_back,
         checker.entries_differ,
         checker.reads_with_gaps,
         checker.wrongly_delivered,
         checker.served_too_late,
     ):
-        found = next(look(), "")
+        found = next(check(), "")
         if found:
             return found
     return ownership.problem(calls, stream)
@@ -46,7 +45,7 @@ class _Checker:
         self.numbers = {entry.id: number for number, entry in enumerate(stream.entries)}
 
     def ids_go_back(self) -> Iterator[str]:
-        """Whoever adds later gets the larger id."""
+        """Yield violations of the rule that a later XADD gets a larger id."""
         known = [add for add in self.adds if add.known]
         for add in known:
             if add.ids != sorted(set(add.ids)):
@@ -56,11 +55,11 @@ class _Checker:
                     yield f"ids go back from {add} to {other}"
 
     def entries_differ(self) -> Iterator[str]:
-        """Everything acknowledged is there once, and nothing that nobody added."""
+        """Yield entries that are lost, duplicated, or were never added."""
         tokens = [entry.token for entry in self.stream.entries]
         added = {token for add in self.adds for token in add.tokens}
         if len(set(tokens)) < len(tokens) or not added.issuperset(tokens):
-            yield f"entries twice, or from nowhere: {sorted(set(tokens) - added) or tokens}"
+            yield f"entries duplicated, or from nowhere: {sorted(set(tokens) - added) or tokens}"
         for add in self.adds:
             for entry_id, token in zip(add.ids, add.tokens, strict=False):
                 if Entry(entry_id, token) not in self._at(entry_id, 1):
@@ -71,11 +70,11 @@ class _Checker:
         return [] if number is None else self.stream.entries[number : number + count]
 
     def reads_with_gaps(self) -> Iterator[str]:
-        """A read sees all that was there, and all that an earlier one saw."""
+        """Yield reads that miss an entry that was added, or read, before they were sent."""
         for read in self.reads:
             entries = read.entries
             if entries and entries != self._at(entries[0].id, len(entries)):
-                yield f"{read} saw what is not there"
+                yield f"{read} returned entries that are not in the stream"
             if read.after is not None:
                 first = self.numbers[read.after] + 1 if read.after != NO_ID else 0
                 if entries and self.numbers[entries[0].id] != first:
@@ -88,7 +87,7 @@ class _Checker:
                 yield f"{read} saw what was there already"
 
     def _seen_before(self, read: Read) -> int:
-        """Return how many entries were there for certain when a read was sent."""
+        """Return how many entries certainly existed when a read was sent."""
         seen = [
             self.numbers[add.ids[-1]] + 1 for add in self.adds if add.known and add.precedes(read)
         ]
@@ -100,13 +99,13 @@ class _Checker:
         return max(seen, default=0)
 
     def wrongly_delivered(self) -> Iterator[str]:
-        """Each entry is given away once, older ones first."""
+        """Yield entries that were delivered twice or out of order."""
         given: dict[EntryId, Delivery] = {}
         known = [call for call in self.deliveries if call.entries]
         for delivery in known:
             for entry in delivery.entries:
                 if entry not in self._at(entry.id, 1):
-                    yield f"{delivery} was given what is not there"
+                    yield f"{delivery} received an entry that is not in the stream"
                 if entry.id in given:
                     yield f"{entry} was given to {given[entry.id]} and to {delivery}"
                 given[entry.id] = delivery
@@ -115,8 +114,8 @@ class _Checker:
                     yield f"{other} was given older entries than {delivery}"
 
     def served_too_late(self) -> Iterator[str]:
-        """Of those who wait, the one who has waited longer is given the older entries."""
-        waiting = [call for call in self.deliveries if call.known and call.parked]
+        """Yield blocked consumers that were passed over in favour of a later call."""
+        waiting = [call for call in self.deliveries if call.known and call.blocked_at]
         for call in self.deliveries:
             for other in waiting:
                 if not call.entries or not other.waited_before(call):

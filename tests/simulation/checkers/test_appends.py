@@ -1,4 +1,4 @@
-"""Each anomaly has a history that only its own check finds; serial executions are never blamed."""
+"""The list-append checker finds each kind of anomaly, and accepts every serial execution."""
 
 import pytest
 from hypothesis import given, settings
@@ -9,7 +9,7 @@ from tests.simulation.workloads.append_steps import APPEND, READ, UNKNOWN, Step,
 
 
 def steps(text: str) -> list[Step]:
-    """Read `x+1` as "append 1 to x", `x=12` as "x was read as 1, 2", `x?` as a read of nobody."""
+    """Parse `x+1` as "append 1 to x", `x=12` as "x was read as 1, 2", `x?` as an unknown read."""
     found = []
     for word in text.split():
         key, kind, tokens = word[:1].encode(), word[1], word[2:]
@@ -22,25 +22,25 @@ def steps(text: str) -> list[Step]:
 
 
 def at_once(*texts: str) -> list[Transaction]:
-    """Transactions that all overlap: no real time orders them."""
+    """Return transactions that all overlap, so that real time does not order them."""
     return [Transaction(steps(text), 0, 100) for text in texts]
 
 
 def one_by_one(*texts: str) -> list[Transaction]:
-    """Each is answered before the next one is asked for."""
+    """Return transactions that each complete before the next one is invoked."""
     return [Transaction(steps(text), 10 * n, 10 * n + 5) for n, text in enumerate(texts)]
 
 
 def names(transactions: list[Transaction]) -> list[str]:
-    """The anomalies without their details."""
+    """Return the names of the anomalies, without their details."""
     return [found.partition(":")[0] for found in anomalies(transactions)]
 
 
-def test_a_serial_history_has_none():
+def test_a_serial_history_has_no_anomaly():
     assert anomalies(one_by_one("x+1 y+1", "x=1 x+2 x=12", "y=1 y+3", "x=12 y=13")) == []
 
 
-def test_what_overlaps_may_run_in_any_order():
+def test_overlapping_transactions_may_run_in_any_order():
     assert anomalies(at_once("x+1 y=", "y=3 x=1", "y+3 x=1", "x=1 y=")) == []
 
 
@@ -54,7 +54,7 @@ def test_what_overlaps_may_run_in_any_order():
         ("G2", ("x= y+1", "y= x+2", "x=2", "y=1")),
         ("duplicate append", ("x+1", "x=11")),
         ("incompatible order", ("x+1", "x+2", "x=12", "x=21")),
-        ("garbage", ("x+1", "x=12")),
+        ("unwritten token", ("x+1", "x=12")),
         ("internal", ("x+1 x=", "x=1")),
         ("internal", ("x= x=1", "x+1")),
         ("internal", ("x+1 x+2 x=1", "x=12")),
@@ -92,7 +92,7 @@ def test_write_skew_between_stale_transactions_needs_real_time():
     assert found == ["G-single in real time"]
 
 
-def test_an_unknown_transaction_ran_whole_once_any_of_it_was_read():
+def test_an_unknown_transaction_ran_completely_if_any_of_it_was_read():
     unknown = Transaction(steps("x+1 y+1"), 0, UNKNOWN)
     assert names([unknown, *one_by_one("x=1 y=1")]) == []
     assert names([unknown, *one_by_one("x= y=")]) == []
@@ -100,7 +100,7 @@ def test_an_unknown_transaction_ran_whole_once_any_of_it_was_read():
     assert names([unknown, *one_by_one("x=1", "y=")]) == ["G-single in real time"]
 
 
-def test_an_unknown_transaction_does_not_run_before_it_was_asked_for():
+def test_an_unknown_transaction_does_not_run_before_it_was_invoked():
     unknown = Transaction(steps("x+1"), 50, UNKNOWN)
     assert names([unknown, *one_by_one("x=1")]) == ["G1c in real time"]
 
@@ -120,7 +120,7 @@ KEYS = b"xyz"
 
 @st.composite
 def serial_executions(draw: st.DrawFn) -> list[Transaction]:
-    """Transactions run one after the other at moments inside of their calls; some never answered."""
+    """Draw a serial execution: each transaction runs within its call; some replies are lost."""
     state: dict[int, list[bytes]] = {key: [] for key in KEYS}
     transactions = []
     for moment in range(draw(st.integers(1, 12))):
@@ -145,14 +145,14 @@ def serial_executions(draw: st.DrawFn) -> list[Transaction]:
 
 @settings(max_examples=100, deadline=None)
 @given(serial_executions())
-def test_no_serial_execution_is_blamed(transactions: list[Transaction]):
+def test_every_serial_execution_is_accepted(transactions: list[Transaction]):
     assert anomalies(transactions) == []
 
 
 @settings(max_examples=100, deadline=None)
 @given(serial_executions(), st.data())
 def test_an_acknowledged_append_cannot_vanish(transactions: list[Transaction], data: st.DataObject):
-    """Taken out of every value, a token is missed by a read of everything at the end."""
+    """A token that is removed from every value is detected by a final read of all keys."""
     tokens = [
         (step.key, step.token)
         for transaction in transactions
@@ -175,12 +175,12 @@ def test_an_acknowledged_append_cannot_vanish(transactions: list[Transaction], d
 
 
 def state_keys(transactions: list[Transaction]) -> list[bytes]:
-    """Every key that is named."""
+    """Return the keys of all steps."""
     return [step.key for transaction in transactions for step in transaction.steps]
 
 
 def values(transactions: list[Transaction], key: bytes) -> list[list[bytes]]:
-    """What was read of a key, the longest last."""
+    """Return the values that were read from a key, the longest last."""
     seen = [
         step.value
         for transaction in transactions

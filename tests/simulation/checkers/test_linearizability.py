@@ -1,4 +1,4 @@
-"""The checker itself: histories whose verdict is known, and a comparison with brute force."""
+"""The linearizability checker, on histories with a known verdict and against brute force."""
 
 from itertools import permutations
 
@@ -45,7 +45,7 @@ def test_an_unknown_write_may_take_effect_at_any_later_time():
 
 
 def test_many_writes_and_reads_that_all_overlap_are_decided():
-    """As when everybody's replies wait for seconds: a leader stood still."""
+    """Such histories arise when a paused leader delays all replies for seconds."""
     count, end = 40, 1_000
     writes = [("set", b"%d" % at, at, end - at, "OK") for at in range(count)]
     reads = [("get", None, at, end + at * 7 % count, b"%d" % at) for at in range(count)]
@@ -93,7 +93,7 @@ def test_two_swaps_of_the_same_value_lose_an_update():
     assert explain(history(start, swap, other)) is not None
 
 
-def test_delete_and_exists_tell_whether_the_key_was_there():
+def test_delete_and_exists_report_whether_the_key_existed():
     deleted = history(
         ("set", b"a", 0, 1, "OK"), ("delete", None, 2, 3, 1), ("exists", None, 4, 5, 0)
     )
@@ -102,7 +102,7 @@ def test_delete_and_exists_tell_whether_the_key_was_there():
     assert explain(deleted) is not None
 
 
-def test_an_expiring_value_goes_once_and_within_its_time():
+def test_a_key_expires_once_and_within_its_bounds():
     write = ("set expiring", (b"a", 100, 200), 0, 1, "OK")
     gone = history(write, ("get", None, 50, 60, b"a"), ("get", None, 110, 120, None))
     early = history(write, ("get", None, 50, 60, None))
@@ -126,7 +126,7 @@ def test_three_hundred_overlapping_operations_are_decided():
 
 
 def brute_force(operations: list[Operation]) -> bool:
-    """Try every order that keeps real time, with and without the unknown operations."""
+    """Try every order that respects real time, with each subset of the unknown operations."""
     known = [operation for operation in operations if operation.known]
     unknown = [operation for operation in operations if not operation.known]
     for mask in range(1 << len(unknown)):
@@ -170,5 +170,5 @@ def random_operations(draw: st.DrawFn) -> list[Operation]:
 
 @settings(max_examples=300, deadline=None)
 @given(random_operations())
-def test_the_verdict_is_that_of_trying_every_order(operations):
+def test_the_verdict_matches_brute_force(operations):
     assert (explain(operations) is None) == brute_force(operations)

@@ -1,4 +1,4 @@
-"""The checker of scripts: it accepts what scripts may do, and nothing else."""
+"""The script checker accepts every possible outcome of the scripts, and no other."""
 
 from typing import Any
 
@@ -16,7 +16,7 @@ NO_SCRIPT = Failure(b"NOSCRIPT No matching script. Please use EVAL.")
 
 
 def done(at: int, *steps: tuple[str, Any, Any], by_script: bool = False) -> Operation:
-    """Return an operation that took from `at` to `at` + 5: (name, argument, reply) of its steps."""
+    """Return an operation from `at` to `at` + 5, with steps of (name, argument, reply)."""
     what = tuple([(name, argument, by_script) for name, argument, _ in steps])
     return Operation("script", what, at, at + 5, [reply for _, _, reply in steps])
 
@@ -39,7 +39,7 @@ def test_a_lock_is_released_by_its_holder_only() -> None:
     assert not is_possible(taken, done(10, ("acquire", b"x", b"OK")))
 
 
-def test_what_is_moved_is_neither_lost_nor_doubled() -> None:
+def test_a_moved_amount_is_neither_lost_nor_doubled() -> None:
     paid = done(0, ("deposit", 3, 3))
     assert is_possible(
         paid, done(10, ("move", 2, [1, 2])), done(20, ("read accounts", None, [1, 2]))
@@ -56,7 +56,7 @@ def test_a_counter_stops_at_its_limit() -> None:
     assert not is_possible(full, done(10, ("count up", 1, COUNT_MAX + 1)))
 
 
-def test_what_a_script_chose_is_taken_from_its_reply() -> None:
+def test_a_reply_reveals_the_random_choice_of_a_script() -> None:
     counted = done(0, ("count on", None, [2, 2]))
     assert is_possible(counted, done(10, ("read count", None, b"2")))
     assert not is_possible(counted, done(10, ("read count", None, b"3")))
@@ -65,14 +65,14 @@ def test_what_a_script_chose_is_taken_from_its_reply() -> None:
     assert not is_possible(*pushed, done(20, ("read elements", None, [b"a", b"b"])))
 
 
-def test_what_a_lost_script_chose_may_be_anything_that_it_could() -> None:
+def test_a_script_without_a_reply_may_have_made_any_choice() -> None:
     for replies in (None, b"1", b"3"):
         sent = lost(0, ("count on", None), by_script=True)
         assert is_possible(sent, done(10, ("read count", None, replies)))
     assert not is_possible(lost(0, ("count on", None)), done(10, ("read count", None, b"4")))
 
 
-def test_what_a_script_wrote_before_it_failed_stays() -> None:
+def test_a_failed_script_is_not_rolled_back() -> None:
     failed = done(0, ("write and fail", b"v1", WRONG_TYPE))
     assert is_possible(failed, done(10, ("read", None, b"v1")))
     assert not is_possible(failed, done(10, ("read", None, None)))
@@ -84,7 +84,7 @@ def test_a_script_that_the_node_did_not_know_does_nothing() -> None:
     assert not is_possible(sent, done(10, ("read elements", None, [])))
 
 
-def test_of_a_lost_transaction_the_scripts_may_not_have_been_known() -> None:
+def test_scripts_of_an_unknown_transaction_may_have_got_noscript() -> None:
     sent = (("deposit", 3, False), ("move", 1, True), ("move", 2, True))
     for replies in ([3, 0], [2, 1], [1, 2], [0, 3]):
         read = done(10, ("read accounts", None, replies))
@@ -94,7 +94,7 @@ def test_of_a_lost_transaction_the_scripts_may_not_have_been_known() -> None:
 
 
 def test_many_lost_writes_are_judged_quickly() -> None:
-    """What nobody saw is all alike; each alone would double the work."""
+    """Unseen values are interchangeable; otherwise each would double the search."""
     history = [lost(number, ("write", b"v%d" % number)) for number in range(40)]
     history += [done(100 + number, ("read", None, None)) for number in range(0, 60, 10)]
     history.append(done(200, ("read", None, b"v7")))

@@ -1,4 +1,4 @@
-"""The checker of waits that others end: what it must blame, and what it must not."""
+"""The CLIENT UNBLOCK checker: histories that it must reject, and ones that it must accept."""
 
 from respkv.commands.common.blocking import UNBLOCKED
 from tests.simulation.checkers.observed import Observed
@@ -6,20 +6,20 @@ from tests.simulation.workloads.unblocking import Unblock, problem
 
 
 def wait(completed: int, *, nothing: bool = False, error: bytes = b"") -> Observed:
-    """BLPOP, parked at 5 and not timed out before 50."""
-    call = Observed(1, completed, error != b"", object(), parked=5, times_out=50, waits=True)
-    call.answered, call.first_parked = completed, call.parked
+    """Return a BLPOP that blocks at time 5 and does not time out before 50."""
+    call = Observed(1, completed, error != b"", object(), blocked_at=5, times_out=50, waits=True)
+    call.answered, call.first_blocked_at = completed, call.blocked_at
     call.found_nothing, call.error = nothing, error
     return call
 
 
 def unblock(target: Observed | None, reason: bytes, *, ended: bool = True) -> Unblock:
-    """CLIENT UNBLOCK from 10 to 12."""
+    """Return a CLIENT UNBLOCK that runs from time 10 to 12."""
     connection = target and target.connection
     return Unblock(10, 12, False, target=connection, reason=reason, ended=ended)
 
 
-def test_a_wait_that_is_ended_is_answered_as_asked_or_served():
+def test_an_unblocked_call_gets_the_requested_reply_or_is_served():
     for call, reason in (
         (wait(12, error=UNBLOCKED), b"ERROR"),
         (wait(12), b"ERROR"),
@@ -31,18 +31,18 @@ def test_a_wait_that_is_ended_is_answered_as_asked_or_served():
     assert problem([early], [unblock(early, b"TIMEOUT")]) == ""
 
 
-def test_nobody_is_unblocked_without_a_cause():
+def test_no_call_is_unblocked_without_a_cause():
     assert "nobody has unblocked" in problem([wait(12, error=UNBLOCKED)], [])
     call = wait(12, error=UNBLOCKED)
     assert "nobody has unblocked" in problem([call], [unblock(call, b"TIMEOUT")])
     assert "before its time" in problem([wait(12, nothing=True)], [])
     assert problem([wait(55, nothing=True)], []) == ""
-    never_parked = wait(12, nothing=True)
-    never_parked.parked = 0
-    assert "did not wait" in problem([never_parked], [])
+    never_blocked = wait(12, nothing=True)
+    never_blocked.blocked_at = 0
+    assert "did not wait" in problem([never_blocked], [])
 
 
-def test_only_who_waits_is_unblocked():
+def test_only_a_blocked_client_is_unblocked():
     assert "did not wait" in problem([], [unblock(None, b"ERROR")])
     assert problem([], [unblock(None, b"ERROR", ended=False)]) == ""
     answered, later = wait(8), wait(12, nothing=True)

@@ -1,4 +1,4 @@
-"""A user's connection with one node: bytes, on the product's own connection and router."""
+"""A simulated client's connection: RESP bytes go through the product's connection and router."""
 
 from collections import deque
 from collections.abc import Callable
@@ -17,62 +17,62 @@ from tests.simulation.checkers.observed import Observed
 
 if TYPE_CHECKING:
     from tests.simulation.model.node import SimulatedNode
-    from tests.simulation.workloads.users import User
+    from tests.simulation.workloads.clients import SimulatedClient
 
-DROPPED, TAKEN, EXEC = 0, 1, 2  # what becomes of a reply
+DROPPED, DELIVERED, EXEC = 0, 1, 2  # how a reply is handled
 
 
 class ObservedConnection(Connection):
-    """The node's end; it tells when a call of its client begins to wait."""
+    """The server side of a connection, which reports when its client's call blocks."""
 
-    def __init__(self, node: "SimulatedNode", on_park: Callable[[bool], None]) -> None:
+    def __init__(self, node: "SimulatedNode", on_block: Callable[[bool], None]) -> None:
         super().__init__(node.node)
-        self._on_park = on_park
+        self._on_block = on_block
 
     def park(self, wait: Wait) -> None:
-        """The call is a part of the replicated state by now."""
+        """Report that the blocked call is now part of the replicated state."""
         super().park(wait)
-        self._on_park(True)
+        self._on_block(True)
 
     def lose_place(self) -> None:
-        """The leader has changed: its call is to be parked again, behind others."""
-        self._on_park(False)
+        """Report that a new leader dropped the call, which must block again behind others."""
+        self._on_block(False)
 
 
 class SimulatedConnection:
-    """The user's end, and the transport of the node's.
+    """The client side of a connection, and the transport of the server side.
 
-    It dies with the node, when the user loses patience, or when an outcome is unknown.
+    The connection breaks when the node crashes, the client times out, or an outcome is unknown.
     """
 
-    def __init__(self, user: "User", node: "SimulatedNode") -> None:
-        self.user = user
+    def __init__(self, client: "SimulatedClient", node: "SimulatedNode") -> None:
+        self.client = client
         self.node = node
         self.open = True
-        self.arrival = 0  # when the latest thing sent reaches the node: nothing overtakes it
-        self.sent = 0  # calls whose order on the connection is looked at
-        self.on_park: Callable[[bool], None] = lambda _: None  # set by the one call that may wait
-        self.awaited: Observed | None = None  # the call that was sent last, if it may wait
-        self.unblocks: list[Observed] = []  # by others, as if its time were up
+        self.arrival = 0  # when the latest data reaches the node; later data never overtakes it
+        self.sent = 0  # number of calls whose order on this connection is checked
+        self.on_block: Callable[[bool], None] = lambda _: None  # set by the blocking call
+        self.awaited: Observed | None = None  # the last call sent, if it can block
+        self.unblocks: list[Observed] = []  # CLIENT UNBLOCK TIMEOUT calls aimed at this client
         self._incarnation = node.incarnation
         self._arrival_back = 0
         self._session: Connection | None = None
         self._half_closed: Connection | None = None  # until the node closes its end too
         self._input: list[bytes] = []
-        self._fates: deque[int] = deque()
+        self._reply_kinds: deque[int] = deque()
         self._reader = hiredis.Reader()
         self._db = 0
         self._queueing_error: CommandError | None = None
 
-    # --- what the user sends -----------------------------------------------------------------
+    # --- requests ------------------------------------------------------------------------------
 
     def command(self, db: int, *argv: bytes) -> None:
         """Send one command."""
         self._select(db)
-        self._send(TAKEN, list(argv))
+        self._send(DELIVERED, list(argv))
 
     def read_anywhere(self, commands: list[list[bytes]]) -> None:
-        """Send reads that a follower may answer as well: one command, or a transaction."""
+        """Send a read or a read-only transaction in READONLY mode, so a follower may answer."""
         self._send(DROPPED, [b"READONLY"])
         if len(commands) == 1:
             self.command(0, *commands[0])
@@ -85,11 +85,11 @@ class SimulatedConnection:
         self.command(db, b"WATCH", key)
 
     def echo(self, token: bytes) -> None:
-        """Send a command that the connection itself answers, in its turn."""
-        self._send(TAKEN, [b"ECHO", token])
+        """Send ECHO, which the connection answers itself, in order with other replies."""
+        self._send(DELIVERED, [b"ECHO", token])
 
     def transaction(self, db: int, commands: list[list[bytes]]) -> None:
-        """Send MULTI, the commands and EXEC: one reply."""
+        """Send MULTI, the commands and EXEC; the client receives one reply."""
         self._select(db)
         self._send(DROPPED, [b"MULTI"])
         for argv in commands:
@@ -101,41 +101,43 @@ class SimulatedConnection:
             self._db = db
             self._send(DROPPED, [b"SELECT", b"%d" % db])
 
-    def _send(self, fate: int, argv: list[bytes]) -> None:
-        self._fates.append(fate)
+    def _send(self, reply_kind: int, argv: list[bytes]) -> None:
+        self._reply_kinds.append(reply_kind)
         self._input.append(encode_command(argv))
 
     @property
     def client_id(self) -> int:
-        """Return its number at the node; 0 when nobody has it there (any more)."""
+        """Return the client id at the node, or 0 if the node has no such session."""
         here = self.node.alive and self.node.incarnation == self._incarnation
         return self._session.id if self._session is not None and here else 0
 
     def end_of_input(self) -> None:
-        """What was sent reaches the node in one piece."""
+        """Deliver the buffered requests to the node in one read."""
         data = b"".join(self._input)
         self._input.clear()
         if self._session is None:
-            self._session = ObservedConnection(self.node, lambda is_parked: self.on_park(is_parked))
+            self._session = ObservedConnection(
+                self.node, lambda is_blocked: self.on_block(is_blocked)
+            )
             self._session.connection_made(self)  # type: ignore[arg-type]
         self._session.data_received(data)
 
-    # --- the transport of the node's end -----------------------------------------------------
+    # --- the asyncio transport of the server side ----------------------------------------------
 
     def get_extra_info(self, name: str) -> Any:
-        """Return the addresses, and no socket."""
+        """Return fixed addresses, and None for the socket."""
         return {"peername": ("127.0.0.1", 1), "sockname": ("127.0.0.1", 1)}.get(name)
 
     def write(self, data: bytes) -> None:
-        """Replies travel; they are lost when the connection breaks first."""
+        """Deliver replies after a delay; they are lost if the connection breaks first."""
         if self.open:
             world = self.node.world
             arrival = max(self._arrival_back, world.now + world.between(100, MILLISECOND))
             self._arrival_back = arrival
-            world.after(arrival - world.now, lambda: self._hear(data))
+            world.after(arrival - world.now, lambda: self._receive(data))
 
     def close(self) -> None:
-        """The node closes; what it has written still arrives."""
+        """Close the server side; replies that were already written still arrive."""
         session, self._half_closed = self._half_closed, None
         if session is not None:
             self.node.later(0, lambda: session.connection_lost(None))
@@ -144,33 +146,33 @@ class SimulatedConnection:
             self.node.world.after(2 * MILLISECOND, self.break_off)
 
     def abort(self) -> None:
-        """Close."""
+        """Close the server side, as `close` does."""
         self.close()
 
     def is_closing(self) -> bool:
-        """Return whether nothing can be written any more."""
+        """Return whether the connection no longer accepts writes."""
         return not self.open
 
     def pause_reading(self) -> None:
-        """What comes all the same waits in the connection."""
+        """Do nothing: the server's connection buffers data that still arrives."""
 
     def resume_reading(self) -> None:
-        """What has come waits in the connection."""
+        """Do nothing: the server's connection has buffered all data."""
 
     def get_write_buffer_size(self) -> int:
-        """The user reads at once."""
+        """Return 0, since the client reads immediately."""
         return 0
 
-    # --- the end, and what the user hears ----------------------------------------------------
+    # --- disconnects and replies ---------------------------------------------------------------
 
     def break_off(self) -> None:
-        """Neither side hears of the other again."""
+        """Break the connection, and notify both sides."""
         self.open = False
         self.leave()
-        self.user.lost(self)
+        self.client.lost(self)
 
-    def leave(self, politely: bool = False) -> None:
-        """The node learns that its client is gone: by the end of its input, or by a reset."""
+    def leave(self, gracefully: bool = False) -> None:
+        """Disconnect the client: the node sees end of input if `gracefully`, otherwise a reset."""
         self.open = False
         session, self._session = self._session, None
         node = self.node
@@ -178,7 +180,7 @@ class SimulatedConnection:
         def notice(session: Connection) -> None:
             if self.awaited is not None:
                 self.awaited.closed = node.world.now
-            if politely and session.eof_received():
+            if gracefully and session.eof_received():
                 self._half_closed = session
             else:
                 session.connection_lost(None)
@@ -186,21 +188,21 @@ class SimulatedConnection:
         if session is not None and node.alive and node.incarnation == self._incarnation:
             node.handle(lambda: notice(session))
 
-    def _hear(self, data: bytes) -> None:
+    def _receive(self, data: bytes) -> None:
         self._reader.feed(data)
         values: list[Any] = []
         while (reply := self._reader.gets()) is not False:
-            fate = self._fates.popleft()
+            reply_kind = self._reply_kinds.popleft()
             if isinstance(reply, hiredis.ReplyError):
                 reply = CommandError(str(reply).encode())
-                if fate == DROPPED:
+                if reply_kind == DROPPED:
                     self._queueing_error = self._queueing_error or reply
-                elif fate == EXEC:
+                elif reply_kind == EXEC:
                     reply = self._queueing_error or reply
-            elif fate == EXEC and reply is None:
+            elif reply_kind == EXEC and reply is None:
                 reply = NULL_ARRAY
-            if fate == EXEC:
+            if reply_kind == EXEC:
                 self._queueing_error = None
-            if fate != DROPPED:
+            if reply_kind != DROPPED:
                 values.append(reply)
-        self.user.take(self, values)
+        self.client.handle_replies(self, values)

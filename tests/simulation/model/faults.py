@@ -1,4 +1,4 @@
-"""What goes wrong in a run: each seed has a profile, and each profile its favourite troubles."""
+"""Fault injection: each seed has a profile, and each profile emphasizes certain faults."""
 
 from collections.abc import Callable
 from functools import partial
@@ -17,13 +17,13 @@ if TYPE_CHECKING:
 
 EIO = 5
 ENOSPC = 28
-# Of five seeds of each profile, one has nodes short of memory, one users whose calls wait, one users
-# that run scripts, and one entries that end whoever applies them.
+# Of every five seeds of a profile, one adds memory shortages, one blocking clients, one clients
+# that run scripts, and one poison entries.
 SHARES = ("", "shortages", "waiting", "scripts", "fatal")
 
 
-class Troubles:
-    """Rates are per mille of the chances a trouble gets, which is about four times a second."""
+class Faults:
+    """The faults of one run. Most rates are per mille of draws, made about four times a second."""
 
     def __init__(self, cluster: "Cluster") -> None:
         self.cluster = cluster
@@ -42,48 +42,48 @@ class Troubles:
         self.duplications = (0, 10, 50)[pick(3)]
         self.straggles = (0, 10, 50)[pick(3)]
         self.splits = (0, 100)[pick(2)]
-        self.depositions = 0  # of a node that has just become leader
-        self.transfers = 100  # of leadership, when the node that is looked at has it
-        self.destructions = (0, 0, 2)[pick(3)]  # of one node's log
-        self.overtakings = 0  # of a leader whose disk is busy
-        self.stalls = False  # of leaders that do not notice that they are deposed
-        self.forming_crashes = (0, 600)[pick(2)]  # at a disk operation, of starts before forming
-        self.wipes = pick(8) == 0  # one node comes back with an empty directory
+        self.depositions = 0  # isolation of a newly elected leader
+        self.transfers = 100  # leadership transfers, if the drawn node leads a partition
+        self.destructions = (0, 0, 2)[pick(3)]  # deletion of one node's log
+        self.overtakings = 0  # replacement of a leader whose disk is busy
+        self.stalls = False  # pauses of leaders, which do not notice that they are deposed
+        self.bootstrap_crashes = (0, 600)[pick(2)]  # per mille of starts before bootstrap ends
+        self.wipes = pick(8) == 0  # one node restarts with an empty directory
         self.amnesia_tests = 0  # power losses of a node that has just voted
         self.skew_ms = 5000
         self.with_wrong_clock = False
         self.drift_per_mille = 30
         self.sync_us = (50, 2000)
         self.quick_syncs = 200  # per mille
-        self.slow_scripts = 300  # per mille of the times that a script asks whether it may go on
-        self.long_steps = 0  # per mille: so long that others may have been elected meanwhile
-        self.cuts_after_runs = 0  # per mille: the leader alone knows what its scripts have done
+        self.slow_scripts = 300  # per mille of a script's time checks that suspend it
+        self.long_steps = 0  # per mille of steps: long enough for another leader to be elected
+        self.cuts_after_runs = 0  # per mille of speculative runs: the leader is isolated afterwards
         self.late_confirmations = 100  # per mille of scripts that run while reads await a quorum
-        self.kills_of_scripts = 400  # per mille of those that take so long
-        self.busy_after_ms = 150  # others are told of a script that takes longer
+        self.kills_of_scripts = 400  # per mille of long steps
+        self.busy_after_ms = 150  # other clients get BUSY once a script has run this long
         self.limits = Limits()
         share = share_of(self.world.seed)
-        self.with_waiting = share == "waiting"
+        self.with_blocking = share == "waiting"
         self.with_scripts = share == "scripts"
-        self.with_fatal_entries = share == "fatal"
+        self.with_poison_entries = share == "fatal"
         self.shortages = {"shortages": 60, "scripts": 20}.get(share, 0)  # of a node's memory
-        if self.with_scripts or self.with_waiting:
+        if self.with_scripts or self.with_blocking:
             self.long_steps = 50
             self.cluster.workload.by_scripts = 150
-            self.limits.entry_bytes, self.limits.read_looks = 150, 2
+            self.limits.entry_bytes, self.limits.read_checks = 150, 2
             self.cuts_after_runs = 10
-        self.leases = self.world.seed // len(PROFILES) % 2 == 1  # reads trust the leader's lease
-        # Node by node, in turn. Leases must be safe for any mix.
+        self.leases = self.world.seed // len(PROFILES) % 2 == 1  # reads use the leader lease
+        # Assigned to the nodes round-robin. Leases must be safe for any mix.
         is_mixed = self.world.seed // (2 * len(PROFILES)) % 3 == 2
         self.election_timeouts_ms = (600, 2000, 600, 1000) if is_mixed else (600,)
         self._isolated: list[set[tuple[int, int]]] = []
         self.profile = profile_of(self.world.seed)
         PROFILES[self.profile](self)
-        if self.with_fatal_entries:  # whether a voter that is gone got past one, nobody can tell
+        if self.with_poison_entries:  # nobody knows whether a lost voter applied a poison entry
             self.destructions, self.wipes = 0, False
 
     def start(self) -> None:
-        """Set the scene, and let a few seconds pass in peace."""
+        """Configure the network and the clocks, and schedule faults after three seconds."""
         world = self.world
         network = self.cluster.network
         network.loss = self.losses
@@ -103,7 +103,7 @@ class Troubles:
             world.after(world.between(4000, 36_000) * MILLISECOND, self._wipe)
 
     def end(self) -> None:
-        """Everything comes back."""
+        """Heal all faults, and restart all crashed nodes."""
         self.over = True
         network = self.cluster.network
         network.cut.clear()
@@ -117,12 +117,12 @@ class Troubles:
             self.cluster.restart(node)
 
     def restart_delay(self) -> int:
-        """Return how long a dead node stays dead."""
+        """Return how long a crashed node stays down."""
         if self.amnesia_tests:
             return self.world.between(1, 60) * MILLISECOND
         return self.world.between(20, 4000) * MILLISECOND
 
-    # --- at any time -------------------------------------------------------------------------
+    # --- faults at random times ----------------------------------------------------------------
 
     def _next(self) -> None:
         if self.over:
@@ -165,7 +165,7 @@ class Troubles:
             node.sync_us = (50, world.between(2000, 300_000))
 
     def _transfer_of(self, node: "SimulatedNode") -> tuple[Replica, int]:
-        """Choose a partition that a node leads, and who shall lead it."""
+        """Choose a partition that the node leads, and a transfer target."""
         below = self.world.chance.below
         led = node.led[below(len(node.led))]
         others = [voter for voter in led.raft.voters if voter != node.number]
@@ -175,12 +175,16 @@ class Troubles:
         return self.cluster.nodes[self.world.between(1, len(self.cluster.nodes))]
 
     def booting(self, node: "SimulatedNode") -> None:
-        """A node starts: it may crash at any of the disk operations that forming takes."""
-        if not self.over and not node.told and self.world.happens(self.forming_crashes):
+        """Possibly make a starting node crash at one of the disk operations of bootstrap."""
+        if (
+            not self.over
+            and not node.announced_cluster
+            and self.world.happens(self.bootstrap_crashes)
+        ):
             node.disk.crash_at = node.disk.operations + self.world.between(0, 30)
 
     def _wipe(self) -> None:
-        """Once the cluster has formed, a node loses its disk for good; the others go on."""
+        """Wipe one node's disk permanently, once the cluster has bootstrapped."""
         node = self._any_node()
         if self._may_lose(node):
             node.wipe()
@@ -188,7 +192,7 @@ class Troubles:
             self.world.after(SECOND, self._wipe)
 
     def _may_lose(self, node: "SimulatedNode") -> bool:
-        """One disk, once others know that the cluster has formed; two might be a majority."""
+        """Allow one disk loss, once another node has joined; two might be a majority."""
         lost = any(other.is_lost for other in self.cluster.nodes.values())
         others = [other for other in self.cluster.nodes.values() if other is not node]
         return node.booted and any([each.has_joined for each in others]) and not (lost or self.over)
@@ -214,13 +218,13 @@ class Troubles:
         )
 
     def _deafen(self, node: "SimulatedNode") -> None:
-        """For a while it does not hear what its transfer has led to."""
+        """Drop a node's inbound messages for a while, so it misses the outcome of its transfer."""
         self.world.count("one-way cuts")
         links = {(other, node.id) for other in self.cluster.nodes if other != node.id}
         self._cut_for(links, self.world.between(50, 800))
 
-    def transfer_ordered(self, node: "SimulatedNode", led: Replica, to: int) -> None:
-        """Let only one of five voters hear the target, so that another target wins the same term."""
+    def transfer_started(self, node: "SimulatedNode", led: Replica, to: int) -> None:
+        """Let only one of five voters reach the target, so another target wins the same term."""
         others = [voter for voter in led.raft.voters if voter not in (node.number, to)]
         if self.over or len(others) < 3 or not self.world.happens(400):
             return
@@ -240,17 +244,17 @@ class Troubles:
         self.world.after(750 * MILLISECOND, transfer_again)
 
     def _fill_disk(self, node: "SimulatedNode") -> None:
-        """For a while, little or nothing more fits."""
+        """Leave little or no free disk space for a while."""
         world = self.world
         node.disk.capacity = node.disk.used + world.between(0, 40_000)
 
-        def make_room() -> None:
+        def free_space() -> None:
             node.disk.capacity = 1 << 40
 
-        world.after(world.between(500, 5000) * MILLISECOND, make_room)
+        world.after(world.between(500, 5000) * MILLISECOND, free_space)
 
     def _shorten_memory(self, node: "SimulatedNode") -> None:
-        """For a while a node holds too much: it evicts keys that expire, or refuses writes."""
+        """Lower maxmemory for a while, so that the node evicts volatile keys or refuses writes."""
         world = self.world
         world.count("memory shortages")
         policy = ("volatile-random", "volatile-ttl")[world.chance.below(2)]
@@ -259,38 +263,40 @@ class Troubles:
         world.after(end, lambda: node.limit_memory(0, NO_EVICTION))
 
     def _overtake(self, node: "SimulatedNode") -> None:
-        """Another one is elected, and replaces what a leader with a busy disk is still syncing."""
+        """Elect another leader, which overwrites entries that the old one is still syncing."""
         world = self.world
         network = self.cluster.network
         led, to = self._transfer_of(node)
         if led.raft.offers_lease:
-            return  # a leader that has given such an order has no lease
-        heir = self.cluster.nodes[self.cluster.places[to]]
+            return  # a leader that has sent TimeoutNow holds no lease
+        successor = self.cluster.nodes[self.cluster.places[to]]
         world.count("overtakings")
         node.sync_us = (200_000, 400_000)
-        heir.sync_us = (20_000, 60_000)
+        successor.sync_us = (20_000, 60_000)
         links = {(node.id, other) for other in self.cluster.nodes}
         network.cut.update(links)
 
-        def stand() -> None:
-            """An order of the leader comes late: it has given up waiting and appended since."""
-            copy = heir.partitions.get(led.partition)
-            if copy is not None:
-                order = Message(TIMEOUT_NOW, node.number, to, copy.raft.term)
-                order.index = copy.raft.last_index
-                copy.step(order)
+        def campaign() -> None:
+            """Deliver TimeoutNow late: the leader has abandoned the transfer and appended since."""
+            replica = successor.partitions.get(led.partition)
+            if replica is not None:
+                timeout_now = Message(TIMEOUT_NOW, node.number, to, replica.raft.term)
+                timeout_now.index = replica.raft.last_index
+                replica.step(timeout_now)
 
-        def relax() -> None:
+        def heal() -> None:
             network.mend(links)
-            node.sync_us = heir.sync_us = self.sync_us
+            node.sync_us = successor.sync_us = self.sync_us
 
-        world.after(30 * MILLISECOND, lambda: heir.handle(stand) if heir.booted else None)
-        world.after(300 * MILLISECOND, relax)
+        world.after(
+            30 * MILLISECOND, lambda: successor.handle(campaign) if successor.booted else None
+        )
+        world.after(300 * MILLISECOND, heal)
 
-    # --- at the worst time -------------------------------------------------------------------
+    # --- faults at critical moments ------------------------------------------------------------
 
     def new_leader(self, node: "SimulatedNode") -> None:
-        """Depose it at once or soon, as in figure 8 of the Raft paper; the others come back."""
+        """Possibly isolate a new leader and reconnect the others (Raft paper, figure 8)."""
         world = self.world
         if self.over:
             return
@@ -301,7 +307,7 @@ class Troubles:
             world.after(delay, lambda: self._isolate_only(node))
 
     def batch_ran(self, node: "SimulatedNode", has_open_reads: bool) -> None:
-        """A leader's keyspace is ahead of the log, which others may never hear of."""
+        """Possibly isolate a leader whose keyspace is ahead of its log after a speculative run."""
         if has_open_reads and not self.over and self.world.happens(self.late_confirmations):
             self._confirm_late(node)
             return
@@ -313,9 +319,10 @@ class Troubles:
         self.world.after(delay, lambda: self.cluster.network.mend(links))
 
     def _confirm_late(self, node: "SimulatedNode") -> None:
-        """Reads are confirmed after a script has run; its entry is lost, and the leader freezes.
+        """Confirm reads after a script has run, then lose its entry and pause the leader.
 
-        A leader that is only cut off steps down, and refuses its reads, before it learns of that.
+        The pause is needed: a leader that is merely isolated steps down, and refuses its reads,
+        before it learns that the entry is lost.
         """
         self.world.count("reads confirmed late")
         frozen_ms = self.world.between(1500, 3000)
@@ -336,9 +343,9 @@ class Troubles:
             node.crash(power_loss=True)
 
     def _stall_a_leader(self) -> None:
-        """Stop a leader that others replace meanwhile; its clients' commands wait for it.
+        """Pause a leader while the others replace it; its clients' commands queue up meanwhile.
 
-        First it hears nothing while its appends still arrive: they commit without its knowledge.
+        Its inbound links are cut first, so its last appends commit without its knowledge.
         """
         if self.over:
             return
@@ -351,12 +358,12 @@ class Troubles:
         node = max(leaders, key=lambda leader: max(one.raft.term for one in leader.led))
         deaf_ms = world.between(100, 500)
         pause_ms = world.between(1800, 3200)
-        mended_ms = deaf_ms + pause_ms + world.between(20, 400)
+        healed_ms = deaf_ms + pause_ms + world.between(20, 400)
         world.count("isolations")
         links = network.isolate(node.id)
         network.cut -= {(node.id, other) for other in self.cluster.nodes}
-        for user in self.cluster.users:
-            user.look_again(node, deaf_ms + pause_ms - world.between(10, 600))
+        for client in self.cluster.clients:
+            client.write_then_read(node, deaf_ms + pause_ms - world.between(10, 600))
 
         def stop() -> None:
             if not self.over:
@@ -364,11 +371,11 @@ class Troubles:
                 self._pause(node, pause_ms)
 
         world.after(deaf_ms * MILLISECOND, stop)
-        world.after(mended_ms * MILLISECOND, lambda: network.mend(links))
-        world.after((mended_ms + world.between(300, 1500)) * MILLISECOND, self._stall_a_leader)
+        world.after(healed_ms * MILLISECOND, lambda: network.mend(links))
+        world.after((healed_ms + world.between(300, 1500)) * MILLISECOND, self._stall_a_leader)
 
     def voted(self, node: "SimulatedNode") -> None:
-        """A vote is leaving: lose the power right behind it."""
+        """Possibly cut the power immediately after the node has sent a vote."""
         if not self.over and self.world.happens(self.amnesia_tests):
             incarnation = node.incarnation
 
@@ -379,83 +386,83 @@ class Troubles:
             self.world.after(self.world.between(0, MILLISECOND), lose_power)
 
 
-def _mixed(troubles: Troubles) -> None:
-    """Everything, as the seed's chance has it."""
+def _mixed(faults: Faults) -> None:
+    """All faults, at the rates that the seed has drawn."""
 
 
-def _depositions(troubles: Troubles) -> None:
-    """Leaders fall as soon as they are elected, and appends travel one entry at a time."""
-    troubles.depositions = 900
-    troubles.splits = 1000
-    troubles.limits.append_entries = 1
-    troubles.crashes = (0, 30)[troubles.world.chance.below(2)]
-    troubles.pauses = troubles.cuts = troubles.full_disks = troubles.disk_errors = 0
+def _depositions(faults: Faults) -> None:
+    """Leaders are deposed right after their election, and appends carry one entry each."""
+    faults.depositions = 900
+    faults.splits = 1000
+    faults.limits.append_entries = 1
+    faults.crashes = (0, 30)[faults.world.chance.below(2)]
+    faults.pauses = faults.cuts = faults.full_disks = faults.disk_errors = 0
 
 
-def _stalls(troubles: Troubles) -> None:
-    """Leaders stop without noticing, with clients that go on talking to them."""
-    troubles.stalls = True
-    workload = troubles.cluster.workload
+def _stalls(faults: Faults) -> None:
+    """Leaders pause without noticing, while clients keep sending to them."""
+    faults.stalls = True
+    workload = faults.cluster.workload
     workload.families = b"rcw"
-    workload.users = 8  # some wait for the stalled leader, others write through the next one
+    workload.clients = 8  # some wait for the stalled leader, others write through the new one
     workload.calls_max, workload.chunks, workload.late_chunks = 8, 700, 500
-    workload.patience_ms = (5000, 600, 4000)
-    troubles.pauses = troubles.cuts = troubles.crashes = 0
-    troubles.quick_syncs = troubles.losses = 0
+    workload.timeouts_ms = (5000, 600, 4000)
+    faults.pauses = faults.cuts = faults.crashes = 0
+    faults.quick_syncs = faults.losses = 0
 
 
-def _amnesia(troubles: Troubles) -> None:
-    """Voters lose power right after a vote and are back at once; disks are slow."""
-    troubles.amnesia_tests = 300
-    troubles.crashes = troubles.pauses = 0
-    troubles.depositions = 300
-    troubles.overtakings = 300
-    troubles.losses = troubles.straggles = 100
-    troubles.sync_us = (1000, 200_000)
+def _amnesia(faults: Faults) -> None:
+    """Voters lose power right after voting and restart at once; disks are slow."""
+    faults.amnesia_tests = 300
+    faults.crashes = faults.pauses = 0
+    faults.depositions = 300
+    faults.overtakings = 300
+    faults.losses = faults.straggles = 100
+    faults.sync_us = (1000, 200_000)
 
 
-def _expiry(troubles: Troubles) -> None:
-    """Short lifetimes on right clocks: values go exactly when they should."""
-    workload = troubles.cluster.workload
+def _expiry(faults: Faults) -> None:
+    """Short TTLs with correct clocks: keys must expire exactly on time."""
+    workload = faults.cluster.workload
     workload.families = b"rctttw"
     workload.lifetime_ms_max = 400
     workload.exact_expiry = True
-    troubles.shortages = 0  # nothing goes before its time
-    troubles.jumps = troubles.skew_ms = troubles.drift_per_mille = 0
-    troubles.slow_disks = 100
+    faults.shortages = 0  # eviction would remove keys early
+    faults.jumps = faults.skew_ms = faults.drift_per_mille = 0
+    faults.slow_disks = 100
 
 
-def _clocks(troubles: Troubles) -> None:
-    """Wall clocks that agree on nothing, or one that is wrong by days among right ones."""
-    troubles.cluster.workload.families = b"rctttw"
-    if troubles.world.happens(500):
-        troubles.with_wrong_clock = True
-        troubles.shortages = 0  # nothing goes before its time
-        troubles.jumps = troubles.skew_ms = troubles.drift_per_mille = 0
+def _clocks(faults: Faults) -> None:
+    """Wall clocks that all differ, or one that is wrong by days among correct ones."""
+    faults.cluster.workload.families = b"rctttw"
+    if faults.world.happens(500):
+        faults.with_wrong_clock = True
+        faults.shortages = 0  # eviction would remove keys early
+        faults.jumps = faults.skew_ms = faults.drift_per_mille = 0
         return
-    troubles.jumps = 150
-    troubles.skew_ms = 60_000
-    troubles.drift_per_mille = 60
+    faults.jumps = 150
+    faults.skew_ms = 60_000
+    faults.drift_per_mille = 60
 
 
-def _disks(troubles: Troubles) -> None:
+def _disks(faults: Faults) -> None:
     """Crashes at disk operations, errors, full disks, and snapshots in many chunks."""
-    troubles.crashes = 250
-    troubles.disk_errors = 15
-    troubles.full_disks = 40
-    troubles.destructions = 15
-    troubles.limits.snapshot_chunk_bytes = 2048
+    faults.crashes = 250
+    faults.disk_errors = 15
+    faults.full_disks = 40
+    faults.destructions = 15
+    faults.limits.snapshot_chunk_bytes = 2048
 
 
-def _weather(troubles: Troubles) -> None:
-    """A network that loses, doubles and reorders a great deal."""
-    troubles.losses = troubles.duplications = troubles.straggles = 150
-    troubles.cuts = 120
-    troubles.splits = 500
-    troubles.limits.append_entries = 2
+def _weather(faults: Faults) -> None:
+    """A network that loses, duplicates and reorders many messages."""
+    faults.losses = faults.duplications = faults.straggles = 150
+    faults.cuts = 120
+    faults.splits = 500
+    faults.limits.append_entries = 2
 
 
-PROFILES: dict[str, Callable[[Troubles], None]] = {
+PROFILES: dict[str, Callable[[Faults], None]] = {
     "mixed": _mixed,
     "depositions": _depositions,
     "stalls": _stalls,
@@ -468,10 +475,10 @@ PROFILES: dict[str, Callable[[Troubles], None]] = {
 
 
 def profile_of(seed: int) -> str:
-    """Return what kind of trouble a seed brings."""
+    """Return the name of a seed's fault profile."""
     return list(PROFILES)[seed % len(PROFILES)]
 
 
 def share_of(seed: int) -> str:
-    """Return what else a seed has, whatever its profile."""
+    """Return a seed's share: the extra workload or fault that it adds to its profile."""
     return SHARES[seed // len(PROFILES) % len(SHARES)]

@@ -1,4 +1,4 @@
-"""What must hold after every step, whatever has happened (Raft paper, figure 3, and DESIGN.md)."""
+"""Safety invariants that are checked after every step (Raft paper, figure 3, and DESIGN.md)."""
 
 from typing import TYPE_CHECKING
 from zlib import crc32
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from tests.simulation.model.cluster import Cluster
     from tests.simulation.model.node import SimulatedNode
 
-DURABILITY_EVERY = 50  # entries of all partitions: reading all disks back is dear as well
+DURABILITY_EVERY = 50  # committed entries of all partitions; reading back all disks is expensive
 
 
 class PartitionInvariants:
@@ -33,19 +33,21 @@ class PartitionInvariants:
         self.applied_index = 0
         self._committed_in: dict[int, int] = {}  # index → a term in which it was committed
         self.digests: dict[int, bytes] = {}
-        self._votes: dict[int, tuple[int, int]] = {}  # member → term and vote it has told others
+        self._votes: dict[int, tuple[int, int]] = {}  # member → the term and vote that it has sent
 
     def watch(self, node: "SimulatedNode", replica: Replica) -> None:
-        """See every entry that this life of a replica applies, and what it takes for durable."""
-        self._check_memory(node, replica)
+        """Check a restarted replica's vote, and observe what it applies and persists."""
+        self._check_vote_survived(node, replica)
         assert isinstance(replica, WatchedReplica)
         replica.watch(node, self)
 
     def check_entry(self, node: "SimulatedNode", replica: Replica, entry: Entry) -> None:
-        """State-machine safety: one index, one entry; and log time goes on."""
+        """Check state machine safety (one entry per index), and that log time never decreases."""
         seen = (entry.term, entry.time_ms, crc32(entry.payload))
         if self.applied.setdefault(entry.index, seen) != seen:
-            raise Violation(f"{self._name(node)} applies another entry at {entry.index}: {entry}")
+            raise Violation(
+                f"{self._name(node)} applies a different entry at {entry.index}: {entry}"
+            )
         self._committed_in.setdefault(entry.index, replica.raft.term)
         earlier = self.applied.get(entry.index - 1)
         if earlier is not None and earlier[1] > entry.time_ms:
@@ -55,17 +57,17 @@ class PartitionInvariants:
             self.cluster.invariants.entry_committed()
 
     def check_durable(self, node: "SimulatedNode", replica: Replica) -> None:
-        """What a voter counts as durable on its own disk is there, and nothing else instead."""
+        """Check that the last entry that a voter considers durable is on its disk."""
         raft = replica.raft
         index = raft._persisted_index
         if index <= raft.log.base_index:
             return
         held = recover(node.disk.durable_image(), "data").partitions[self.partition]
         if index > raft.last_index or not _holds(held, index, raft.term_at(index)):
-            raise Violation(f"{self._name(node)} takes entry {index} for durable, and it is not")
+            raise Violation(f"{self._name(node)} wrongly considers entry {index} durable")
 
     def voted(self, node: "SimulatedNode", term: int, candidate: int) -> None:
-        """One vote a term, whatever happens to the voter."""
+        """Check that a node votes once per term, even across restarts."""
         known = self._votes.get(node.number)
         if known is not None and known[0] == term and known[1] != candidate:
             raise Violation(
@@ -73,8 +75,8 @@ class PartitionInvariants:
             )
         self._votes[node.number] = (term, candidate)
 
-    def _check_memory(self, node: "SimulatedNode", replica: Replica) -> None:
-        """A node that starts again knows the vote that it has told others."""
+    def _check_vote_survived(self, node: "SimulatedNode", replica: Replica) -> None:
+        """Check that a restarted node remembers the vote that it has sent."""
         term, candidate = self._votes.get(node.number, (0, 0))
         raft = replica.raft
         if raft.term < term or (raft.term == term and raft.vote != candidate):
@@ -83,7 +85,7 @@ class PartitionInvariants:
             )
 
     def check_leases(self, term: int) -> None:
-        """While anybody has a lease, nobody leads in a later term."""
+        """Check that no replica of an earlier term holds a lease while `term` has a leader."""
         for node in self.cluster.nodes.values():
             replica = node.groups.get(self.partition) if node.booted else None
             if replica is not None and replica.raft.term < term:
@@ -95,13 +97,13 @@ class PartitionInvariants:
         return f"node {node.id}, partition {self.partition},"
 
     def state_seen(self, node: "SimulatedNode", index: int, digest: bytes) -> None:
-        """Equal logs give equal states, in memory and in snapshots."""
+        """Check that all replicas and snapshots have the same digest at the same index."""
         self.cluster.world.count("digests compared")
         if self.digests.setdefault(index, digest) != digest:
-            raise Violation(f"{self._name(node)} has another state at {index}")
+            raise Violation(f"{self._name(node)} has a different digest at {index}")
 
     def check_leader(self, node: "SimulatedNode", replica: Replica) -> None:
-        """Election safety, leader completeness and log matching, when a leader is new."""
+        """Check election safety, leader completeness and log matching for a new leader."""
         raft = replica.raft
         known = self.leaders.get(raft.term)
         if known == node.number:
@@ -113,14 +115,14 @@ class PartitionInvariants:
         for index in range(max(raft.log.base_index, 1), self.applied_index + 1):
             seen = self.applied.get(index)
             if seen is None or raft.term <= self._committed_in[index]:
-                continue  # under a snapshot, or newer than this leader, who wakes up deposed
+                continue  # compacted, or committed after this already deposed leader's term
             if raft.term_at(index) != seen[0]:
                 raise Violation(f"{self._name(node)} leads {raft.term} without {seen[0]}.{index}")
         self._check_log_matching()
         self.cluster.troubles.new_leader(node)
 
     def _check_log_matching(self) -> None:
-        logs = [replica.raft.log for replica in self.cluster.copies(self.partition)]
+        logs = [replica.raft.log for replica in self.cluster.replicas(self.partition)]
         for number, one in enumerate(logs):
             for other in logs[number + 1 :]:
                 first = max(one.first_index, other.first_index)
@@ -131,7 +133,7 @@ class PartitionInvariants:
                         break
 
     def holds_all(self, held: RecoveredPartition | None) -> bool:
-        """Return whether a disk has everything that was ever applied."""
+        """Return whether a disk holds every entry that any replica has applied."""
         index = self.applied_index
         if index == 0:
             return True
@@ -139,19 +141,19 @@ class PartitionInvariants:
 
 
 def _are_equal(one: EntryLog, other: EntryLog, first: int, last: int) -> bool:
-    """Compare terms, and cached entries; `check_entry` compares the others when they are applied."""
+    """Compare terms and cached entries; `check_entry` compares the rest when they are applied."""
     cached = max(one.evicted_index, other.evicted_index) + 1
     if cached <= last and one.slice(cached, last) != other.slice(cached, last):
         return False
     return all(one.term_at(index) == other.term_at(index) for index in range(first, last))
 
 
-def _latest_on(copies: list[RecoveredPartition | None]) -> list[Configuration]:
-    """Return the latest configuration on each disk: those who know it may all be down."""
+def _latest_on(recovered: list[RecoveredPartition | None]) -> list[Configuration]:
+    """Return the latest configuration on each disk: the nodes that know it may all be down."""
     return [
-        decode_configuration(copy.configurations[-1][1])
-        for copy in copies
-        if copy is not None and copy.configurations
+        decode_configuration(partition.configurations[-1][1])
+        for partition in recovered
+        if partition is not None and partition.configurations
     ]
 
 
@@ -162,7 +164,7 @@ def _holds(held: RecoveredPartition, index: int, term: int) -> bool:
 
 
 class Invariants:
-    """Those of every partition, of the disks, and of how the cluster came to be."""
+    """The invariants of all partitions, of the disks, and of bootstrap."""
 
     def __init__(self, cluster: "Cluster") -> None:
         self.cluster = cluster
@@ -170,17 +172,17 @@ class Invariants:
             partition: PartitionInvariants(cluster, partition)
             for partition in (*range(cluster.partitions), METADATA)
         }
-        self.genesis = b""  # the one that was confirmed
+        self.initial_cluster = b""  # the confirmed initial cluster, encoded
         self._committed = 0
 
-    # --- partitions --------------------------------------------------------------------------
+    # --- partitions ----------------------------------------------------------------------------
 
     def watch(self, node: "SimulatedNode", replica: Replica) -> None:
-        """See every entry that a replica applies from now on."""
+        """Observe every entry that a replica applies from now on."""
         self.partitions[replica.partition].watch(node, replica)
 
     def check(self, node: "SimulatedNode") -> None:
-        """Look at the leaders on a node, after each of its steps."""
+        """Check the leaders on a node; called after each of its steps."""
         for partition, replica in node.groups.items():
             raft = replica.raft
             if raft.role == LEADER:
@@ -191,88 +193,97 @@ class Invariants:
                     partition_invariants.check_leader(node, replica)
 
     def state_seen(self, node: "SimulatedNode", partition: int, index: int, digest: bytes) -> None:
-        """A snapshot has told its digest."""
+        """Compare a snapshot's digest with the others at the same index."""
         self.partitions[partition].state_seen(node, index, digest)
 
-    # --- disks -------------------------------------------------------------------------------
+    # --- disks ---------------------------------------------------------------------------------
 
     def entry_committed(self) -> None:
-        """An entry is applied, so its clients are answered: it must be on a majority of disks."""
+        """Count a committed entry, and periodically check that a majority of disks hold it."""
         self._committed += 1
         if self._committed % DURABILITY_EVERY == 0:
             self.check_durability()
 
     def check_durability(self) -> None:
-        """Whatever was applied anywhere would be there, were all power lost now."""
+        """Check that every applied entry would survive a power loss on all nodes now."""
         self.cluster.world.count("durability checks")
-        disks = {node.id: self._kept(node) for node in self.cluster.nodes.values()}
+        disks = {node.id: self._durable_contents(node) for node in self.cluster.nodes.values()}
         for partition, one in self.partitions.items():
             holding = [
                 node_id
-                for node_id, kept in disks.items()
-                if any(one.holds_all(disk.get(partition)) for disk in kept)
+                for node_id, contents in disks.items()
+                if any(one.holds_all(disk.get(partition)) for disk in contents)
             ]
             known = self._configurations(partition)  # none while no node runs
             if known:
                 known += _latest_on(
-                    [disk.get(partition) for kept in disks.values() for disk in kept]
+                    [disk.get(partition) for contents in disks.values() for disk in contents]
                 )
-            if known and not any(self._decides(holding, each) for each in known):
+            if known and not any(self._is_quorum(holding, each) for each in known):
                 raise Violation(
                     f"entry {one.applied_index} of partition {partition} was acknowledged and is "
                     f"only on the disks of nodes {holding}"
                 )
 
     def _configurations(self, partition: int) -> list[Configuration]:
-        """Return those in force somewhere: a new one counts before it is committed."""
-        rafts = [(each.raft, each.applied_index) for each in self.cluster.copies(partition)]
+        """Return all configurations in effect: a new one takes effect before it is committed."""
+        rafts = [(each.raft, each.applied_index) for each in self.cluster.replicas(partition)]
         return [
             *[raft.configuration for raft, _ in rafts],
             *[raft.configuration_at(applied_index) for raft, applied_index in rafts],
         ]
 
-    def _decides(self, holding: list[int], configuration: Configuration) -> bool:
-        """Return whether these nodes are a majority."""
+    def _is_quorum(self, holding: list[int], configuration: Configuration) -> bool:
+        """Return whether these nodes are a quorum of the configuration."""
         places = self.cluster.places
         return all(
             sum(places[voter] in holding for voter in voters) > len(voters) // 2
             for voters in configuration.electorates()
         )
 
-    def _kept(self, node: "SimulatedNode") -> list[dict[int, RecoveredPartition]]:
-        """Return what is on a node's disk, and what was on those that it has lost."""
+    def _durable_contents(self, node: "SimulatedNode") -> list[dict[int, RecoveredPartition]]:
+        """Return the durable contents of a node's disk, and of the disks that it has lost."""
         disks = [] if node.lost_disk is None else [node.lost_disk]
         disks += node.given_up
         if not node.is_lost:
             disks.append(node.disk.durable_image())
         return [recover(disk, "data").partitions for disk in disks]
 
-    # --- forming -----------------------------------------------------------------------------
+    # --- bootstrap -----------------------------------------------------------------------------
 
-    def told(self, node: "SimulatedNode") -> None:
-        """Others may have heard what a node keeps."""
-        kept = node.member.membership
-        node.told_id = kept.node_id
-        node.told = b"" if kept.genesis is None else kept.genesis.encode()
+    def record_announcement(self, node: "SimulatedNode") -> None:
+        """Record the node id and initial cluster that peers may now have received from a node."""
+        membership = node.member.membership
+        node.announced_id = membership.node_id
+        node.announced_cluster = b"" if membership.genesis is None else membership.genesis.encode()
 
     def read_back(self, node: "SimulatedNode") -> None:
-        """What others have heard that a node keeps, it keeps for ever."""
-        kept = node.member.membership
-        genesis = b"" if kept.genesis is None else kept.genesis.encode()
-        if node.told_id not in ("", kept.node_id) or node.told not in (b"", genesis):
-            raise Violation(f"node {node.id} has forgotten who it is, or its cluster")
+        """Check that a restarted node still has the id and initial cluster that it announced."""
+        membership = node.member.membership
+        genesis = b"" if membership.genesis is None else membership.genesis.encode()
+        if node.announced_id not in ("", membership.node_id) or node.announced_cluster not in (
+            b"",
+            genesis,
+        ):
+            raise Violation(f"node {node.id} has forgotten its id or its initial cluster")
 
-    def check_genesis(self, node: "SimulatedNode") -> None:
-        """A cluster forms once and never twice, and of those who were there at its genesis."""
-        self.told(node)
+    def check_bootstrap(self, node: "SimulatedNode") -> None:
+        """Check that the cluster bootstraps once, and only after all initial members persist it."""
+        self.record_announcement(node)
         node.has_joined = True
-        node.let_in = node.let_in or node.told_id in self.cluster.let_in
+        node.readmitted = node.readmitted or node.announced_id in self.cluster.readmitted
         if node.is_lost:
-            raise Violation(f"node {node.id} has forgotten what it promised and takes part again")
-        self.genesis = self.genesis or node.told
-        if node.told != self.genesis:
+            raise Violation(f"node {node.id} participates although it has lost its durable state")
+        self.initial_cluster = self.initial_cluster or node.announced_cluster
+        if node.announced_cluster != self.initial_cluster:
             raise Violation(f"node {node.id} is in a second cluster")
         for other in self.cluster.nodes.values():
-            formed = other.id <= self.cluster.size and other.id not in self.cluster.gone
-            if formed and not other.is_lost and other.told != self.genesis:
-                raise Violation(f"node {node.id} takes part, but {other.id} keeps no genesis yet")
+            is_initial_member = other.id <= self.cluster.size and other.id not in self.cluster.gone
+            if (
+                is_initial_member
+                and not other.is_lost
+                and other.announced_cluster != self.initial_cluster
+            ):
+                raise Violation(
+                    f"node {node.id} joined before {other.id} stored the initial cluster"
+                )

@@ -1,4 +1,4 @@
-"""Product limits made small, so that a run of a minute meets them."""
+"""Lowers limits of the product, so that a one-minute run reaches them."""
 
 from respkv.consensus import raft
 from respkv.replica.core import execution, writes
@@ -8,22 +8,22 @@ from respkv.scripts import lua_state
 APPEND_ENTRIES = raft.APPEND_ENTRIES_MAX
 SNAPSHOT_CHUNK_BYTES = snapshot_transfer.CHUNK_BYTES
 ENTRY_BYTES = writes.ENTRY_BYTES_MAX
-READ_LOOKS = lua_state.READ_LOOKS_MAX
+READ_CHECKS = lua_state.READ_LOOKS_MAX
 
 
 class Limits:
-    """Whatever a profile does not set has the product's own value."""
+    """The limits of one run; those that a profile does not set keep the product's value."""
 
     def __init__(self) -> None:
         self.append_entries = APPEND_ENTRIES
         self.snapshot_chunk_bytes = SNAPSHOT_CHUNK_BYTES
         self.entry_bytes = ENTRY_BYTES
-        self.read_looks = READ_LOOKS  # of a script that reads; a longer one is interrupted
+        self.read_checks = READ_CHECKS  # time checks after which a read-only script is interrupted
 
     def apply(self) -> None:
-        """Set them for this process, which runs one seed at a time."""
+        """Patch the limits in this process, which runs one seed at a time."""
         vars(raft)["APPEND_ENTRIES_MAX"] = self.append_entries
         vars(snapshot_transfer)["CHUNK_BYTES"] = self.snapshot_chunk_bytes
         for module in (writes, execution):
             vars(module)["ENTRY_BYTES_MAX"] = self.entry_bytes
-        vars(lua_state)["READ_LOOKS_MAX"] = self.read_looks
+        vars(lua_state)["READ_LOOKS_MAX"] = self.read_checks

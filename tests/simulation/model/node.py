@@ -1,4 +1,4 @@
-"""A simulated node that the invariants watch, and that troubles strike at the worst times."""
+"""A simulated node with hooks for the invariants and for faults at critical moments."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
@@ -24,31 +24,31 @@ from respkv.simulation.machines import addresses_of
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND
 from respkv.steps import finish
-from tests.simulation.model.poison_entries import EndedByEntry, FatalMarks
+from tests.simulation.model.poison_entries import PoisonCrash, PoisonMarks
 from tests.simulation.model.process import Process
 
 if TYPE_CHECKING:
     from tests.simulation.model.cluster import Cluster
 
-SAMPLES = 5  # of keys, when one is to be evicted
+SAMPLES = 5  # keys sampled per eviction
 
 
-class Listeners(Audience):
-    """Nobody tracks keys here; somebody hears what a script says of its key."""
+class RecordingNotifier(Audience):
+    """A notifier that ignores key changes and records the messages that scripts publish."""
 
     def __init__(self, cluster: "Cluster") -> None:
         self._cluster = cluster
 
     def keys_changed(self, client: Client | None, changes: list[Change]) -> None:
-        """Nobody asks."""
+        """Do nothing: no simulated client tracks keys."""
 
     def publish(self, channel: bytes, message: bytes, to_shard: bool) -> None:
-        """Note it."""
-        self._cluster.scripts.marks.heard(message)
+        """Record that a script has published the name of its mark."""
+        self._cluster.scripts.marks.published(message)
 
 
 class SimulatedNode(Machine):
-    """One of a `Cluster`."""
+    """One node of a simulated `Cluster`."""
 
     def __init__(self, cluster: "Cluster", number: int) -> None:
         self.simulation = cluster
@@ -67,27 +67,28 @@ class SimulatedNode(Machine):
         super().__init__(cluster, number, options)
         self.quick_syncs = cluster.troubles.quick_syncs
         self.slow_scripts = cluster.troubles.slow_scripts
-        # What was durable when its disk was lost: from then on it must never take part again.
+        # The durable contents of the disk when it was lost. The node must not participate
+        # afterwards, unless an operator has readmitted it.
         self.lost_disk: FaultyDisk | None = None
-        self.let_in = False  # unless an operator has given it its place back
-        self.given_up: list[FaultyDisk] = []  # of voters here that were removed as lost
-        self.has_joined = False  # ever
+        self.readmitted = False
+        self.given_up: list[FaultyDisk] = []  # disks of voters that were removed as lost
+        self.has_joined = False  # at any time in this run
         self.power_losses = 700  # per mille: of crashes at a disk operation
-        self.told = b""  # the genesis that others have heard this node keeps
-        self.told_id = ""
+        self.announced_cluster = b""  # the initial cluster that this node has announced to peers
+        self.announced_id = ""
 
     @property
     def is_lost(self) -> bool:
-        """Whether its disk has forgotten what it promised."""
-        return self.lost_disk is not None and not self.let_in
+        """Whether the node has lost its durable state and has not been readmitted."""
+        return self.lost_disk is not None and not self.readmitted
 
-    # --- life and death ----------------------------------------------------------------------
+    # --- start and crash -----------------------------------------------------------------------
 
     def reset(self) -> None:
-        """What differs between nodes must not show in what they hold."""
+        """Set up a new process, with per-node limits that must not affect the replicated state."""
         super().reset()
         self.process = Process()
-        self.audience = Listeners(self.simulation)
+        self.audience = RecordingNotifier(self.simulation)
         self._forwarded: set[tuple[int, int, int]] = set()
         self.node.limits.take(lambda _: self.id * 2 - 2)
         self.node.limits.refuses_huge = False
@@ -99,34 +100,34 @@ class SimulatedNode(Machine):
         self.simulation.invariants.read_back(self)
 
     def _join(self) -> None:
-        self.simulation.invariants.check_genesis(self)
+        self.simulation.invariants.check_bootstrap(self)
         super()._join()
 
     def crash(self, power_loss: bool) -> None:
-        """Count what this life has seen, and end it."""
+        """Add this process's counters to the totals, and crash it."""
         if self.alive:
-            if not (self.booted or self.told):
-                self.world.count("crashes while forming")
+            if not (self.booted or self.announced_cluster):
+                self.world.count("crashes during bootstrap")
             self.count_events()
         super().crash(power_loss)
 
     def wipe(self) -> None:
-        """Somebody replaces the machine, and keeps its address."""
+        """Replace the machine by an empty one at the same address."""
         self.world.count("wiped nodes")
         self.crash(power_loss=True)
         self.lost_disk = self.disk.durable_image()
         self.forget_everything()
-        self.let_in = False
+        self.readmitted = False
 
     def forget_everything(self) -> None:
-        """Begin with an empty disk, as another node."""
+        """Install an empty disk, so that the machine starts as a new node."""
         self.disk = FaultyDisk(SeededChance(self.world.chance.below(1 << 62)))
-        self.told, self.told_id = b"", ""
+        self.announced_cluster, self.announced_id = b"", ""
 
     def retire(self) -> None:
-        """The node was removed from its cluster, and ends once it has answered."""
+        """Exit after replying, because the node was removed from its cluster."""
         incarnation = self.incarnation
-        is_given_up = self._was_taken_for_lost()
+        is_given_up = self._was_removed_as_lost()
 
         def end() -> None:
             if self.incarnation == incarnation:
@@ -137,14 +138,14 @@ class SimulatedNode(Machine):
 
         self.world.after(MILLISECOND, end)
 
-    def _was_taken_for_lost(self) -> bool:
-        """Return whether it was removed while it still voted, and so has handed nothing over."""
-        register = Register.decode(self.member.membership.register)
-        voters = {voter for place in register.places.values() for voter in place.voters}
-        return any([self.simulation.places[at] == self.id for at in voters - {*register.members}])
+    def _was_removed_as_lost(self) -> bool:
+        """Return whether the node was removed while still a voter, before its replicas moved."""
+        topology = Register.decode(self.member.membership.register)
+        voters = {voter for placement in topology.places.values() for voter in placement.voters}
+        return any([self.simulation.places[at] == self.id for at in voters - {*topology.members}])
 
     def destroy_log(self) -> None:
-        """Somebody deletes the segments and leaves the rest: this voter must never come back."""
+        """Delete the WAL segments but no other file; this voter must then refuse to start."""
         self.world.count("logs destroyed")
         self.crash(power_loss=False)
         self.lost_disk = self.disk.durable_image()
@@ -153,35 +154,35 @@ class SimulatedNode(Machine):
         self.disk.sync_directory(DIRECTORY)
 
     def count_events(self) -> None:
-        """Add up what this life has seen, for the report."""
+        """Add this process's counters to the totals of the run."""
         if self.booted:
             for replica in self.replicas():
                 self.world.count("keys evicted", replica.keyspace.evicted)
-                self.world.count("fatal entries left out", len(replica.fatal.left_out))
+                self.world.count("poison entries skipped", len(replica.fatal.left_out))
                 self.world.count("elections", replica.raft.elections_started)
                 self.world.count("reads in a lease", replica.lease_reads)
                 self.world.count("truncations", replica.raft.truncations)
-            for keeper in self.keepers.values():
-                self.world.count("snapshots installed", keeper.installed)
+            for manager in self.keepers.values():
+                self.world.count("snapshots installed", manager.installed)
             self.world.count(
                 "connections closed with an unknown outcome", self.node.unknown_outcomes
             )
 
     def guard(self, call: Callable[[], object]) -> None:
-        """Run something that may crash at a disk operation, or fail on the disk."""
+        """Run node code, and handle simulated crashes and disk errors."""
         try:
             self.process.run(call)
-        except EndedByEntry:
+        except PoisonCrash:
             self.crash(power_loss=False)
         except SimulatedCrash:
             self.crash(power_loss=self.world.happens(self.power_losses))
         except OSError:
             self.world.count("disk errors")
-            self.crash(power_loss=False)  # a failed disk stops the node, it is never worked around
+            self.crash(power_loss=False)  # a disk error stops the node; there is no workaround
         except (
             ForeignDirectory
-        ):  # right, if it has crashed between hearing of its removal and ending
-            if self.told_id not in Register.decode(self.member.membership.register).gone:
+        ):  # expected if the node crashed between learning of its removal and exiting
+            if self.announced_id not in Register.decode(self.member.membership.register).gone:
                 raise
             self.retire()
         except LogDamaged:
@@ -195,58 +196,58 @@ class SimulatedNode(Machine):
                 self.simulation.invariants.check(self)
 
     def new_child(self) -> Run:
-        """It has a state of Lua of its own."""
+        """Return the runner of a child process, which has its own Lua state."""
         return Process().run
 
-    # --- troubles ----------------------------------------------------------------------------
+    # --- faults --------------------------------------------------------------------------------
 
     def marks_of(self, replica: Replica) -> Any:
-        """Some entries may end this process."""
+        """Return a replica's crash marks, wrapped if this run has poison entries."""
         marks = super().marks_of(replica)
-        if self.simulation.troubles.with_fatal_entries:
-            return FatalMarks(marks, self, replica)
+        if self.simulation.troubles.with_poison_entries:
+            return PoisonMarks(marks, self, replica)
         return marks
 
     def step_time(self) -> int:
-        """Now and then a step takes as long as thousands do."""
+        """Return the duration of a step, which is occasionally a thousand times the usual one."""
         troubles = self.simulation.troubles
         delay = super().step_time()
         if not troubles.over and self.world.happens(troubles.long_steps):
             delay *= 1000
             if self.world.happens(troubles.kills_of_scripts):
-                self.later(delay // 2, self._end_scripts)
+                self.later(delay // 2, self._kill_scripts)
         return delay
 
-    def _end_scripts(self) -> None:
-        """Somebody has no patience with them."""
+    def _kill_scripts(self) -> None:
+        """Kill the running scripts, as SCRIPT KILL does."""
         try:
             self.node.end_scripts()
         except CommandError as error:
-            self.world.count("scripts not ended", error.text.startswith(b"UNKILLABLE"))
+            self.world.count("scripts unkillable", error.text.startswith(b"UNKILLABLE"))
         else:
-            self.world.count("scripts ended")
+            self.world.count("scripts killed")
 
     def limit_memory(self, limit_bytes: int, policy: str) -> None:
-        """CONFIG SET maxmemory."""
+        """Set maxmemory and its policy, as CONFIG SET does."""
         if self.booted:
             self.handle(lambda: self.node.memory.limit(limit_bytes, policy, SAMPLES))
 
-    # --- what the invariants see -------------------------------------------------------------
+    # --- hooks for the invariants --------------------------------------------------------------
 
     def adopt(self, replica: Replica) -> None:
-        """Watch it from the first entry on."""
+        """Put a replica under the invariants before it applies its first entry."""
         super().adopt(replica)
         replica.busy_after_ms = self.simulation.troubles.busy_after_ms
         self.simulation.invariants.watch(self, replica)
 
     def answer(self, argv: list[bytes]) -> Answer:
-        """What a peer hears about forming is for ever."""
+        """Answer a bootstrap request, and record what the node has thereby announced."""
         answer = super().answer(argv)
-        self.simulation.invariants.told(self)
+        self.simulation.invariants.record_announcement(self)
         return answer
 
     def live_snapshot_written(self, partition: int) -> None:
-        """The file must hold the state that the paused replica has."""
+        """Check that the snapshot file holds the state of the paused replica."""
         super().live_snapshot_written(partition)
         replica = self.groups.get(partition)
         if replica is not None:
@@ -256,16 +257,16 @@ class SimulatedNode(Machine):
                 raise Violation(f"node {self.id} changed its state during snapshot {index}")
 
     def snapshot_built(self, job: SnapshotJob, digest: bytes) -> None:
-        """Compare it with the others."""
+        """Compare the snapshot's digest with those of the other replicas."""
         super().snapshot_built(job, digest)
         self.simulation.invariants.state_seen(self, job.partition, job.index, digest)
 
     def carry(self, number: int, messages: list[tuple[int, PeerMessage]]) -> None:
-        """Look at what leaves."""
+        """Send messages, and inspect them for votes, transfers and forwarded batches."""
         super().carry(number, messages)
         for partition, message in messages:
             if isinstance(message, Message):
-                self._take_note(partition, message)
+                self._observe(partition, message)
             elif isinstance(message, Forward):
                 self._count_forward(message)
             elif isinstance(message, ForwardAnswer) and message.said == REFUSED:
@@ -273,18 +274,18 @@ class SimulatedNode(Machine):
 
     def _count_forward(self, message: Forward) -> None:
         count = self.world.count
-        place = message.start, message.term, message.number
-        count("batches forwarded again" if place in self._forwarded else "batches forwarded")
-        self._forwarded.add(place)
+        batch_id = message.start, message.term, message.number
+        count("batches forwarded again" if batch_id in self._forwarded else "batches forwarded")
+        self._forwarded.add(batch_id)
         if message.runs_first:
             count("batches with scripts forwarded")
 
-    def _take_note(self, partition: int, message: Message) -> None:
-        """A vote that others hear of is for ever."""
+    def _observe(self, partition: int, message: Message) -> None:
+        """Report outgoing votes and transfers to the invariants and the fault injector."""
         invariants = self.simulation.invariants.partitions[partition]
         if message.kind == TIMEOUT_NOW and not message.reject and partition in self.partitions:
             led = self.partitions[partition]
-            self.simulation.troubles.transfer_ordered(self, led, message.recipient)
+            self.simulation.troubles.transfer_started(self, led, message.recipient)
         if message.kind == VOTE:
             invariants.voted(self, message.term, self.number)
         elif message.kind == VOTE_REPLY and not message.reject:

@@ -1,4 +1,4 @@
-"""Entries that end the process of whoever applies them, however often it tries, or that of one node."""
+"""Poison entries: applying one crashes the process every time, on all nodes or on one."""
 
 from typing import TYPE_CHECKING
 
@@ -10,25 +10,25 @@ from respkv.simulation.world import SECOND, World
 if TYPE_CHECKING:
     from tests.simulation.model.node import SimulatedNode
 
-ENTRIES_MAX = 2  # in a run
+ENTRIES_MAX = 2  # per run
 UNTIL = 25 * SECOND
-ONE_OF = 400  # entries that are applied for the first time
+ONE_IN = 400  # one in this many newly applied entries is poison
 
 
-class EndedByEntry(SimulatedCrash):
-    """The process has died, and the machine has not."""
+class PoisonCrash(SimulatedCrash):
+    """The process crashed while applying an entry; the machine keeps its power."""
 
 
-class FatalEntriesOfRun:
-    """Which they are, and for whom."""
+class PoisonEntryFaults:
+    """Chooses the poison entries of a run, and the nodes that each one crashes."""
 
     def __init__(self, world: World) -> None:
         self._world = world
         self._victims: dict[tuple[int, int, int], set[int]] = {}  # partition, term, index → nodes
-        self._last: dict[int, int] = {}  # partition → the highest index that anybody has applied
+        self._last: dict[int, int] = {}  # partition → the highest index applied on any node
 
     def applying(self, host: "SimulatedNode", replica: Replica, index: int) -> None:
-        """Let the node die here if this entry is one of them, for it."""
+        """Crash the node if the entry that it is about to apply is poison for it."""
         world = self._world
         partition = replica.partition
         entry = (partition, replica.raft.term_at(index), index)
@@ -37,18 +37,18 @@ class FatalEntriesOfRun:
             if (
                 len(self._victims) < ENTRIES_MAX
                 and world.now < UNTIL
-                and world.chance.below(ONE_OF) == 0
+                and world.chance.below(ONE_IN) == 0
             ):
-                world.count("fatal entries")
-                everybody = set(host.simulation.nodes)
-                self._victims[entry] = everybody if world.happens(600) else {host.id}
+                world.count("poison entries")
+                all_nodes = set(host.simulation.nodes)
+                self._victims[entry] = all_nodes if world.happens(600) else {host.id}
         if host.id in self._victims.get(entry, ()) and index not in replica.raft.voids:
-            world.count("deaths in an entry")
-            raise EndedByEntry
+            world.count("crashes on poison entries")
+            raise PoisonCrash
 
 
-class FatalMarks:
-    """A partition's marks: whoever says that it applies a fatal entry dies there."""
+class PoisonMarks:
+    """Wraps a partition's crash marks, to crash the node when it marks a poison entry."""
 
     def __init__(self, cells: memoryview, host: "SimulatedNode", replica: Replica) -> None:
         self._cells = cells
@@ -61,4 +61,4 @@ class FatalMarks:
     def __setitem__(self, cell: int, value: int) -> None:
         self._cells[cell] = value
         if cell == APPLYING:
-            self._host.simulation.fatal_entries.applying(self._host, self._replica, value)
+            self._host.simulation.poison_entries.applying(self._host, self._replica, value)

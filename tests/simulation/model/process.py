@@ -1,4 +1,4 @@
-"""What a process keeps in modules of the product; here one process plays many."""
+"""Swaps the product's module-level state, so that one process can simulate many."""
 
 from collections.abc import Callable
 from typing import Final
@@ -7,22 +7,22 @@ from respkv.replica import recovery
 from respkv.scripts import engine
 from tests.simulation.model.watched_replica import WatchedReplica
 
-OF_ENGINE: Final = vars(engine)
-OF_RECOVER: Final = vars(recovery)
+ENGINE_GLOBALS: Final = vars(engine)
+RECOVERY_GLOBALS: Final = vars(recovery)
 
 
 class Process:
-    """It has an engine for scripts of its own, once one is run, and replicas that are watched."""
+    """A simulated process: it has its own script engine, and builds `WatchedReplica`s."""
 
     def __init__(self) -> None:
         self._engine: engine.Engine | None = None
 
     def run(self, call: Callable[[], object]) -> None:
-        """Call something in this process."""
-        outer, OF_ENGINE["_engine"] = OF_ENGINE["_engine"], self._engine
-        outer_class, OF_RECOVER["Replica"] = OF_RECOVER["Replica"], WatchedReplica
+        """Run a call with this process's module-level state."""
+        outer, ENGINE_GLOBALS["_engine"] = ENGINE_GLOBALS["_engine"], self._engine
+        outer_class, RECOVERY_GLOBALS["Replica"] = RECOVERY_GLOBALS["Replica"], WatchedReplica
         try:
             call()
         finally:
-            OF_RECOVER["Replica"] = outer_class
-            self._engine, OF_ENGINE["_engine"] = OF_ENGINE["_engine"], outer
+            RECOVERY_GLOBALS["Replica"] = outer_class
+            self._engine, ENGINE_GLOBALS["_engine"] = ENGINE_GLOBALS["_engine"], outer

@@ -1,8 +1,7 @@
-"""Nodes join, leave and are emptied, and copies move, in the midst of all other troubles.
+"""Nodes are added, drained and removed, and replicas move, under all other faults.
 
-An operator gives one order after the other, any of which may come at a bad time. A removed node comes
-back with an empty disk, and asks to join. In the end the copies lie where the register wants them, and
-nowhere else.
+An operator sends admin requests at random times. A removed node restarts with an empty disk and
+asks to join. At the end, the replicas must be exactly where the topology places them.
 """
 
 from respkv.cluster.replacements import newcomer_number
@@ -16,65 +15,78 @@ from respkv.wire.reply import Reply
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.node import SimulatedNode
 
-FIRST_ORDER = 4 * SECOND
-BETWEEN_ORDERS_MS = (100, 4000)
+FIRST_REQUEST = 4 * SECOND
+BETWEEN_REQUESTS_MS = (100, 4000)
 SPARES = 2
 
-ORDERS = ("ADD", "ADD", "ADD", "REMOVE", "REMOVE", "DRAIN", "MOVE", "MOVE", "REBALANCE", "CANCEL")
+SUBCOMMANDS = (
+    "ADD",
+    "ADD",
+    "ADD",
+    "REMOVE",
+    "REMOVE",
+    "DRAIN",
+    "MOVE",
+    "MOVE",
+    "REBALANCE",
+    "CANCEL",
+)
 
 
-class GrowingCluster(Cluster):
-    """An operator looks after it."""
+class ScalingCluster(Cluster):
+    """A cluster that receives random admin requests."""
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed, SPARES)
         self.troubles.wipes = False
         self.troubles.destructions = 0
-        self.world.after(FIRST_ORDER, self._order_something)
+        self.world.after(FIRST_REQUEST, self._send_admin_request)
 
-    def _order_something(self) -> None:
+    def _send_admin_request(self) -> None:
         world = self.world
         if self.troubles.over:
             return
-        world.after(world.between(*BETWEEN_ORDERS_MS) * MILLISECOND, self._order_something)
+        world.after(world.between(*BETWEEN_REQUESTS_MS) * MILLISECOND, self._send_admin_request)
         running = [node for node in self.nodes.values() if node.booted and not node.paused]
         if not running:
             return
-        asked = running[world.chance.below(len(running))]
-        verb = ORDERS[world.chance.below(len(ORDERS))]
-        members = asked.member.register.members
+        contact = running[world.chance.below(len(running))]
+        subcommand = SUBCOMMANDS[world.chance.below(len(SUBCOMMANDS))]
+        members = contact.member.register.members
         words = []
-        if verb == "ADD":
+        if subcommand == "ADD":
             waiting = [node for node in self.nodes.values() if node.alive and not node.booted]
-            chosen = [node.told_id for node in waiting if node.told_id]
+            chosen = [node.announced_id for node in waiting if node.announced_id]
             chosen += [each.member.node_id for each in members.values() if each.duty == DRAINED]
             for node in waiting:
-                self.places[newcomer_number(node.told_id or "0")] = node.id
+                self.places[newcomer_number(node.announced_id or "0")] = node.id
             if not chosen:
                 return
             words = [chosen[world.chance.below(len(chosen))]]
-        elif verb not in ("REBALANCE", "CANCEL"):
+        elif subcommand not in ("REBALANCE", "CANCEL"):
             number = sorted(members)[world.chance.below(len(members))]
-            if verb == "REMOVE" and not self._may_remove(asked, number):
+            if subcommand == "REMOVE" and not self._may_remove(contact, number):
                 return
             words = [members[number].member.node_id]
-            if verb == "MOVE":
+            if subcommand == "MOVE":
                 words.insert(0, str(world.chance.below(self.partitions)))
-        order = [verb.encode(), *[word.encode() for word in words]]
-        asked.handle(lambda: asked.member.metadata.order(order, self._answered))
+        order = [subcommand.encode(), *[word.encode() for word in words]]
+        contact.handle(lambda: contact.member.metadata.order(order, self._answered))
 
-    def _may_remove(self, asked: SimulatedNode, number: int) -> bool:
-        """Return whether three are left, and it is not given up although it comes back.
+    def _may_remove(self, contact: SimulatedNode, number: int) -> bool:
+        """Return whether the node is up and three members would remain.
 
-        The node that decides may take it for lost all the same.
+        The metadata leader may still consider it lost, and remove it without moving its replicas.
         """
-        return asked.member.view.nodes[number].up and len(self.register().members) > 3
+        return contact.member.view.nodes[number].up and len(self.topology().members) > 3
 
     def _answered(self, reply: Reply) -> None:
-        self.world.count("orders refused" if isinstance(reply, CommandError) else "orders done")
+        self.world.count(
+            "admin requests refused" if isinstance(reply, CommandError) else "admin requests done"
+        )
 
     def retired(self, node: SimulatedNode) -> None:
-        """Its machine is used again, with an empty disk."""
+        """Reuse a removed node's machine, with an empty disk."""
         self.world.count("nodes removed")
         self.gone.add(node.id)
         node.forget_everything()
@@ -84,18 +96,20 @@ class GrowingCluster(Cluster):
         node.config.set("cluster-peers", "", "simulation")
         node.config.set("cluster-join", " ".join(addresses), "simulation")
 
-    def _check_peace(self) -> None:
-        super()._check_peace()
-        register = self.register()
-        for partition, place in register.places.items():
-            if place.wanted or place.others:
-                raise Violation(f"after healing partition {partition} moves on: {vars(place)}")
-            self.world.count("copies moved", place.stamp > 0)
+    def _check_healed(self) -> None:
+        super()._check_healed()
+        topology = self.topology()
+        for partition, placement in topology.places.items():
+            if placement.wanted or placement.others:
+                raise Violation(
+                    f"after healing partition {partition} still moves: {vars(placement)}"
+                )
+            self.world.count("replicas moved", placement.stamp > 0)
         for node in self.nodes.values():
             number = node.number
-            if not node.booted or number not in register.members:
-                continue  # one that was removed may not have heard of it
-            held = {at for at, place in register.places.items() if number in place.voters}
+            if not node.booted or number not in topology.members:
+                continue  # a removed node may not know of its removal
+            held = {at for at, placement in topology.places.items() if number in placement.voters}
             named = {
                 int(name.removeprefix(SNAPSHOT_PREFIX).split("-")[0])
                 for name in node.disk.names(DIRECTORY)
@@ -103,9 +117,9 @@ class GrowingCluster(Cluster):
             }
             if set(node.groups) != held or not named <= held:
                 raise Violation(f"node {node.id} holds {set(node.groups)}, {named} and not {held}")
-        if any([each.duty == LEAVING for each in register.members.values()]):
-            raise Violation("after healing somebody is still to leave")
-        if METADATA not in register.places or all(
-            [each.duty != HOLDING for each in register.members.values()]
+        if any([each.duty == LEAVING for each in topology.members.values()]):
+            raise Violation("after healing a member is still leaving")
+        if METADATA not in topology.places or all(
+            [each.duty != HOLDING for each in topology.members.values()]
         ):
-            raise Violation("nobody is left")
+            raise Violation("no member holds replicas, or the metadata group is gone")

@@ -1,4 +1,4 @@
-"""A simple client of a simulated cluster, for simulations that check its replies themselves."""
+"""A minimal simulated client, for simulations that check its replies themselves."""
 
 from typing import Any
 
@@ -8,11 +8,11 @@ from respkv.simulation.world import MILLISECOND, SECOND
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.connection import SimulatedConnection
 
-PATIENCE = 5 * SECOND  # ACL SETUSER waits twice for a node that is silent
+TIMEOUT = 5 * SECOND  # ACL SETUSER waits twice for an unresponsive node
 
 
 class Sender:
-    """Sends one command at a time, as a `User` of `Cluster` does, and goes to another node if told."""
+    """Sends one command at a time and follows MOVED; has the interface of `SimulatedClient`."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -24,11 +24,11 @@ class Sender:
         self._sent = 0
 
     def start(self) -> None:
-        """Begin."""
+        """Schedule the first command."""
         self.soon()
 
     def soon(self) -> None:
-        """Send the next command in a while."""
+        """Schedule the next command after a random delay."""
         self.world.after(self.world.between(1, 60) * MILLISECOND, self._next)
 
     def _next(self) -> None:
@@ -57,15 +57,15 @@ class Sender:
             connection.command(0, *argv)
             connection.end_of_input()
 
-        def impatient() -> None:
+        def time_out() -> None:
             if self.waits and sent == self._sent:
                 connection.break_off()
 
         self.world.after(self.world.between(100, MILLISECOND), arrive)
-        self.world.after(PATIENCE, impatient)
+        self.world.after(TIMEOUT, time_out)
 
-    def take(self, connection: SimulatedConnection, values: list[Any]) -> None:
-        """A reply has come."""
+    def handle_replies(self, connection: SimulatedConnection, values: list[Any]) -> None:
+        """Handle a reply, and schedule the next command."""
         if connection is not self.connection or not values:
             return
         self.waits = False
@@ -77,20 +77,20 @@ class Sender:
         self.soon()
 
     def lost(self, connection: SimulatedConnection) -> None:
-        """The connection is gone, and with it what would have been answered."""
+        """Handle a broken connection; the pending reply is lost."""
         if connection is self.connection:
             self.connection, self.waits = None, False
             self.soon()
 
-    def look_again(self, node: object, after_ms: int) -> None:
-        """It has not written anything that it might read."""
+    def write_then_read(self, node: object, after_ms: int) -> None:
+        """Do nothing: this client has no writes to read back."""
 
     def opened(self) -> None:
-        """A new connection."""
+        """Hook: a new connection was opened."""
 
     def request(self) -> list[bytes]:
         """Return the next command."""
         raise NotImplementedError
 
     def answered(self, reply: Any) -> None:
-        """Take its reply."""
+        """Hook: handle the reply to the last command."""

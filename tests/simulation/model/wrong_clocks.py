@@ -1,4 +1,4 @@
-"""One node's wall clock is wrong by days, and no deadline may show it."""
+"""One node's wall clock is wrong by days, which must not affect any key's deadline."""
 
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -11,23 +11,23 @@ from tests.simulation.workloads.keys import Call
 
 if TYPE_CHECKING:
     from tests.simulation.model.cluster import Cluster
-    from tests.simulation.workloads.users import User
+    from tests.simulation.workloads.clients import SimulatedClient
 
 DAY_MS = 86_400_000
 SKEWS_MS = (0, DAY_MS, -DAY_MS, 30 * DAY_MS, -30 * DAY_MS)
 LIFETIMES_MS = (500, 5_000, 20_000, DAY_MS // 24)
-TOLERANCE_MS = 2_000  # late messages blur what a node knows of the others' clocks
+TOLERANCE_MS = 2_000  # delayed messages blur a node's estimate of its peers' clocks
 GONE = -2  # the reply of PTTL and PEXPIRETIME
 
 
 def skew_one_clock(cluster: "Cluster") -> None:
-    """Keep setting one node's clock to another wrong time, whether that node runs or not."""
+    """Periodically set one node's clock to a new wrong time, even while that node is down."""
     world = cluster.world
     node = cluster.nodes[world.between(1, cluster.size)]
 
     def jump() -> None:
         world.after(world.between(1, 10) * SECOND, jump)
-        # An empty log cannot tell which of two clocks is behind.
+        # With an empty log, a node cannot tell which of two clocks is behind.
         is_empty = len(cluster.served) < cluster.partitions
         skew_ms = SKEWS_MS[world.chance.below(len(SKEWS_MS))]
         node.skew_ms = abs(skew_ms) if is_empty else skew_ms
@@ -54,8 +54,8 @@ class DeadlineChecks:
         self._deadlines: list[Deadline] = []
         self._keys = 0
 
-    def burst(self, user: "User") -> list[Call]:
-        """Return the next call of a user."""
+    def burst(self, client: "SimulatedClient") -> list[Call]:
+        """Return a client's next call: set a new key, or read the deadline of an old one."""
         if not self._deadlines or self._world.happens(200):
             return [self._set()]
         return [self._check(self._deadlines[self._world.chance.below(len(self._deadlines))])]
@@ -68,7 +68,7 @@ class DeadlineChecks:
         is_absolute = self._world.happens(500)
         option = (b"PXAT", b"%d" % at_ms) if is_absolute else (b"PX", b"%d" % lifetime_ms)
 
-        def done(_: "User", operation: Operation) -> None:
+        def done(_: "SimulatedClient", operation: Operation) -> None:
             latest_ms = at_ms if is_absolute else _unix_ms(operation.completed) + lifetime_ms
             self._deadlines.append(Deadline(key, at_ms, latest_ms))
 
@@ -79,7 +79,7 @@ class DeadlineChecks:
     def _check(self, deadline: Deadline) -> Call:
         name = (b"PTTL", b"PEXPIRETIME")[self._world.chance.below(2)]
 
-        def done(_: "User", operation: Operation) -> None:
+        def done(_: "SimulatedClient", operation: Operation) -> None:
             self._world.count("deadlines checked")
             _compare(deadline, name, operation)
 

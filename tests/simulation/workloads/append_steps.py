@@ -1,10 +1,10 @@
-"""Transactions that append unique tokens to values of one slot and read them, as commands."""
+"""List-append transactions as commands: each step appends a unique token to a key or reads it."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-UNKNOWN = 1 << 62  # completion of a transaction that may have run, at any time or never
+UNKNOWN = 1 << 62  # completion time of a transaction that may run at any time, or never
 
 APPEND = "append"
 READ = "read"
@@ -17,7 +17,7 @@ Token = bytes
 
 @dataclass(slots=True)
 class Step:
-    """One command of a transaction; `value` is what a read saw, None when nobody knows."""
+    """One command of a transaction; `value` is the result of a read, or None if unknown."""
 
     kind: str
     key: bytes
@@ -27,7 +27,7 @@ class Step:
 
 @dataclass(slots=True)
 class Transaction:
-    """Steps that take effect at once; `refused` ones have certainly not run."""
+    """Steps that take effect atomically; a `refused` transaction has certainly not run."""
 
     steps: list[Step]
     invoked: int = 0
@@ -40,11 +40,11 @@ class Transaction:
         return self.completed != UNKNOWN
 
     def appended(self, key: bytes) -> list[Token]:
-        """Return its tokens for a key."""
+        """Return the tokens that the transaction appends to a key."""
         return [step.token for step in self.steps if step.kind == APPEND and step.key == key]
 
     def reads(self) -> Iterator[tuple[Step, list[Token]]]:
-        """Yield its reads, each with the tokens it had appended to that key before."""
+        """Yield each read, with the tokens that the transaction appended to its key earlier."""
         own: dict[bytes, list[Token]] = {}
         for step in self.steps:
             if step.kind == APPEND:
@@ -59,7 +59,7 @@ def key_of(slot: bytes, number: int) -> bytes:
 
 
 def command_of(step: Step) -> list[bytes]:
-    """Return the command that does it."""
+    """Return the command for a step."""
     if step.kind == APPEND:
         return [b"APPEND", step.key, step.token + END_OF_TOKEN]
     return [b"GET", step.key]
@@ -75,8 +75,8 @@ def reads_of(slot: bytes) -> list[Step]:
     return [Step(READ, key_of(slot, number)) for number in range(KEYS_PER_SLOT)]
 
 
-def take_replies(transaction: Transaction, replies: list[Any], completed: int) -> None:
-    """Note what a client saw."""
+def record_replies(transaction: Transaction, replies: list[Any], completed: int) -> None:
+    """Record the completion time and the values that the client read."""
     transaction.completed = completed
     for step, reply in zip(transaction.steps, replies, strict=False):
         if step.kind == READ:

@@ -1,4 +1,4 @@
-"""Transactions over keys of one slot: they append unique tokens, and read; checked for cycles."""
+"""The list-append workload: transactions on the keys of one slot, checked for cycles."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
@@ -20,25 +20,25 @@ from tests.simulation.workloads.append_steps import (
     command_of,
     key_of,
     reads_of,
-    take_replies,
+    record_replies,
 )
 
 if TYPE_CHECKING:
-    from tests.simulation.workloads.users import User
+    from tests.simulation.workloads.clients import SimulatedClient
 
 SLOTS_IN_USE = 2
-APPENDS_PER_SLOT_MAX = 90  # then another slot is taken, so that values stay short
+APPENDS_PER_SLOT_MAX = 90  # then another slot is used, so that values stay short
 STEPS_MAX = 4
-RANDOM_KEYS_MIN = 4  # a database with fewer says little about chance
-RANDOM_KEYS_SAMPLES = 30  # pairs of picks that cannot all be equal: one case in 4 ** 30
+RANDOM_KEYS_MIN = 4  # with fewer keys, equal RANDOMKEY replies are too likely
+RANDOM_KEYS_SAMPLES = 30  # all pairs are equal by accident once in 4 ** 30 runs
 
 
 class Appends:
-    """The slots of a run, with everything that happened to each."""
+    """The slots of a run, each with its history of transactions."""
 
     def __init__(self, world: World) -> None:
         self.histories: dict[bytes, list[Transaction]] = {}
-        self.slots: list[bytes] = []  # those in use, by their hash tags
+        self.slots: list[bytes] = []  # hash tags of the slots in use
         self._world = world
         self._appends: dict[bytes, int] = {}
         self._next_token = 0
@@ -75,15 +75,16 @@ class Appends:
     def submit(
         self, transaction: Transaction, with_picks: bool
     ) -> Callable[[SimulatedConnection], None]:
-        """Return how it reaches a node: one command alone, several between MULTI and EXEC.
+        """Return a function that sends the transaction, with MULTI and EXEC if it has several
+        steps.
 
-        With picks it looks at the whole database as well, which a cluster refuses.
+        `with_picks` adds DBSIZE and two RANDOMKEYs, which cluster mode refuses in a transaction.
         """
         picks = [[b"DBSIZE"], [b"RANDOMKEY"], [b"RANDOMKEY"]] if with_picks else []
         commands = [command_of(step) for step in transaction.steps]
 
         def arrive(connection: SimulatedConnection) -> None:
-            # Nothing of it can happen before it arrives, and it may happen from here on.
+            # The transaction cannot take effect before it arrives, and may from now on.
             transaction.invoked = self._world.now
             transaction.refused = False
             if len(commands) == 1:
@@ -93,26 +94,26 @@ class Appends:
 
         return arrive
 
-    def done(self, transaction: Transaction) -> Callable[["User", Operation], None]:
-        """Return what is done with its replies."""
+    def done(self, transaction: Transaction) -> Callable[["SimulatedClient", Operation], None]:
+        """Return the callback that records the transaction's replies."""
 
-        def take(_: "User", operation: Operation) -> None:
+        def on_reply(_: "SimulatedClient", operation: Operation) -> None:
             replies = operation.result
-            if replies is NULL_ARRAY:  # stopped by a WATCH whose own transaction was never sent
+            if replies is NULL_ARRAY:  # aborted by a WATCH whose own transaction was never sent
                 transaction.refused = True
                 return
             if len(transaction.steps) == 1:
                 replies = [replies]
             elif any(step.kind == APPEND for step in transaction.steps):
-                self._take_picks(replies[len(transaction.steps) :])
-            take_replies(transaction, replies, operation.completed)
+                self._record_picks(replies[len(transaction.steps) :])
+            record_replies(transaction, replies, operation.completed)
 
-        return take
+        return on_reply
 
     def read_all(self, keyspace_of: Callable[[bytes], Keyspace]) -> None:
-        """Read every key once more at the end, so that nothing acknowledged can hide.
+        """Read every key at the end of the run, so that any lost append is detected.
 
-        `keyspace_of` returns what a key's leader holds.
+        `keyspace_of` returns the keyspace of a key's leader.
         """
         get = lookup(b"GET")
         assert get is not None
@@ -122,11 +123,11 @@ class Appends:
             keyspace = keyspace_of(slot)
             keyspace.select(0)
             values = [get.handler(keyspace, command_of(step)) for step in last.steps]
-            take_replies(last, values, now)
+            record_replies(last, values, now)
             history.append(last)
 
-    def _take_picks(self, picks: list[Any]) -> None:
-        """Each logged command has a chance of its own, also of those in one entry."""
+    def _record_picks(self, picks: list[Any]) -> None:
+        """Count equal RANDOMKEY replies: each command of an entry has its own random numbers."""
         if not picks:
             return
         if len(picks) != 3:
@@ -137,14 +138,14 @@ class Appends:
             self._equal_picks += one == other
 
     def check(self) -> None:
-        """Look for anomalies in every slot.
+        """Check every slot's history for anomalies.
 
         Raises:
-            Violation: no serial execution explains what was seen.
+            Violation: a history is not strictly serializable.
         """
         for slot, history in self.histories.items():
             self._world.count("slots checked for cycles")
-            self._world.count("transactions over one slot", sum(t.known for t in history))
+            self._world.count("single-slot transactions", sum(t.known for t in history))
             self._world.count(
                 "transactions of unknown outcome",
                 sum(not (t.known or t.refused) for t in history),

@@ -1,4 +1,4 @@
-"""Users whose calls may wait, for elements of lists and sorted sets or entries of streams."""
+"""The blocking workload: clients wait on lists, sorted sets and streams."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -10,42 +10,42 @@ from tests.simulation.workloads.keys import Call
 from tests.simulation.workloads.queues import Queues
 from tests.simulation.workloads.sorted_sets import SortedSets
 from tests.simulation.workloads.streams import Streams
-from tests.simulation.workloads.unblocking import Unblocking
+from tests.simulation.workloads.unblocking import UnblockWorkload
 
 if TYPE_CHECKING:
-    from tests.simulation.workloads.users import User
+    from tests.simulation.workloads.clients import SimulatedClient
 
-WAITING_USERS = 4  # fewer would seldom wait for the same key at the same time
-UNBLOCKS = 100  # per mille: bursts that end the wait of another user, if one waits there
+BLOCKING_CLIENTS = 4  # fewer would rarely block on the same key at the same time
+UNBLOCKS = 100  # per mille: bursts that unblock another client of the node, if one is blocked
 
 
-class Waiting:
-    """The work of these users."""
+class BlockingWorkload:
+    """Mixes the list, sorted set, stream and CLIENT UNBLOCK workloads."""
 
     def __init__(self, world: World, databases: int) -> None:
         self._world = world
         self._queues = Queues(world, databases)
         self._sorted_sets = SortedSets(world, databases)
         self._streams = Streams(world, databases)
-        self._unblocking = Unblocking(world)
+        self._unblocking = UnblockWorkload(world)
 
-    def burst(self, user: "User") -> list[Call]:
-        """Return a few calls on one key, or one that ends what another user waits for."""
-        given_up, user.given_up = user.given_up, None
+    def burst(self, client: "SimulatedClient") -> list[Call]:
+        """Return a few calls on one key, or a CLIENT UNBLOCK for another client."""
+        given_up, client.given_up = client.given_up, None
         if given_up is not None and (calls := self._pushing_for(given_up)):
             return calls
         if self._world.happens(UNBLOCKS):
-            calls = self._unblock(user)
+            calls = self._unblock(client)
             if calls:
                 return calls
-        dice = self._world.chance.below(100)
-        if dice < 40:
-            return self._queues.burst(user)
-        return (self._sorted_sets if dice < 60 else self._streams).burst(user)
+        roll = self._world.chance.below(100)
+        if roll < 40:
+            return self._queues.burst(client)
+        return (self._sorted_sets if roll < 60 else self._streams).burst(client)
 
-    def _unblock(self, user: "User") -> list[Call]:
-        """Often something to wait for comes together with the end of the wait."""
-        found = self._unblocking.call(user)
+    def _unblock(self, client: "SimulatedClient") -> list[Call]:
+        """Return a CLIENT UNBLOCK, often racing with a push that could serve the blocked call."""
+        found = self._unblocking.call(client)
         if found is None:
             return []
         unblock, awaited = found
@@ -58,12 +58,12 @@ class Waiting:
         return self._queues.pushing_for(awaited) or self._sorted_sets.pushing_for(awaited)
 
     def check(self, keyspace_of: Callable[[bytes], Keyspace]) -> None:
-        """Compare what users saw with each other, and with what a key's leader holds at the end.
+        """Check the clients' histories against each other and against the final keyspace.
 
         Raises:
-            Violation: no list, sorted set or stream behaves like this.
+            Violation: a history is impossible for a list, sorted set or stream.
         """
-        works = (self._queues, self._sorted_sets, self._streams)
-        for work in works:
-            work.check(keyspace_of)
-        self._unblocking.check([call for work in works for call in work.calls()])
+        workloads = (self._queues, self._sorted_sets, self._streams)
+        for workload in workloads:
+            workload.check(keyspace_of)
+        self._unblocking.check([call for workload in workloads for call in workload.calls()])

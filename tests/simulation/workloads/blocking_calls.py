@@ -1,4 +1,4 @@
-"""How calls that may wait, and what they wait for, are sent; and what users see of them."""
+"""Builds the calls of the blocking workload, and records what clients observe of them."""
 
 from collections.abc import Callable
 from functools import partial
@@ -13,17 +13,17 @@ from tests.simulation.model.connection import SimulatedConnection
 from tests.simulation.workloads.keys import Call
 
 if TYPE_CHECKING:
-    from tests.simulation.workloads.users import User
+    from tests.simulation.workloads.clients import SimulatedClient
 
-IMPATIENT = 100  # per mille: clients that close, before or after their call is parked
-LONG_WAITS = 100  # per mille: users may leave before they end
-# A timeout runs from the call's entry on, in log time, which may be a tenth faster than a machine's
-# clock, which may be 6 % off. So it lasts at least and at most this share of what was asked.
+DISCONNECTS = 100  # per mille: clients that disconnect before or after their call blocks
+LONG_WAITS = 100  # per mille: timeouts that may exceed the client's own
+# A timeout starts at the call's entry and runs in log time. Log time may be a tenth faster than a
+# machine's clock, which may be 6 % off. These are the resulting bounds, relative to the request.
 TIMEOUT_PER_MILLE = (800, 1250)
 
 
 def timeout_ms(world: World) -> int:
-    """Return how long a call is to wait."""
+    """Return a random timeout for a blocking call."""
     if world.happens(LONG_WAITS):
         return world.between(400, 1500)
     return world.between(20, 400)
@@ -35,31 +35,31 @@ def call_of(
     key: bytes,
     db: int,
     commands: list[list[bytes]],
-    take: Callable[[list[object]], None],
+    on_reply: Callable[[list[object]], None],
     waits_ms: int = 0,
 ) -> Call:
-    """Return how it is sent, alone or as a transaction; `observed` learns of its fate.
+    """Return a call that sends one command or a transaction, and records it in `observed`.
 
-    `take` is given the replies. With `waits_ms`, it is the one call of its burst that may wait.
+    `on_reply` receives the replies. With `waits_ms`, this is the one blocking call of its burst.
     """
 
     observed.waits = waits_ms > 0
 
-    def parked(is_parked: bool) -> None:
-        if not is_parked:
-            observed.parked = UNKNOWN
+    def on_block(is_blocked: bool) -> None:
+        if not is_blocked:
+            observed.blocked_at = UNKNOWN
             return
-        observed.parked = world.now
+        observed.blocked_at = world.now
         shortest, longest = [waits_ms * share * MILLISECOND // 1000 for share in TIMEOUT_PER_MILLE]
-        observed.first_parked = observed.first_parked or world.now
+        observed.first_blocked_at = observed.first_blocked_at or world.now
         observed.expired = world.now + longest
         times_out = observed.invoked + shortest
         if any([not unblock.answered for unblock in observed.connection.unblocks]):
             times_out = world.now
-        observed.times_out = min(observed.times_out or times_out, times_out)  # or unblocked before
+        observed.times_out = min(observed.times_out or times_out, times_out)  # or unblocked earlier
 
     def submit(connection: SimulatedConnection) -> None:
-        # Nothing of it can happen before it arrives, and it may happen from here on.
+        # The call cannot take effect before it arrives, and may from now on.
         connection.sent += 1
         observed.invoked = world.now
         observed.refused = False
@@ -67,17 +67,17 @@ def call_of(
         observed.node = connection.node.id
         connection.awaited = observed if waits_ms else None
         if waits_ms:
-            connection.on_park = parked
-            if world.happens(IMPATIENT):
+            connection.on_block = on_block
+            if world.happens(DISCONNECTS):
                 longest = (3, waits_ms)[world.chance.below(2)]
-                give_up = partial(connection.user.give_up, connection, observed)
+                give_up = partial(connection.client.give_up, connection, observed)
                 world.after(world.between(0, longest * MILLISECOND), give_up)
         if len(commands) == 1:
             connection.command(db, *commands[0])
         else:
             connection.transaction(db, commands)
 
-    def done(_: "User", operation: Operation) -> None:
+    def done(_: "SimulatedClient", operation: Operation) -> None:
         replies = operation.result
         observed.answered = world.now
         observed.found_nothing = replies is None
@@ -85,7 +85,7 @@ def call_of(
             observed.refused = True  # a transaction that did not run
             return
         observed.completed = operation.completed
-        take(replies if len(commands) > 1 else [replies])
+        on_reply(replies if len(commands) > 1 else [replies])
 
     def refused(error: CommandError) -> None:
         observed.refused = True

@@ -1,4 +1,4 @@
-"""What the users ask for, and the history of every key."""
+"""The key-value workload, which records a history for every key."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -15,16 +15,16 @@ from tests.simulation.workloads.appends import Appends
 from tests.simulation.workloads.script_steps import in_script
 
 if TYPE_CHECKING:
-    from tests.simulation.workloads.users import User
+    from tests.simulation.workloads.clients import SimulatedClient
 
 OPERATIONS_PER_KEY_MAX = 280
-UNKNOWN_WEIGHT = 8  # as many known ones are as dear to check: these may have happened at any time
+UNKNOWN_WEIGHT = 8  # an unknown outcome costs the checker as much as this many known ones
 NEVER = UNKNOWN + 1
-ONLY_READ = ("get", "exists")
+READ_ONLY = ("get", "exists")
 
 
 class Call:
-    """One operation: how it reaches the node, and what is done with its result."""
+    """One operation of a client: how to send it, and the callbacks for each outcome."""
 
     def __init__(
         self,
@@ -32,68 +32,68 @@ class Call:
         key: bytes,
         argument: object,
         submit: Callable[[SimulatedConnection], None],
-        done: Callable[["User", Operation], None],
+        done: Callable[["SimulatedClient", Operation], None],
     ) -> None:
         self.name = name
         self.key = key
         self.argument = argument
         self.submit = submit
         self.done = done
-        self.fails_with = b""  # an error that begins so is its result
+        self.fails_with = b""  # an error with this prefix is the call's result
         self.refused: Callable[[CommandError], object] = lambda _: None
-        self.lost: Callable[[Operation], None] = lambda _: None  # nobody knows its outcome
-        self.after_ms = 0  # sent so much later than the call before it
+        self.lost: Callable[[Operation], None] = lambda _: None  # called if the outcome is unknown
+        self.after_ms = 0  # delay after the previous call of the burst
 
     def is_result(self, error: CommandError) -> bool:
-        """Return whether an error tells what the call did, and not that it did nothing."""
+        """Return whether an error is the result of a call that ran, rather than a refusal."""
         return self.fails_with != b"" and error.text.startswith(self.fails_with)
 
 
 class Workload:
-    """Keys by family: r registers, c counters, t values that expire, w swapped under WATCH."""
+    """Key families: r registers, c counters, t keys with a TTL, w keys swapped under WATCH."""
 
     def __init__(self, world: World) -> None:
         self.histories: dict[bytes, list[Operation]] = {}
         self.lifetime_ms_max = 4000
-        self.exact_expiry = False  # the clocks are right, so values go exactly when they should
-        self.users = 5
+        self.exact_expiry = False  # clocks are correct, so keys must expire exactly on time
+        self.clients = 5
         self.calls_max = 4  # in a burst
-        self.chunks = 300  # per mille: calls that do not arrive together with the one before
-        self.late_chunks = 250  # per mille: of those, the ones that come much later
-        self.strays = 100  # per mille: calls sent to a node without regard to who leads
-        self.patience_ms = (5000, 600, 2500)  # users differ
+        self.chunks = 300  # per mille: calls that arrive separately from the previous one
+        self.late_chunks = 250  # per mille of chunks: delayed much longer
+        self.strays = 100  # per mille: calls that ignore which node leads the key
+        self.timeouts_ms = (5000, 600, 2500)  # assigned to the clients round-robin
         self.families = b"rrcttw"
-        self.databases = 1  # keys are spread over them, so that payloads switch between them
+        self.databases = 1  # keys are spread over them, so that entries contain SELECT
         self.by_scripts = 0  # per mille: values that a script sets
         self.appends = Appends(world)
         self._world = world
-        self._weights: dict[bytes, int] = {}  # of histories
+        self._weights: dict[bytes, int] = {}  # key → the cost of checking its history
         self._keys: list[bytes] = []
         self._probes: list[bytes] = []
         self._next_key = 0
         self._next_value = 0
 
-    def remember(self, key: bytes, operation: Operation) -> None:
-        """Put an operation into its key's history."""
+    def record(self, key: bytes, operation: Operation) -> None:
+        """Append an operation to its key's history."""
         self.histories.setdefault(key, []).append(operation)
         weight = 1 if operation.known else UNKNOWN_WEIGHT
         self._weights[key] = self._weights.get(key, 0) + weight
 
-    def burst(self, user: "User") -> list[Call]:
-        """Return the next few calls of a user."""
+    def burst(self, client: "SimulatedClient") -> list[Call]:
+        """Return a client's next few calls."""
         if self._probes:
             return [self._set(self._probes[self._world.chance.below(len(self._probes))])]
-        if user.swap is not None:
-            return [self._finish_swap(user)]
-        dice = self._world.chance.below(100)
-        if dice < 15:
-            return self._begin_swap(user)
-        return [self._random_call(user) for _ in range(self._world.between(1, self.calls_max))]
+        if client.swap is not None:
+            return [self._finish_swap(client)]
+        roll = self._world.chance.below(100)
+        if roll < 15:
+            return self._begin_swap(client)
+        return [self._random_call(client) for _ in range(self._world.between(1, self.calls_max))]
 
-    # --- keys and values ---------------------------------------------------------------------
+    # --- keys and values -----------------------------------------------------------------------
 
     def probe(self, partitions: int, partition_of: Callable[[bytes], int]) -> None:
-        """From now on only set registers, one in each partition."""
+        """From now on, only SET one register in each partition."""
         found: dict[int, bytes] = {}
         while len(found) < partitions:
             key = self._new_key(ord("r"))
@@ -103,16 +103,16 @@ class Workload:
     def _database_of(self, key: bytes) -> int:
         return int(key[1:]) % self.databases
 
-    def _pick_key(self, user: "User", families: bytes) -> bytes:
-        """Return a key of one of the families, a new one where its history gets long.
+    def _pick_key(self, client: "SimulatedClient", families: bytes) -> bytes:
+        """Return a key of one of the families; replace it by a new key if its history is long.
 
-        Mostly one that the node the user talks to leads, as cluster clients choose their node.
+        Keys that the client's node leads are preferred, as cluster clients route by slot.
         """
         while len(self._keys) < len(self.families):
             self._keys.append(self._new_key(self.families[len(self._keys)]))
         choices = [n for n, key in enumerate(self._keys) if key[0] in families]
         if not self._world.happens(self.strays):
-            choices = [n for n in choices if user.expects_here(self._keys[n])] or choices
+            choices = [n for n in choices if client.expects_here(self._keys[n])] or choices
         number = choices[self._world.chance.below(len(choices))]
         if self._weights.get(self._keys[number], 0) >= OPERATIONS_PER_KEY_MAX:
             self._keys[number] = self._new_key(self._keys[number][0])
@@ -129,7 +129,7 @@ class Workload:
     def _maybe_by_script(self, argv: list[bytes]) -> list[bytes]:
         return in_script(argv, self._world) if self._world.happens(self.by_scripts) else argv
 
-    # --- calls -------------------------------------------------------------------------------
+    # --- calls ---------------------------------------------------------------------------------
 
     def _call(self, name: str, key: bytes, argument: object, *argv: bytes) -> Call:
         db = self._database_of(key)
@@ -137,41 +137,41 @@ class Workload:
         def submit(connection: SimulatedConnection) -> None:
             connection.command(db, *argv)
 
-        def done(_: "User", operation: Operation) -> None:
-            self.remember(key, operation)
+        def done(_: "SimulatedClient", operation: Operation) -> None:
+            self.record(key, operation)
 
-        return self._remembered(Call(name, key, argument, submit, done))
+        return self._recorded_if_unknown(Call(name, key, argument, submit, done))
 
-    def _remembered(self, call: Call) -> Call:
-        """What may have changed the key is part of its history also when its outcome is unknown."""
-        if call.name not in ONLY_READ:
-            call.lost = lambda operation: self.remember(call.key, operation)
+    def _recorded_if_unknown(self, call: Call) -> Call:
+        """Make a write enter its key's history even if its outcome is unknown."""
+        if call.name not in READ_ONLY:
+            call.lost = lambda operation: self.record(call.key, operation)
         return call
 
-    def _random_call(self, user: "User") -> Call:
-        key = self._pick_key(user, b"rct")
-        dice = self._world.chance.below(100)
-        if dice < 3:
+    def _random_call(self, client: "SimulatedClient") -> Call:
+        key = self._pick_key(client, b"rct")
+        roll = self._world.chance.below(100)
+        if roll < 3:
             return self._echo()
-        if dice == 3:
+        if roll == 3:
             return self._dbsize()
         if self._world.happens(150):
-            return self._append_and_read(user)
-        if dice < 12:
+            return self._append_and_read(client)
+        if roll < 12:
             return self._call("exists", key, None, b"EXISTS", key)
-        if dice < 19:
+        if roll < 19:
             return self._call("delete", key, None, b"DEL", key)
-        if dice < 55:
+        if roll < 55:
             return self._get(key)
         if key[:1] == b"c":
             return self._incr(key)
-        if key[:1] == b"t" and dice < 80:
+        if key[:1] == b"t" and roll < 80:
             return self._set_expiring(key)
         return self._set(key)
 
-    def second_look(self, user: "User", after_ms: int) -> list[Call]:
-        """Write a key, and read it later, when its leader may have been replaced unseen."""
-        key = self._pick_key(user, b"rc")
+    def write_then_read(self, client: "SimulatedClient", after_ms: int) -> list[Call]:
+        """Write a key and read it later, when its leader may have been deposed without noticing."""
+        key = self._pick_key(client, b"rc")
         write = self._incr(key) if key[:1] == b"c" else self._set(key)
         read = self._get(key)
         read.after_ms = after_ms
@@ -191,12 +191,12 @@ class Workload:
             "set expiring", key, (value, 0, NEVER), b"SET", key, value, b"PX", b"%d" % lifetime_ms
         )
 
-        def done(_: "User", operation: Operation) -> None:
+        def done(_: "SimulatedClient", operation: Operation) -> None:
             if self.exact_expiry:
                 earliest = operation.invoked + (lifetime_ms - 2) * MILLISECOND
                 latest = operation.completed + (lifetime_ms + 5) * MILLISECOND
                 operation.argument = (value, earliest, latest)
-            self.remember(key, operation)
+            self.record(key, operation)
 
         call.done = done
         return call
@@ -211,29 +211,29 @@ class Workload:
             else:
                 connection.transaction(db, [[b"INCR", key]] * times)
 
-        def done(_: "User", operation: Operation) -> None:
-            if operation.result is NULL_ARRAY:  # a WATCH whose own transaction was never sent
-                self._world.count("transactions stopped")
+        def done(_: "SimulatedClient", operation: Operation) -> None:
+            if operation.result is NULL_ARRAY:  # aborted by an earlier, leftover WATCH
+                self._world.count("transactions aborted")
                 return
             if times == 1:
                 operation.result = [operation.result]
-            self.remember(key, operation)
+            self.record(key, operation)
 
-        return self._remembered(Call("incr", key, times, submit, done))
+        return self._recorded_if_unknown(Call("incr", key, times, submit, done))
 
     def _echo(self) -> Call:
         token = self._unique_value()
 
-        def done(_: "User", operation: Operation) -> None:
+        def done(_: "SimulatedClient", operation: Operation) -> None:
             if operation.result != token:
                 raise Violation(f"replies swapped: {operation.result!r} instead of {token!r}")
 
         return Call("echo", b"", None, lambda connection: connection.echo(token), done)
 
     def _dbsize(self) -> Call:
-        """A command for all partitions that the node leads, in its turn like any other."""
+        """Return DBSIZE, which fans out over partitions but must be answered in order."""
 
-        def done(_: "User", operation: Operation) -> None:
+        def done(_: "SimulatedClient", operation: Operation) -> None:
             if not isinstance(operation.result, int):
                 raise Violation(
                     f"replies swapped: {operation.result!r} instead of a number of keys"
@@ -241,11 +241,11 @@ class Workload:
 
         return Call("dbsize", b"", None, lambda connection: connection.command(0, b"DBSIZE"), done)
 
-    def _append_and_read(self, user: "User") -> Call:
-        """Several keys of one slot at once, mostly of one that the user's node leads."""
+    def _append_and_read(self, client: "SimulatedClient") -> Call:
+        """Return a transaction on one slot, usually a slot that the client's node leads."""
         slots = self.appends.slots
         if not self._world.happens(self.strays):
-            slots = [slot for slot in slots if user.expects_here(slot)] or slots
+            slots = [slot for slot in slots if client.expects_here(slot)] or slots
         transaction = self.appends.transaction(slots[self._world.chance.below(len(slots))])
         submit = self.appends.submit(transaction, with_picks=self.databases > 1)
         call = Call(
@@ -258,44 +258,45 @@ class Workload:
         call.refused = refused
         return call
 
-    # --- transactions ------------------------------------------------------------------------
+    # --- transactions --------------------------------------------------------------------------
 
-    def _begin_swap(self, user: "User") -> list[Call]:
+    def _begin_swap(self, client: "SimulatedClient") -> list[Call]:
         """WATCH and GET a key; the transaction follows once both are answered."""
-        key = self._pick_key(user, b"w")
+        key = self._pick_key(client, b"w")
         db = self._database_of(key)
 
-        def watched(user: "User", _: Operation) -> None:
-            user.watched = key
+        def watched(client: "SimulatedClient", _: Operation) -> None:
+            client.watched = key
 
-        def read(user: "User", operation: Operation) -> None:
-            self.remember(key, operation)
-            if user.watched == key:  # not when WATCH itself was refused
-                user.swap = (key, operation.result)
+        def read(client: "SimulatedClient", operation: Operation) -> None:
+            self.record(key, operation)
+            if client.watched == key:  # not when WATCH itself was refused
+                client.swap = (key, operation.result)
 
         watch = Call("watch", key, None, lambda connection: connection.watch(db, key), watched)
         get = self._get(key)
         get.done = read
         return [watch, get]
 
-    def _finish_swap(self, user: "User") -> Call:
-        assert user.swap is not None
-        key, before = user.swap
-        user.swap = None
-        user.watched = b""
+    def _finish_swap(self, client: "SimulatedClient") -> Call:
+        assert client.swap is not None
+        key, before = client.swap
+        client.swap = None
+        client.watched = b""
         after = self._unique_value()
         command = self._maybe_by_script([b"SET", key, after])
 
         def submit(connection: SimulatedConnection) -> None:
             connection.transaction(self._database_of(key), [command])
 
-        def done(_: "User", operation: Operation) -> None:
+        def done(_: "SimulatedClient", operation: Operation) -> None:
             if operation.result is NULL_ARRAY:
-                self._world.count("transactions stopped")
-            elif isinstance(operation.result[0], ReplyError):  # its script found no memory
+                self._world.count("transactions aborted")
+            # The script was refused, as for lack of memory
+            elif isinstance(operation.result[0], ReplyError):
                 self._world.count("scripts without effect in transactions")
             else:
                 self._world.count("transactions done")
-                self.remember(key, operation)
+                self.record(key, operation)
 
-        return self._remembered(Call("swap", key, (before, after), submit, done))
+        return self._recorded_if_unknown(Call("swap", key, (before, after), submit, done))

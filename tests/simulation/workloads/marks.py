@@ -1,6 +1,7 @@
-"""Keys that one script writes and nobody changes: once anybody has seen one, it stays.
+"""Marks: keys that a script writes once. A mark that any client has seen must never be lost.
 
-They may be seen by whoever wrote, read (on followers too), listed keys, or heard a message of the script.
+A mark is seen through the script's reply, a read (also on a follower), KEYS or SCAN, or the message
+that the script publishes.
 """
 
 from collections.abc import Callable
@@ -15,12 +16,12 @@ from respkv.simulation.world import World
 from respkv.wire.run import Argv
 from tests.simulation.checkers.linearizability import UNKNOWN, Operation
 from tests.simulation.model.connection import SimulatedConnection
-from tests.simulation.workloads import script_sources as texts
+from tests.simulation.workloads import script_sources as sources
 from tests.simulation.workloads.keys import Call
 from tests.simulation.workloads.script_steps import rounds
 
 if TYPE_CHECKING:
-    from tests.simulation.workloads.users import User
+    from tests.simulation.workloads.clients import SimulatedClient
 
 SLOTS = 6
 SHOWN_MAX = 1000
@@ -28,52 +29,52 @@ SHOWN_MAX = 1000
 
 @dataclass(slots=True)
 class Mark:
-    """`seen` is since when somebody knows that it is there; `refused`: it never will be."""
+    """A write-once key, first observed at `seen`; a `refused` one must not exist."""
 
     key: bytes
-    text: bytes = b""
+    value: bytes = b""
     seen: int = UNKNOWN
     refused: bool = False
 
 
 class Marks:
-    """All of a run."""
+    """All marks of a run."""
 
     def __init__(self, world: World, databases: int) -> None:
         self._world = world
         self._in_cluster = databases == 1
         self._marks: dict[bytes, Mark] = {}
 
-    def call(self, user: "User") -> Call:
-        """Return a call that writes one, or looks for some."""
-        dice = self._world.chance.below(100)
-        if dice < 40 or not self._marks:
-            return self._writing(user)
-        if dice < 60:
+    def call(self, client: "SimulatedClient") -> Call:
+        """Return a call that writes a mark, reads one, or lists them."""
+        roll = self._world.chance.below(100)
+        if roll < 40 or not self._marks:
+            return self._writing(client)
+        if roll < 60:
             return self._listing()
         marks = list(self._marks.values())[-20:]
-        return self._reading(marks[self._world.chance.below(len(marks))], dice < 80)
+        return self._reading(marks[self._world.chance.below(len(marks))], roll < 80)
 
-    def heard(self, key: bytes) -> None:
-        """A script's message has left a node."""
-        self._world.count("messages of scripts")
+    def published(self, key: bytes) -> None:
+        """Record that a node has published a script's message about its mark."""
+        self._world.count("script messages published")
         self._see(key, "published")
 
-    def _see(self, key: bytes, how: str, text: bytes = b"") -> None:
+    def _see(self, key: bytes, how: str, value: bytes = b"") -> None:
         mark = self._marks[key]
-        if mark.refused or (text and mark.text not in (b"", text)):
-            raise Violation(f"{how}: {key!r} with {text!r}, and {mark} is known")
-        mark.text = mark.text or text
+        if mark.refused or (value and mark.value not in (b"", value)):
+            raise Violation(f"{how}: {key!r} with {value!r}, and {mark} is known")
+        mark.value = mark.value or value
         mark.seen = min(mark.seen, self._world.now)
 
-    # --- calls -------------------------------------------------------------------------------
+    # --- calls ---------------------------------------------------------------------------------
 
-    def _writing(self, user: "User") -> Call:
+    def _writing(self, client: "SimulatedClient") -> Call:
         slots = [b"{k%d}" % number for number in range(SLOTS)]
-        slots = [slot for slot in slots if user.expects_here(slot)] or slots
+        slots = [slot for slot in slots if client.expects_here(slot)] or slots
         key = b"%bmark%d" % (slots[self._world.chance.below(len(slots))], len(self._marks))
         mark = self._marks[key] = Mark(key)
-        argv = texts.eval_of(texts.MARK, [key], rounds(self._world))
+        argv = sources.eval_of(sources.MARK, [key], rounds(self._world))
 
         def refused(_: CommandError) -> None:
             if mark.seen != UNKNOWN:
@@ -85,33 +86,33 @@ class Marks:
         return call
 
     def _reading(self, mark: Mark, anywhere: bool) -> Call:
-        """A follower may not know yet what others have seen; it never knows more."""
+        """Return a read of a mark; a follower may be stale, but never shows uncommitted data."""
         anywhere = anywhere and self._in_cluster
 
-        def take(operation: Operation) -> None:
+        def on_reply(operation: Operation) -> None:
             if operation.result is not None:
                 self._see(mark.key, "read", operation.result)
                 self._world.count("marks read")
             elif mark.seen < operation.invoked and not anywhere:
-                raise Violation(f"{mark} is not there any more")
+                raise Violation(f"{mark} has disappeared")
 
-        return self._call(mark.key, [b"GET", mark.key], take, anywhere)
+        return self._call(mark.key, [b"GET", mark.key], on_reply, anywhere)
 
     def _listing(self) -> Call:
         argv = [b"KEYS", b"{k*"]
         if self._world.happens(500):
             argv = [b"SCAN", b"0", b"MATCH", b"{k*", b"COUNT", b"%d" % SHOWN_MAX]
 
-        def take(operation: Operation) -> None:
+        def on_reply(operation: Operation) -> None:
             reply = operation.result
             for key in reply if argv[0] == b"KEYS" else reply[1]:
                 self._see(key, "listed")
                 self._world.count("marks listed")
 
-        return self._call(b"", argv, take)
+        return self._call(b"", argv, on_reply)
 
     def _call(
-        self, key: bytes, argv: Argv, take: Callable[[Operation], None], anywhere: bool = False
+        self, key: bytes, argv: Argv, on_reply: Callable[[Operation], None], anywhere: bool = False
     ) -> Call:
         def submit(connection: SimulatedConnection) -> None:
             if anywhere:
@@ -119,15 +120,15 @@ class Marks:
             else:
                 connection.command(0, *argv)
 
-        return Call("mark", key, None, submit, lambda _, operation: take(operation))
+        return Call("mark", key, None, submit, lambda _, operation: on_reply(operation))
 
-    # --- the end -----------------------------------------------------------------------------
+    # --- final checks --------------------------------------------------------------------------
 
     def check(self, keyspace_of: Callable[[bytes], Keyspace]) -> None:
-        """Compare what was seen with what is there.
+        """Compare the observed marks with the final keyspace.
 
         Raises:
-            Violation: somebody saw what was lost later.
+            Violation: a client saw a mark that was lost or changed later.
         """
         get = lookup(b"GET")
         assert get is not None
@@ -135,8 +136,8 @@ class Marks:
             self._world.count("marks checked")
             keyspace = keyspace_of(mark.key)
             keyspace.select(0)
-            text = get.handler(keyspace, [b"GET", mark.key])
-            if (text is None and mark.seen != UNKNOWN) or (text is not None and mark.refused):
-                raise Violation(f"{text!r} is what is left of {mark}")
-            if mark.text not in (b"", text):
-                raise Violation(f"{text!r} has become of {mark}")
+            value = get.handler(keyspace, [b"GET", mark.key])
+            if (value is None and mark.seen != UNKNOWN) or (value is not None and mark.refused):
+                raise Violation(f"{value!r} is the final value of {mark}")
+            if mark.value not in (b"", value):
+                raise Violation(f"{mark} has changed to {value!r}")

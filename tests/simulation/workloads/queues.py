@@ -1,6 +1,6 @@
-"""Lists that some users push to, while others wait to pop from them.
+"""The list workload: some clients push, while others block to pop.
 
-Each slot in use has two: users push to one, and elements move from there to the other.
+Each slot in use has two lists. Clients push to the inbox, and move elements to the outbox.
 """
 
 from collections.abc import Callable, Iterator
@@ -21,29 +21,29 @@ from tests.simulation.workloads.keys import Call
 from tests.simulation.workloads.script_steps import in_script
 
 if TYPE_CHECKING:
-    from tests.simulation.workloads.users import User
+    from tests.simulation.workloads.clients import SimulatedClient
 
 SLOTS_IN_USE = 2
-ELEMENTS_MAX = 60  # then another slot is taken: checking the order compares all pairs
+ELEMENTS_MAX = 60  # then another slot is used, since the order check compares all pairs
 STEPS_MAX = 3
 BY_SCRIPT = 250  # per mille of pushes
 
 
 class Queue:
-    """The two lists of a slot, and what happened to them.
+    """The two lists of a slot, and their history.
 
-    Every other one is used the other way round: pushed to from the left, popped from the right.
+    Every second queue is reversed: clients push on the left and pop on the right.
     """
 
     def __init__(self, tag: bytes, number: int, databases: int) -> None:
         tag = b"{%b%d}" % (tag, number)
-        self.entrance, self.exit = tag + b"in", tag + b"out"
+        self.inbox, self.outbox = tag + b"in", tag + b"out"
         self.db = number % databases
         self.calls: list[QueueCall] = []
         self.pushed = 0
         self.head, self.tail = (b"L", b"R") if number % 2 else (b"R", b"L")
         self.sides = [b"LEFT", b"RIGHT"] if number % 2 else [b"RIGHT", b"LEFT"]
-        self.end = b"MIN" if number % 2 else b"MAX"  # of a sorted set
+        self.end = b"MIN" if number % 2 else b"MAX"  # the end from which a sorted set is popped
 
 
 class Queues:
@@ -64,54 +64,54 @@ class Queues:
         self._in_use.append(Queue(self.TAG, len(self._queues), self._databases))
         self._queues.append(self._in_use[-1])
 
-    def burst(self, user: "User") -> list[Call]:
-        """Return a few pushes or pops; only the last call may wait."""
+    def burst(self, client: "SimulatedClient") -> list[Call]:
+        """Return a few pushes or pops; only the last call may block."""
         world = self._world
-        queues = [queue for queue in self._in_use if user.expects_here(queue.entrance)]
+        queues = [queue for queue in self._in_use if client.expects_here(queue.inbox)]
         queues = queues or self._in_use
         queue = queues[world.chance.below(len(queues))]
         if world.happens(450):
             calls = [self._pushing(queue) for _ in range(world.between(1, 2))]
         else:
             calls = [self._popping(queue) for _ in range(world.chance.below(2))]
-            calls.append(self._call(queue, [self._waiting_pop(queue)]))
-        self._count_on(queue)
+            calls.append(self._call(queue, [self._blocking_pop(queue)]))
+        self._replace_if_full(queue)
         return calls
 
     def pushing_for(self, awaited: Observed) -> list[Call]:
-        """Return a push that may serve a call, if that waits for a key in use here."""
+        """Return a push that may serve a blocked call, if that call is on a queue in use."""
         for queue in self._in_use:
             if awaited in queue.calls:
-                self._count_on(queue)
+                self._replace_if_full(queue)
                 return [self._call(queue, [self._push(queue)])]
         return []
 
-    def _count_on(self, queue: Queue) -> None:
+    def _replace_if_full(self, queue: Queue) -> None:
         if queue.pushed >= ELEMENTS_MAX and queue in self._in_use:
             self._in_use.remove(queue)
             self._use_another()
 
-    # --- calls -------------------------------------------------------------------------------
+    # --- calls ---------------------------------------------------------------------------------
 
     def _call(self, queue: Queue, steps: list[Step]) -> Call:
         call = QueueCall(steps=steps)
         queue.calls.append(call)
         commands = [step.argv for step in steps]
-        take = partial(self._take_all, steps)
+        on_reply = partial(self._record_replies, steps)
         waits_ms = steps[0].waits_ms if len(steps) == 1 else 0
-        return call_of(self._world, call, queue.entrance, queue.db, commands, take, waits_ms)
+        return call_of(self._world, call, queue.inbox, queue.db, commands, on_reply, waits_ms)
 
-    def _take_all(self, steps: list[Step], replies: list[object]) -> None:
+    def _record_replies(self, steps: list[Step], replies: list[object]) -> None:
         for step, reply in zip(steps, replies, strict=True):
-            if isinstance(reply, ReplyError):  # its script was ended before it could push
+            if isinstance(reply, ReplyError):  # its script was killed before it pushed
                 step.pushed = []
             elif step.sources and reply is not None:
-                self._take(step, reply)
+                self._record_popped(step, reply)
 
     def _pushing(self, queue: Queue) -> Call:
         steps = [self._push(queue)]
-        if self._world.happens(300):  # all at once: clients are served behind the whole transaction
-            choices = (self._push, self._pop, self._waiting_pop)
+        if self._world.happens(300):  # a transaction: blocked clients are served only after its end
+            choices = (self._push, self._pop, self._blocking_pop)
             for _ in range(self._world.between(1, STEPS_MAX - 1)):
                 steps.append(choices[self._world.chance.below(len(choices))](queue))
         return self._call(queue, steps)
@@ -125,50 +125,50 @@ class Queues:
         for _ in range(self._world.between(1, 2)):
             queue.pushed += 1
             elements.append(b"e%d" % queue.pushed)
-        argv = [queue.tail + b"PUSH", queue.entrance, *elements]
-        return Step(self._maybe_by_script(argv), pushed=elements, into=queue.entrance)
+        argv = [queue.tail + b"PUSH", queue.inbox, *elements]
+        return Step(self._maybe_by_script(argv), pushed=elements, into=queue.inbox)
 
     def _maybe_by_script(self, argv: Argv) -> Argv:
         return in_script(argv, self._world) if self._world.happens(BY_SCRIPT) else argv
 
     def _pop(self, queue: Queue) -> Step:
-        entrance, exit_ = queue.entrance, queue.exit
+        inbox, outbox = queue.inbox, queue.outbox
         if self._world.happens(300):
-            argv = [b"LMOVE", entrance, exit_, *queue.sides]
-            return Step(argv, into=exit_, sources=[entrance])
-        key = exit_ if self._world.happens(300) else entrance
+            argv = [b"LMOVE", inbox, outbox, *queue.sides]
+            return Step(argv, into=outbox, sources=[inbox])
+        key = outbox if self._world.happens(300) else inbox
         return Step([queue.head + b"POP", key], sources=[key])
 
-    def _waiting_pop(self, queue: Queue) -> Step:
-        """A pop that waits for an element."""
-        entrance, exit_ = queue.entrance, queue.exit
+    def _blocking_pop(self, queue: Queue) -> Step:
+        """Return a blocking pop or move."""
+        inbox, outbox = queue.inbox, queue.outbox
         waits_ms = timeout_ms(self._world)
         seconds = b"%.3f" % (waits_ms / 1000)
-        dice = self._world.chance.below(100)
-        if dice < 20:
-            argv = [b"BLMOVE", entrance, exit_, *queue.sides, seconds]
-            if queue.head == b"R" and dice < 10:
-                argv = [b"BRPOPLPUSH", entrance, exit_, seconds]
-            return Step(argv, into=exit_, sources=[entrance], waits_ms=waits_ms)
-        keys = ([exit_], [entrance], [entrance], [entrance, exit_])[dice % 4]
-        if dice < 35:
+        roll = self._world.chance.below(100)
+        if roll < 20:
+            argv = [b"BLMOVE", inbox, outbox, *queue.sides, seconds]
+            if queue.head == b"R" and roll < 10:
+                argv = [b"BRPOPLPUSH", inbox, outbox, seconds]
+            return Step(argv, into=outbox, sources=[inbox], waits_ms=waits_ms)
+        keys = ([outbox], [inbox], [inbox], [inbox, outbox])[roll % 4]
+        if roll < 35:
             argv = [b"BLMPOP", seconds, b"%d" % len(keys), *keys, queue.sides[0], b"COUNT", b"2"]
             return Step(argv, sources=keys, count=2, waits_ms=waits_ms)
         argv = [b"B" + queue.head + b"POP", *keys, seconds]
         return Step(argv, sources=keys, waits_ms=waits_ms)
 
-    # --- the end -----------------------------------------------------------------------------
+    # --- final checks --------------------------------------------------------------------------
 
     def check(self, keyspace_of: Callable[[bytes], Keyspace]) -> None:
-        """Compare what users saw with each other, and with what is left.
+        """Check the clients' histories against each other and against the remaining elements.
 
         Raises:
-            Violation: no queue behaves like this.
+            Violation: a history is impossible for a queue.
         """
         for queue in self._queues:
-            keyspace = keyspace_of(queue.entrance)
+            keyspace = keyspace_of(queue.inbox)
             keyspace.select(queue.db)
-            left = {key: self._left(keyspace, queue, key) for key in (queue.entrance, queue.exit)}
+            left = {key: self._left(keyspace, queue, key) for key in (queue.inbox, queue.outbox)}
             found = problem(queue.calls, left, self._history(queue))
             if found:
                 raise Violation(found)
@@ -184,17 +184,20 @@ class Queues:
             elif call.known:
                 taken = sum(len(step.taken) for step in call.steps)
                 count(f"elements popped from {self.NAME}", taken)
-                count("blocked pops served" if taken else "blocked pops timed out", call.parked > 0)
+                count(
+                    "blocked pops served" if taken else "blocked pops timed out",
+                    call.blocked_at > 0,
+                )
 
     def calls(self) -> Iterator[Observed]:
-        """Return all that was sent."""
+        """Yield all calls of the run."""
         for queue in self._queues:
             yield from queue.calls
 
-    # --- what differs for other types --------------------------------------------------------
+    # --- overridden for sorted sets ------------------------------------------------------------
 
-    def _take(self, step: Step, reply: object) -> None:
-        """Note what a command has taken: an element, or lists and what was in them."""
+    def _record_popped(self, step: Step, reply: object) -> None:
+        """Record the popped elements, each with its key, from any of the reply formats."""
         if isinstance(reply, bytes):
             step.taken = [(step.sources[0], reply)]
         elif isinstance(reply, list) and isinstance(reply[1], list):
@@ -205,12 +208,12 @@ class Queues:
             raise Violation(f"{step.argv} was answered {reply!r}")
 
     def _left(self, keyspace: Keyspace, queue: Queue, key: bytes) -> list[Element]:
-        """Return what a key holds; what is taken next comes first."""
+        """Return a key's remaining elements, in the order in which they would be popped."""
         elements = read(keyspace, [b"LRANGE", key, b"0", b"-1"])
         return elements if queue.head == b"L" else elements[::-1]
 
     def _history(self, queue: Queue) -> Callable[[list[Element]], History]:
-        """Return what judges one key's history."""
+        """Return the factory of the checker for one key's history."""
         return History
 
 

@@ -1,7 +1,7 @@
-"""The scripts that simulated users run, and how they call them.
+"""The Lua scripts that simulated clients run, and helpers to call them.
 
-No two runs of one agree: they write what follows from the clock, from chance, from addresses and from
-what else differs between nodes. Their last argument is how long they take between their calls.
+The scripts are nondeterministic: they write values derived from the clock, random numbers,
+addresses and other per-node state. The last argument is the length of a busy loop between calls.
 """
 
 from hashlib import sha1
@@ -9,9 +9,9 @@ from hashlib import sha1
 from respkv.wire.run import Argv
 from tests.simulation.checkers.scripts import AMOUNT_MAX, COUNT_MAX, MANY_CALLS
 
-REST = b"for _ = 1, ARGV[#ARGV] do end\n"
-# All of one length, whatever it says: else no run of a seed would be like the one before.
-ANYTHING = b"""
+BUSY_LOOP = b"for _ = 1, ARGV[#ARGV] do end\n"
+# The result has a fixed length; otherwise two runs of a seed would diverge.
+NONDETERMINISTIC = b"""
 local function anything()
   local time, numbers, order = redis.call('TIME'), {}, ''
   for number = 1, 4 do numbers[{}] = number end
@@ -29,7 +29,7 @@ return 0
 COUNT_UP = b"""
 if tonumber(redis.call('GET', KEYS[1]) or 0) + ARGV[1] > %d then return -1 end
 %breturn redis.call('INCRBY', KEYS[1], ARGV[1])
-""" % (COUNT_MAX, REST)
+""" % (COUNT_MAX, BUSY_LOOP)
 COUNT_ON = (
     b"""
 local n = math.random(%d)
@@ -43,24 +43,24 @@ for _ = 1, %d do
   count = redis.call('INCR', KEYS[1])
   %bend
 return count
-""" % (MANY_CALLS, REST)
+""" % (MANY_CALLS, BUSY_LOOP)
 MOVE = (
     b"""
 local n = math.min(math.random(ARGV[1]), redis.call('GET', KEYS[1]) or 0)
 local from = redis.call('DECRBY', KEYS[1], n)
 %breturn {from, redis.call('INCRBY', KEYS[2], n)}
 """
-    % REST
+    % BUSY_LOOP
 )
 READ_ACCOUNTS = (
     b"""
 local n = redis.call('MGET', KEYS[1], KEYS[2])
 %breturn {tonumber(n[1] or 0), tonumber(n[2] or 0)}
 """
-    % REST
+    % BUSY_LOOP
 )
 WRITE = (
-    ANYTHING
+    NONDETERMINISTIC
     + b"""
 redis.call('SADD', KEYS[2], ARGV[1]:sub(2))
 local member, encoding = redis.call('SRANDMEMBER', KEYS[2]), redis.call('OBJECT', 'ENCODING', KEYS[2])
@@ -69,7 +69,7 @@ if redis.call('SCARD', KEYS[2]) > 4 then redis.call('SPOP', KEYS[2]) end
 redis.call('SET', KEYS[1], value)
 return value
 """
-    % REST
+    % BUSY_LOOP
 )
 WRITE_AND_FAIL = (
     b"""
@@ -77,48 +77,48 @@ redis.call('SET', KEYS[1], ARGV[1])
 %bredis.call('LPUSH', KEYS[1], 'e')
 redis.call('SET', KEYS[1], 'never')
 """
-    % REST
+    % BUSY_LOOP
 )
 PUSH = (
     b"""
 local side = math.random(2) == 1 and 'L' or 'R'
 %breturn {side, redis.call(side .. 'PUSH', KEYS[1], ARGV[1])}
 """
-    % REST
+    % BUSY_LOOP
 )
 TAKE = b"""
 local taken = redis.call('BLMPOP', 0, 1, KEYS[1], math.random(2) == 1 and 'LEFT' or 'RIGHT')
 return taken and taken[2][1]
 """
 MARK = (
-    ANYTHING
+    NONDETERMINISTIC
     + b"""
 redis.call('SET', KEYS[1], anything())
 %bredis.call('PUBLISH', 'marks', KEYS[1])
 redis.call('APPEND', KEYS[1], '.')
 return redis.call('GET', KEYS[1])
 """
-    % REST
+    % BUSY_LOOP
 )
-TEXTS = (
+SOURCES = (
     *(RELEASE, COUNT_UP, COUNT_ON, COUNT_MANY, MOVE, READ_ACCOUNTS, WRITE, WRITE_AND_FAIL),
     *(PUSH, TAKE, MARK),
 )
 
-ECHO = REST + b"return redis.call('ECHO', ARGV[1])"
-CALL = REST + b"return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2, #ARGV - 1))"
+ECHO = BUSY_LOOP + b"return redis.call('ECHO', ARGV[1])"
+CALL = BUSY_LOOP + b"return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2, #ARGV - 1))"
 
 
-def name_of(text: bytes) -> bytes:
-    """Return the name EVALSHA knows a script by."""
-    return sha1(text).hexdigest().encode()
+def name_of(source: bytes) -> bytes:
+    """Return the SHA-1 by which EVALSHA names a script."""
+    return sha1(source).hexdigest().encode()
 
 
-def eval_of(text: bytes, keys: list[bytes], *arguments: bytes, command: bytes = b"EVAL") -> Argv:
-    """Return the call of a script with its text."""
-    return [command, text, b"%d" % len(keys), *keys, *arguments]
+def eval_of(source: bytes, keys: list[bytes], *arguments: bytes, command: bytes = b"EVAL") -> Argv:
+    """Return an EVAL command with the script's source."""
+    return [command, source, b"%d" % len(keys), *keys, *arguments]
 
 
 def by_name(argv: Argv) -> Argv:
-    """Return the call of the same script by its name."""
+    """Convert an EVAL command into the equivalent EVALSHA."""
     return [argv[0].replace(b"EVAL", b"EVALSHA"), name_of(argv[1]), *argv[2:]]

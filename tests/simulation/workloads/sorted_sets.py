@@ -1,4 +1,4 @@
-"""Sorted sets that some users add to, while others wait to pop their least or greatest members."""
+"""The sorted set workload: some clients add, while others block to pop the minimum or maximum."""
 
 from collections.abc import Callable
 from functools import partial
@@ -11,13 +11,13 @@ from tests.simulation.checkers.sorted_sets import SortedHistory
 from tests.simulation.workloads.blocking_calls import timeout_ms
 from tests.simulation.workloads.queues import Queue, Queues, read
 
-SCORES = 20  # few enough for members of the same one
+SCORES = 20  # few enough that members share scores
 
 
 class SortedSets(Queues):
-    """All sorted sets of a run: each slot in use has two, and users add to both.
+    """All sorted sets of a run: each slot in use has two, and clients add to both.
 
-    Of every other one the greatest members are popped.
+    In every second slot, clients pop the maximum.
     """
 
     TAG = b"z"
@@ -25,7 +25,7 @@ class SortedSets(Queues):
 
     def _push(self, queue: Queue) -> Step:
         world = self._world
-        key = queue.exit if world.happens(300) else queue.entrance
+        key = queue.outbox if world.happens(300) else queue.inbox
         members = []
         argv = [b"ZADD", key]
         for _ in range(world.between(1, 2)):
@@ -44,7 +44,7 @@ class SortedSets(Queues):
             argv = [b"ZPOP" + queue.end, *keys, b"%d" % count]
         return Step(argv, sources=keys, count=count)
 
-    def _waiting_pop(self, queue: Queue) -> Step:
+    def _blocking_pop(self, queue: Queue) -> Step:
         keys = self._keys(queue)
         waits_ms = timeout_ms(self._world)
         seconds = b"%.3f" % (waits_ms / 1000)
@@ -55,11 +55,11 @@ class SortedSets(Queues):
         return Step(argv, sources=keys, waits_ms=waits_ms)
 
     def _keys(self, queue: Queue) -> list[bytes]:
-        entrance, exit_ = queue.entrance, queue.exit
-        choices = ([exit_], [entrance], [entrance], [entrance, exit_])
+        inbox, outbox = queue.inbox, queue.outbox
+        choices = ([outbox], [inbox], [inbox], [inbox, outbox])
         return choices[self._world.chance.below(len(choices))]
 
-    def _take(self, step: Step, reply: object) -> None:
+    def _record_popped(self, step: Step, reply: object) -> None:
         if not isinstance(reply, list):
             raise Violation(f"{step.argv} was answered {reply!r}")
         if step.argv[0] in (b"ZPOPMIN", b"ZPOPMAX"):

@@ -1,4 +1,4 @@
-"""What users ask of a stream and of a group that reads it, and what they were told."""
+"""Records of the clients' calls on a stream and its consumer group, with their results."""
 
 from dataclasses import dataclass, field
 
@@ -10,7 +10,7 @@ NO_ID = (0, 0)
 
 @dataclass(slots=True)
 class Entry:
-    """What XADD made; `token` is unique."""
+    """A stream entry; `token` is unique."""
 
     id: EntryId
     token: bytes
@@ -18,7 +18,7 @@ class Entry:
 
 @dataclass(slots=True, eq=False)
 class Add(Observed):
-    """XADD with an id of the stream's choice, once or several times in a transaction."""
+    """XADD with a generated id, once or several times in a transaction."""
 
     tokens: list[bytes] = field(kw_only=True)
     ids: list[EntryId] = field(default_factory=list, kw_only=True)
@@ -26,7 +26,7 @@ class Add(Observed):
 
 @dataclass(slots=True, eq=False)
 class Read(Observed):
-    """XRANGE or XREAD: at most `limit` entries after an id; None: those to come (`$`)."""
+    """XRANGE or XREAD of at most `limit` entries after an id; None stands for `$`."""
 
     after: EntryId | None = field(default=NO_ID, kw_only=True)
     limit: int = field(default=1 << 30, kw_only=True)
@@ -35,7 +35,7 @@ class Read(Observed):
 
 @dataclass(slots=True, eq=False)
 class Delivery(Observed):
-    """XREADGROUP of what nobody in the group has been given."""
+    """XREADGROUP of entries that were never delivered to the group (`>`)."""
 
     consumer: bytes = field(kw_only=True)
     entries: list[Entry] = field(default_factory=list, kw_only=True)
@@ -43,10 +43,10 @@ class Delivery(Observed):
 
 @dataclass(slots=True, eq=False)
 class Claim(Observed):
-    """XCLAIM of some `ids`, or XAUTOCLAIM of those from `start` on; `entries` it has got.
+    """XCLAIM of `ids`, or XAUTOCLAIM from `start`; `entries` are those that it claimed.
 
-    `surely` says that what is pending was idle for long enough. XAUTOCLAIM has looked at all
-    entries before `cursor` (None: at all there are).
+    `surely` means that every pending entry was idle long enough. XAUTOCLAIM has scanned all entries
+    before `cursor`, or all entries if that is None.
     """
 
     consumer: bytes = field(kw_only=True)
@@ -56,21 +56,21 @@ class Claim(Observed):
     cursor: EntryId | None = field(default=None, kw_only=True)
     entries: list[Entry] = field(default_factory=list, kw_only=True)
 
-    def may_take(self, entry_id: EntryId) -> bool:
-        """Return whether it asked for an entry."""
+    def covers(self, entry_id: EntryId) -> bool:
+        """Return whether the call's arguments cover an entry."""
         return entry_id in self.ids if self.ids else entry_id >= self.start
 
     def result(self, entry_id: EntryId) -> bool | None:
-        """Return whether an entry was pending and is the consumer's now; None: it does not tell."""
+        """Return whether the call claimed a pending entry, or None if its reply says nothing."""
         if any(entry.id == entry_id for entry in self.entries):
             return True
-        looked_at = self.may_take(entry_id) and (self.cursor is None or entry_id < self.cursor)
-        return False if self.known and self.surely and looked_at else None
+        scanned = self.covers(entry_id) and (self.cursor is None or entry_id < self.cursor)
+        return False if self.known and self.surely and scanned else None
 
 
 @dataclass(slots=True, eq=False)
 class OwnEntries(Observed):
-    """XREADGROUP of all that a consumer was given and has not acknowledged."""
+    """XREADGROUP of a consumer's own pending entries."""
 
     consumer: bytes = field(kw_only=True)
     entries: list[Entry] = field(default_factory=list, kw_only=True)
@@ -86,7 +86,7 @@ class Acknowledgement(Observed):
 
 @dataclass(slots=True)
 class Stream:
-    """What is there at the end, and the group's state: id → consumer."""
+    """The final entries of a stream, and its group's state; `pending` maps id → consumer."""
 
     entries: list[Entry]
     last_delivered: EntryId

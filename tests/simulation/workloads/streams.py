@@ -1,4 +1,4 @@
-"""Streams that some users add to, while others read them, alone or as consumers of a group."""
+"""The stream workload: some clients add, while others read alone or in a consumer group."""
 
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
@@ -26,16 +26,16 @@ from tests.simulation.workloads.stream_calls import (
 )
 
 if TYPE_CHECKING:
-    from tests.simulation.workloads.users import User
+    from tests.simulation.workloads.clients import SimulatedClient
 
 STREAMS_IN_USE = 2
-ENTRIES_MAX = 80  # then another stream is taken
+ENTRIES_MAX = 80  # then another stream is used
 GROUP = b"g"
 NEVER_IDLE_MS = 3_600_000  # no clock is ever that wrong
 
 
 class LiveStream:
-    """A key, what happened to it, and what each of its consumers has still to acknowledge."""
+    """A stream's key, its history, and the entries that each consumer has yet to acknowledge."""
 
     def __init__(self, number: int, databases: int) -> None:
         self.key = b"x%d" % number
@@ -44,11 +44,11 @@ class LiveStream:
         self.has_group = False
         self.added = 0
         self.last_seen = NO_ID
-        self.given: dict[bytes, list[EntryId]] = {}  # to consumers, who will acknowledge it
-        self.abandoned: list[EntryId] = []  # they will not
+        self.given: dict[bytes, list[EntryId]] = {}  # consumer → entries it will acknowledge
+        self.abandoned: list[EntryId] = []  # delivered entries that their consumer ignores
 
     def may_be_pending(self) -> list[EntryId]:
-        """Return what somebody was given and may not have acknowledged."""
+        """Return the ids that were delivered and may not have been acknowledged."""
         return self.abandoned + [entry_id for given in self.given.values() for entry_id in given]
 
 
@@ -67,44 +67,44 @@ class Streams:
         self._in_use.append(LiveStream(len(self._streams), self._databases))
         self._streams.append(self._in_use[-1])
 
-    def burst(self, user: "User") -> list[Call]:
-        """Return a few calls; only the last one may wait."""
+    def burst(self, client: "SimulatedClient") -> list[Call]:
+        """Return a few calls; only the last one may block."""
         world = self._world
-        streams = [stream for stream in self._in_use if user.expects_here(stream.key)]
+        streams = [stream for stream in self._in_use if client.expects_here(stream.key)]
         streams = streams or self._in_use
         stream = streams[world.chance.below(len(streams))]
         if not stream.has_group:
             return [self._create_group(stream)]
-        consumer = b"c%d" % user.number
-        dice = world.chance.below(100)
-        if dice < 40:
+        consumer = b"c%d" % client.number
+        roll = world.chance.below(100)
+        if roll < 40:
             calls = [self._add(stream) for _ in range(world.between(1, 2))]
-        elif dice < 45:
+        elif roll < 45:
             calls = [self._range(stream)]
-        elif dice < 50:
+        elif roll < 50:
             calls = [self._own_entries(stream, consumer)]
-        elif dice < 60:
+        elif roll < 60:
             calls = [self._claim(stream, consumer)]
         else:
             calls = [self._acknowledge(stream, consumer)] if stream.given.get(consumer) else []
-            calls.append(self._read_group(stream, consumer) if dice < 90 else self._read(stream))
+            calls.append(self._read_group(stream, consumer) if roll < 90 else self._read(stream))
         if stream.added >= ENTRIES_MAX and stream in self._in_use:
             self._in_use.remove(stream)
             self._use_another()
         return calls
 
-    # --- calls -------------------------------------------------------------------------------
+    # --- calls ---------------------------------------------------------------------------------
 
     def _call(
         self,
         stream: LiveStream,
         observed: Observed,
         commands: list[list[bytes]],
-        take: Callable[[list[object]], None],
+        on_reply: Callable[[list[object]], None],
         waits_ms: int = 0,
     ) -> Call:
         stream.calls.append(observed)
-        return call_of(self._world, observed, stream.key, stream.db, commands, take, waits_ms)
+        return call_of(self._world, observed, stream.key, stream.db, commands, on_reply, waits_ms)
 
     def _create_group(self, stream: LiveStream) -> Call:
         def created(_: object) -> None:
@@ -125,22 +125,22 @@ class Streams:
             tokens.append(b"t%d" % stream.added)
         add = Add(tokens=tokens)
 
-        def take(replies: list[object]) -> None:
+        def on_reply(replies: list[object]) -> None:
             add.ids = [_id_of(reply) for reply in replies]
 
         commands = [[b"XADD", stream.key, b"*", b"token", token] for token in tokens]
-        return self._call(stream, add, commands, take)
+        return self._call(stream, add, commands, on_reply)
 
     def _range(self, stream: LiveStream) -> Call:
         read = Read()
 
-        def take(replies: list[object]) -> None:
+        def on_reply(replies: list[object]) -> None:
             read.entries = _entries_of(replies[0])
 
-        return self._call(stream, read, [[b"XRANGE", stream.key, b"-", b"+"]], take)
+        return self._call(stream, read, [[b"XRANGE", stream.key, b"-", b"+"]], on_reply)
 
     def _read(self, stream: LiveStream) -> Call:
-        """Go on from what has been seen, or take only what comes; wait for it."""
+        """Return a blocking XREAD, from the last id seen or from `$`."""
         world = self._world
         waits_ms = timeout_ms(world)
         options = [b"COUNT", b"3", b"BLOCK", b"%d" % waits_ms, b"STREAMS", stream.key]
@@ -149,14 +149,14 @@ class Streams:
             argv = [b"XREAD", *options, b"$"]
         else:
             read = Read(after=stream.last_seen, limit=3)
-            argv = [b"XREAD", *options, _text(stream.last_seen)]
+            argv = [b"XREAD", *options, _encode_id(stream.last_seen)]
 
-        def take(replies: list[object]) -> None:
+        def on_reply(replies: list[object]) -> None:
             read.entries = _entries_of_one(replies[0])
             if read.entries:
                 stream.last_seen = max(stream.last_seen, read.entries[-1].id)
 
-        return self._call(stream, read, [argv], take, waits_ms)
+        return self._call(stream, read, [argv], on_reply, waits_ms)
 
     def _read_group(self, stream: LiveStream, consumer: bytes) -> Call:
         world = self._world
@@ -169,29 +169,29 @@ class Streams:
         argv += [b"STREAMS", stream.key, b">"]
         delivery = Delivery(consumer=consumer)
 
-        def take(replies: list[object]) -> None:
+        def on_reply(replies: list[object]) -> None:
             delivery.entries = _entries_of_one(replies[0])
             given = stream.given.setdefault(consumer, [])
             given += [entry.id for entry in delivery.entries]
 
-        return self._call(stream, delivery, [argv], take, waits_ms)
+        return self._call(stream, delivery, [argv], on_reply, waits_ms)
 
     def _acknowledge(self, stream: LiveStream, consumer: bytes) -> Call:
-        """XACK some of what the consumer was given: the others stay pending until claimed."""
+        """XACK some of a consumer's entries; the others stay pending until they are claimed."""
         ids: list[EntryId] = []
         for entry_id in stream.given.pop(consumer):
             (ids if self._world.happens(700) else stream.abandoned).append(entry_id)
         ids = ids or [NO_ID]
         call = Acknowledgement(ids=ids)
 
-        def take(replies: list[object]) -> None:
+        def on_reply(replies: list[object]) -> None:
             call.done = [reply == 1 for reply in replies]
 
-        commands = [[b"XACK", stream.key, GROUP, _text(entry_id)] for entry_id in ids]
-        return self._call(stream, call, commands, take)
+        commands = [[b"XACK", stream.key, GROUP, _encode_id(entry_id)] for entry_id in ids]
+        return self._call(stream, call, commands, on_reply)
 
     def _claim(self, stream: LiveStream, consumer: bytes) -> Call:
-        """Take over what others were given, as if they had stopped."""
+        """Claim pending entries, as if their consumers had stopped."""
         world = self._world
         min_idle_ms = (0, 0, world.between(10, 300), NEVER_IDLE_MS)[world.chance.below(4)]
         options = [stream.key, GROUP, consumer, b"%d" % min_idle_ms]
@@ -202,13 +202,13 @@ class Streams:
             claim.ids = [
                 pending[world.chance.below(len(pending))] for _ in range(world.between(1, 3))
             ]
-            argv = [b"XCLAIM", *options, *map(_text, claim.ids)]
+            argv = [b"XCLAIM", *options, *map(_encode_id, claim.ids)]
         else:
             if pending and world.happens(300):
                 claim.start = pending[world.chance.below(len(pending))]
-            argv = [b"XAUTOCLAIM", *options, _text(claim.start), b"COUNT", b"2"]
+            argv = [b"XAUTOCLAIM", *options, _encode_id(claim.start), b"COUNT", b"2"]
 
-        def take(replies: list[object]) -> None:
+        def on_reply(replies: list[object]) -> None:
             reply = replies[0]
             if not by_id:
                 assert isinstance(reply, list)
@@ -218,36 +218,36 @@ class Streams:
                 claim.cursor = None if cursor == b"0-0" else _id_of(cursor)
             claim.entries = _entries_of(reply)
             if claim.entries and min_idle_ms == NEVER_IDLE_MS:
-                raise Violation(f"{claim} took what was not idle for so long")
+                raise Violation(f"{claim} claimed entries that were not idle long enough")
             claimed = [entry.id for entry in claim.entries]
             stream.abandoned = [one for one in stream.abandoned if one not in claimed]
             given = stream.given.setdefault(consumer, [])
             given += [entry_id for entry_id in claimed if entry_id not in given]
 
-        return self._call(stream, claim, [argv], take)
+        return self._call(stream, claim, [argv], on_reply)
 
     def _own_entries(self, stream: LiveStream, consumer: bytes) -> Call:
-        """Read again what the consumer has not acknowledged, as after a restart."""
+        """Reread the consumer's pending entries, as after a restart."""
         own = OwnEntries(consumer=consumer)
 
-        def take(replies: list[object]) -> None:
+        def on_reply(replies: list[object]) -> None:
             own.entries = _entries_of_one(replies[0])
 
         argv = [b"XREADGROUP", b"GROUP", GROUP, consumer, b"STREAMS", stream.key, b"0"]
-        return self._call(stream, own, [argv], take)
+        return self._call(stream, own, [argv], on_reply)
 
-    # --- the end -----------------------------------------------------------------------------
+    # --- final checks --------------------------------------------------------------------------
 
     def calls(self) -> Iterator[Observed]:
-        """Return all that was sent."""
+        """Yield all calls of the run."""
         for stream in self._streams:
             yield from stream.calls
 
     def check(self, keyspace_of: Callable[[bytes], Keyspace]) -> None:
-        """Compare what users saw with each other, and with what is there.
+        """Check the clients' histories against each other and against the final keyspace.
 
         Raises:
-            Violation: no stream behaves like this.
+            Violation: a history is impossible for a stream.
         """
         for stream in self._streams:
             if stream.has_group:
@@ -266,7 +266,7 @@ class Streams:
                 count("stream entries added", len(call.ids))
             elif isinstance(call, Delivery):
                 count("stream entries delivered", len(call.entries))
-                count("blocked consumers served", bool(call.parked and call.entries))
+                count("blocked consumers served", bool(call.blocked_at and call.entries))
             elif isinstance(call, Acknowledgement):
                 count("stream entries acknowledged", sum(call.done))
             elif isinstance(call, Claim):
@@ -293,7 +293,7 @@ def _final_state(keyspace: Keyspace, key: bytes) -> Stream:
     )
 
 
-def _text(entry_id: EntryId) -> bytes:
+def _encode_id(entry_id: EntryId) -> bytes:
     return b"%d-%d" % entry_id
 
 

@@ -1,7 +1,7 @@
-"""CLIENT UNBLOCK: some users end the waits of others, as if their time were up or with an error.
+"""The CLIENT UNBLOCK workload: clients unblock each other, with TIMEOUT or ERROR.
 
-Whoever waits is answered once: with what it waited for, or as it was unblocked, and then it took
-nothing. That no element is lost between the two is for the checkers of what was waited for.
+A blocked call is answered once: either it is served, or it is unblocked and consumes nothing. The
+checkers of each data type verify that no element is lost in that race.
 """
 
 from collections.abc import Iterable
@@ -17,12 +17,12 @@ from tests.simulation.model.connection import SimulatedConnection
 from tests.simulation.workloads.keys import Call
 
 if TYPE_CHECKING:
-    from tests.simulation.workloads.users import User
+    from tests.simulation.workloads.clients import SimulatedClient
 
 
 @dataclass(slots=True, eq=False)
 class Unblock(Observed):
-    """CLIENT UNBLOCK of a connection's client; `ended` says that the client did wait."""
+    """CLIENT UNBLOCK of the `target` connection; `ended` means that its client was blocked."""
 
     target: Any = field(default=None, kw_only=True)
     reason: bytes = field(kw_only=True)
@@ -30,7 +30,7 @@ class Unblock(Observed):
 
 
 def problem(calls: Iterable[Observed], unblocks: list[Unblock]) -> str:
-    """Return what is wrong with how waits ended, or nothing."""
+    """Return a description of a blocked call that ended wrongly, or an empty string."""
     calls_of: dict[int, list[Observed]] = {}
     for call in calls:
         calls_of.setdefault(id(call.connection), []).append(call)
@@ -38,7 +38,7 @@ def problem(calls: Iterable[Observed], unblocks: list[Unblock]) -> str:
         if unblock.ended and not any(
             [_may_end(unblock, call) for call in calls_of.get(id(unblock.target), ())]
         ):
-            return f"{unblock} ended a wait, and its client did not wait"
+            return f"{unblock} unblocked a client that did not wait"
     with_error = {
         id(call)
         for unblock in unblocks
@@ -50,7 +50,7 @@ def problem(calls: Iterable[Observed], unblocks: list[Unblock]) -> str:
         if call.error == UNBLOCKED and id(call) not in with_error:
             return f"nobody has unblocked {call}"
         if call.waits and call.known and call.found_nothing:
-            if not call.parked:
+            if not call.blocked_at:
                 return f"{call} found nothing, and did not wait for it"
             if call.completed < call.times_out:
                 return f"{call} found nothing before its time was up, and nobody unblocked it"
@@ -58,25 +58,27 @@ def problem(calls: Iterable[Observed], unblocks: list[Unblock]) -> str:
 
 
 def _may_end(unblock: Unblock, call: Observed) -> bool:
-    """Return whether the call waited when it was done: it may have been held up behind others."""
-    return 0 < call.first_parked <= unblock.completed and not 0 < call.answered < unblock.invoked
+    """Return whether the call may have been blocked when CLIENT UNBLOCK ran."""
+    return (
+        0 < call.first_blocked_at <= unblock.completed and not 0 < call.answered < unblock.invoked
+    )
 
 
-class Unblocking:
-    """All that users have unblocked in a run."""
+class UnblockWorkload:
+    """All CLIENT UNBLOCK calls of a run."""
 
     def __init__(self, world: World) -> None:
         self._world = world
         self._unblocks: list[Unblock] = []
 
-    def call(self, user: "User") -> tuple[Call, Observed] | None:
-        """Return what ends the wait of somebody at the node that a user talks to, and that wait."""
-        assert user.connection is not None
+    def call(self, client: "SimulatedClient") -> tuple[Call, Observed] | None:
+        """Return a CLIENT UNBLOCK for a blocking call at this client's node, and that call."""
+        assert client.connection is not None
         waiting = [
             other.connection
-            for other in user.cluster.users
+            for other in client.cluster.clients
             if other.connection is not None
-            and other.connection.node is user.connection.node
+            and other.connection.node is client.connection.node
             and other.connection.awaited is not None
             and not other.connection.awaited.answered
         ]
@@ -103,7 +105,7 @@ class Unblocking:
             connection.awaited = None
             connection.command(0, b"CLIENT", b"UNBLOCK", b"%d" % client_id, reason)
 
-        def done(_: "User", operation: Operation) -> None:
+        def done(_: "SimulatedClient", operation: Operation) -> None:
             unblock.completed = unblock.answered = operation.completed
             if operation.result not in (0, 1):
                 raise Violation(f"CLIENT UNBLOCK was answered {operation.result!r}")
@@ -112,10 +114,10 @@ class Unblocking:
         return Call("unblock", b"", None, submit, done), awaited
 
     def check(self, calls: list[Observed]) -> None:
-        """Compare what was unblocked with how all calls ended.
+        """Check the CLIENT UNBLOCK calls against the outcomes of all other calls.
 
         Raises:
-            Violation: somebody was answered what nobody had caused.
+            Violation: a blocked call ended without a cause.
         """
         found = problem(calls, self._unblocks)
         if found:
@@ -130,4 +132,6 @@ class Unblocking:
                         for call in ended_early
                     ]
                 )
-                count("waits ended by others" if is_first else "waits served before their end")
+                count(
+                    "blocked calls unblocked" if is_first else "blocked calls served before unblock"
+                )

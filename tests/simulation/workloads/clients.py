@@ -1,4 +1,4 @@
-"""Simulated users: they send bursts of commands, wait, and write down what they saw."""
+"""Simulated clients: they send bursts of commands, await the replies, and record them."""
 
 from collections import deque
 from functools import partial
@@ -21,53 +21,53 @@ if TYPE_CHECKING:
     from tests.simulation.model.node import SimulatedNode
 
 HARMLESS = {
-    b"NOSCRIPT": "scripts not known",  # the node will be sent the text
-    KILLED: "users told that their script was ended",
-    b"BUSY": "calls refused beside a long script",
+    b"NOSCRIPT": "NOSCRIPT errors",  # the client will retry with EVAL
+    KILLED: "script-killed errors received",
+    b"BUSY": "calls refused with BUSY",
 }
-MOVES = 250  # per mille: bursts that go to another leader than the one before
+MOVES = 250  # per mille: bursts that switch to a random known leader
 
 
-class Work(Protocol):
-    """What a user is to do."""
+class CallSource(Protocol):
+    """A source of calls for simulated clients."""
 
-    def burst(self, user: "User") -> list[Call]:
+    def burst(self, client: "SimulatedClient") -> list[Call]:
         """Return the next few calls."""
         ...
 
 
-class User:
-    """Runs one burst after the other, on one connection at a time; never repeats an unknown one."""
+class SimulatedClient:
+    """Sends bursts on one connection at a time; never retries a call with an unknown outcome."""
 
-    def __init__(self, cluster: "Cluster", number: int, work: Work) -> None:
+    def __init__(self, cluster: "Cluster", number: int, source: CallSource) -> None:
         self.number = number
-        self._work = work
+        self._source = source
         self.cluster = cluster
         self.world = cluster.world
         self.stopped = False
-        patience_ms = cluster.workload.patience_ms
-        self._patience = patience_ms[number % len(patience_ms)] * MILLISECOND
+        timeouts_ms = cluster.workload.timeouts_ms
+        self._timeout = timeouts_ms[number % len(timeouts_ms)] * MILLISECOND
         self.connection: SimulatedConnection | None = None
         self.watched = b""
-        self.swap: tuple[bytes, bytes | None] | None = None  # watched key and what it held
-        self.given_up: Observed | None = None  # a blocking call whose connection it has just closed
+        self.swap: tuple[bytes, bytes | None] | None = None  # watched key and its value
+        self.given_up: Observed | None = None  # a blocking call whose connection was just closed
         self._node_id = 1 + number % cluster.size
-        self._leaders: dict[int, int] = {}  # of partitions, as this user has heard
+        self._leaders: dict[int, int] = {}  # partition → its leader, as far as this client knows
         self._waiting: deque[tuple[Call, Operation]] = deque()
-        self._unsent = 0  # chunks of this burst that have not left yet
+        self._unsent = 0  # chunks of this burst that are not sent yet
         self._burst = 0
         self._about_to_send = False
 
     @property
     def waits(self) -> bool:
-        """Whether the user expects an answer."""
+        """Whether the client is waiting for a reply."""
         return bool(self._waiting)
 
     def start(self) -> None:
-        """Begin, and go on until stopped."""
+        """Start sending bursts, until `stopped` is set."""
         self.world.after(self.world.between(0, 200 * MILLISECOND), self._next)
 
-    # --- sending -----------------------------------------------------------------------------
+    # --- sending -------------------------------------------------------------------------------
 
     def _next(self) -> None:
         self._about_to_send = False
@@ -86,26 +86,26 @@ class User:
                 self.connection.leave()
             self.connection = SimulatedConnection(self, node)
             self.watched, self.swap = b"", None
-        self._send_burst(self.connection, self._work.burst(self))
+        self._send_burst(self.connection, self._source.burst(self))
 
-    def look_again(self, node: "SimulatedNode", after_ms: int) -> None:
-        """Write something through this very node, if idle there, and read it so much later."""
+    def write_then_read(self, node: "SimulatedNode", after_ms: int) -> None:
+        """If idle and connected to `node`, write a key and read it back `after_ms` later."""
         workload = self.cluster.workload
         connection = self.connection
         if (
             connection is not None
             and connection.node is node
-            and self._work is workload
-            and self._patience > after_ms * MILLISECOND
+            and self._source is workload
+            and self._timeout > after_ms * MILLISECOND
             and not (self.stopped or self._waiting or self._unsent or self.swap)
         ):
-            self._send_burst(connection, workload.second_look(self, after_ms))
+            self._send_burst(connection, workload.write_then_read(self, after_ms))
 
     def give_up(self, connection: SimulatedConnection, call: Observed) -> None:
-        """Close the connection of a blocking call, and go on at the same node at once."""
+        """Close the connection of a blocking call, and immediately reconnect to the same node."""
         if connection is self.connection and connection.open and not call.answered:
-            self.world.count("clients that close while they wait")
-            connection.leave(politely=True)
+            self.world.count("disconnects while blocked")
+            connection.leave(gracefully=True)
             self.lost(connection)
             self.given_up, self._node_id = call, connection.node.id
             self._next()
@@ -118,7 +118,7 @@ class User:
         return self.world.between(1, len(self.cluster.nodes))
 
     def expects_here(self, key: bytes) -> bool:
-        """Whether the user takes the node it talks to for the leader of a key."""
+        """Return whether the client believes that its node leads the key's partition."""
         return self._leaders.get(self.cluster.partition_of(key)) == self._node_id
 
     def _next_soon(self) -> None:
@@ -127,7 +127,7 @@ class User:
             self.world.after(self.world.between(1, 120) * MILLISECOND, self._next)
 
     def _send_in_chunks(self, connection: SimulatedConnection, calls: list[Call]) -> None:
-        """Most bursts arrive in one piece; others keep coming while earlier ones are under way."""
+        """Send a burst in one piece, or in chunks while earlier ones are in flight."""
         world = self.world
         burst = self._burst
         at = 0
@@ -146,7 +146,7 @@ class User:
 
     def _send(self, connection: SimulatedConnection, burst: int, calls: list[Call]) -> None:
         if connection is not self.connection or burst != self._burst:
-            return  # broken meanwhile: these never left
+            return  # the connection broke before these calls were sent
         world = self.world
         node = connection.node
         self._unsent -= 1
@@ -166,17 +166,17 @@ class User:
             else:
                 connection.break_off()
 
-        def impatient() -> None:
+        def time_out() -> None:
             if self._waiting and connection is self.connection and burst == self._burst:
                 connection.break_off()
 
         world.after(connection.arrival - world.now, reach)
-        world.after(self._patience, impatient)
+        world.after(self._timeout, time_out)
 
-    # --- hearing -----------------------------------------------------------------------------
+    # --- receiving -----------------------------------------------------------------------------
 
-    def take(self, connection: SimulatedConnection, values: list[Any]) -> None:
-        """Replies have arrived."""
+    def handle_replies(self, connection: SimulatedConnection, values: list[Any]) -> None:
+        """Handle replies, in the order of the calls."""
         if connection is not self.connection:
             return
         for value in values:
@@ -198,13 +198,13 @@ class User:
             self._next_soon()
 
     def _failed(self, error: CommandError) -> None:
-        """Certainly without effect: it never enters the history."""
-        for beginning, what in HARMLESS.items():
-            if error.text.startswith(beginning):
-                self.world.count(what)
-                return  # this node is as good as any other
+        """Handle a refusal: the call had no effect, so it does not enter the history."""
+        for prefix, counter in HARMLESS.items():
+            if error.text.startswith(prefix):
+                self.world.count(counter)
+                return  # no reason to switch nodes
         if error.text.startswith(b"ERR") and error.text != LONG_ON_FOLLOWER:
-            raise Violation(f"a user was told: {error.text.decode()}")
+            raise Violation(f"a client received an unexpected error: {error.text.decode()}")
         self.world.count("failed")
         self.cluster.outcome(False)
         self.watched, self.swap = b"", None
@@ -217,7 +217,7 @@ class User:
             self._node_id = self._any_node()
 
     def lost(self, connection: SimulatedConnection) -> None:
-        """Nobody will ever say what became of the operations under way."""
+        """Handle a broken connection: the outcomes of all calls in flight are unknown."""
         if connection is not self.connection:
             return
         for call, operation in self._waiting:
