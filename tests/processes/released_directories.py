@@ -101,7 +101,7 @@ def check_three(fill: Path, folder: Path) -> str:
 def _added_node(folder: Path, port: int, *options: str) -> Iterator[ServerProcess]:
     """Start another node, and add it through the node at `port`."""
     join = ("--cluster-join", f"127.0.0.1:{port}")
-    joining_node = ServerProcess(folder / "newcomer", *join, *options)
+    joining_node = ServerProcess(folder / "joining-node", *join, *options)
     joining_node.launch()
     try:
         wait_until(

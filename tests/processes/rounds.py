@@ -20,7 +20,7 @@ from tests.conftest import ServerProcess
 from tests.harness.raw_client import Connection
 from tests.harness.reports import write_report
 from tests.harness.wait import PATIENCE_SECONDS
-from tests.processes.load.writers import Promises, Verdict, judge, write
+from tests.processes.load.writers import Verdict, WriteOutcomes, judge, write
 
 WRITERS = 16
 SNAPSHOT_EVERY = 2  # rounds
@@ -50,17 +50,17 @@ class Round:
 
 
 async def _load_then_kill(
-    server: ServerProcess, lossy: bool, number: int, rng: random.Random, promises: Promises
+    server: ServerProcess, lossy: bool, number: int, rng: random.Random, outcomes: WriteOutcomes
 ) -> str:
     """Load and kill the server; return the snapshot's state at the kill, or "-" if none ran."""
-    enough = len(promises.acknowledged) + rng.randrange(200, 3000)
+    enough = len(outcomes.acknowledged) + rng.randrange(200, 3000)
     writers = [
-        asyncio.create_task(write(server.port, b"%d:%d" % (number, writer), promises))
+        asyncio.create_task(write(server.port, b"%d:%d" % (number, writer), outcomes))
         for writer in range(WRITERS)
     ]
     try:
         client = await Connection.open(server.port)
-        while len(promises.acknowledged) < enough:
+        while len(outcomes.acknowledged) < enough:
             await client.call([b"PING"])
         snapshot = "-"
         if number % SNAPSHOT_EVERY == 0:
@@ -100,18 +100,18 @@ def run(
         program = ("tests.processes.injection.faulty_server", "--lossy")
         if without_fdatasync:
             program += ("--without-fdatasync",)
-    promises = Promises()
+    outcomes = WriteOutcomes()
     done: list[Round] = []
     with ServerProcess(directory / "data", program=program) as server:
         for number in range(1, rounds + 1):
-            before = len(promises.acknowledged)
-            snapshot = asyncio.run(_load_then_kill(server, lossy, number, rng, promises))
-            acknowledged = len(promises.acknowledged) - before
-            unknown = len(promises.unknown)
+            before = len(outcomes.acknowledged)
+            snapshot = asyncio.run(_load_then_kill(server, lossy, number, rng, outcomes))
+            acknowledged = len(outcomes.acknowledged) - before
+            unknown = len(outcomes.unknown)
             killed = time.monotonic()
             server.start()
             recovery_seconds = time.monotonic() - killed
-            verdict = asyncio.run(judge(server.port, promises))
+            verdict = asyncio.run(judge(server.port, outcomes))
             done.append(Round(number, acknowledged, unknown, snapshot, verdict, recovery_seconds))
             if __name__ == "__main__":
                 print(done[-1], flush=True)

@@ -14,7 +14,7 @@ KEYS_PER_READ = 1000
 
 
 @dataclass
-class Promises:
+class WriteOutcomes:
     """The keys of all writers, by the outcome of their write."""
 
     acknowledged: set[bytes] = field(default_factory=set)
@@ -37,7 +37,7 @@ def value_of(key: bytes) -> bytes:
     return b"value of " + key + b" " * 40
 
 
-async def write(port: int, name: bytes, promises: Promises) -> None:
+async def write(port: int, name: bytes, outcomes: WriteOutcomes) -> None:
     """Write until the connection breaks; `name` is the prefix of this writer's keys."""
     client = await Connection.open(port)
     number = 0
@@ -49,41 +49,41 @@ async def write(port: int, name: bytes, promises: Promises) -> None:
             if number % TRANSACTION_EVERY == 0:
                 key = b"%b:in-transaction:%d" % (name, number)
                 commands = [[b"MULTI"], [b"SET", key, value_of(key)], [b"INCR", name], [b"EXEC"]]
-            promises.unknown.add(key)
+            outcomes.unknown.add(key)
             reply = (await client.call(*commands))[-1]
             assert reply == b"OK" or isinstance(reply, list), reply
-            promises.unknown.remove(key)
-            promises.acknowledged.add(key)
+            outcomes.unknown.remove(key)
+            outcomes.acknowledged.add(key)
     except OSError:
         pass
     finally:
         client.close()
 
 
-async def judge(port: int, promises: Promises) -> Verdict:
+async def judge(port: int, outcomes: WriteOutcomes) -> Verdict:
     """Compare the server's keys with the recorded outcomes, and resolve the unknown ones."""
     client = await Connection.open(port)
     verdict = Verdict()
     in_transactions: dict[bytes, int] = {}
-    keys = [*promises.acknowledged, *promises.unknown, *promises.absent]
+    keys = [*outcomes.acknowledged, *outcomes.unknown, *outcomes.absent]
     for at in range(0, len(keys), KEYS_PER_READ):
         chunk = keys[at : at + KEYS_PER_READ]
         values = (await client.call([b"MGET", *chunk]))[0]
         assert isinstance(values, list)
         for key, value in zip(chunk, values, strict=True):
             is_present = value == value_of(key)
-            if key in promises.acknowledged:
+            if key in outcomes.acknowledged:
                 verdict.lost += not is_present
-            elif key in promises.absent:
+            elif key in outcomes.absent:
                 verdict.revived += is_present
             elif is_present:
-                promises.acknowledged.add(key)
+                outcomes.acknowledged.add(key)
             else:
-                promises.absent.add(key)
+                outcomes.absent.add(key)
             name, in_transaction, _ = key.partition(b":in-transaction:")
             if in_transaction:
                 in_transactions[name] = in_transactions.get(name, 0) + is_present
-    promises.unknown.clear()
+    outcomes.unknown.clear()
     for name, expected in in_transactions.items():
         counted = (await client.call([b"GET", name]))[0]
         verdict.torn += int(counted or 0) != expected  # type: ignore[call-overload]

@@ -260,10 +260,10 @@ class Invariants:
     def read_back(self, node: "SimulatedNode") -> None:
         """Check that a restarted node still has the id and initial cluster that it announced."""
         membership = node.member.membership
-        genesis = b"" if membership.genesis is None else membership.genesis.encode()
+        stored = b"" if membership.genesis is None else membership.genesis.encode()
         if node.announced_id not in ("", membership.node_id) or node.announced_cluster not in (
             b"",
-            genesis,
+            stored,
         ):
             raise Violation(f"node {node.id} has forgotten its id or its initial cluster")
 

@@ -210,11 +210,11 @@ class SimulatedNode(Machine):
 
     def step_time(self) -> int:
         """Return the duration of a step, which is occasionally a thousand times the usual one."""
-        troubles = self.simulation.troubles
+        faults = self.simulation.troubles
         delay = super().step_time()
-        if not troubles.over and self.world.happens(troubles.long_steps):
+        if not faults.over and self.world.happens(faults.long_steps):
             delay *= 1000
-            if self.world.happens(troubles.kills_of_scripts):
+            if self.world.happens(faults.kills_of_scripts):
                 self.later(delay // 2, self._kill_scripts)
         return delay
 
