@@ -1,8 +1,8 @@
-"""Clients that write under load and remember what they were promised.
+"""Writers that load a standalone server and record which writes were acknowledged.
 
-Raw connections, so that nothing is ever sent twice. A key is written once: what was acknowledged
-must be there after every later crash; an outcome nobody knows may be either, and stays what the
-next read finds.
+They use raw connections and never retry. Each key is written once. An acknowledged key must exist
+after every later crash. A key with an unknown outcome may exist or not, but must then stay as the
+next read finds it.
 """
 
 from dataclasses import dataclass, field
@@ -14,20 +14,21 @@ KEYS_PER_READ = 1000
 
 
 @dataclass
-class Promises:
-    """What all writers together were told."""
+class WriteOutcomes:
+    """The keys of all writers, by the outcome of their write."""
 
     acknowledged: set[bytes] = field(default_factory=set)
     unknown: set[bytes] = field(default_factory=set)
-    absent: set[bytes] = field(default_factory=set)  # once unknown, then read as not there
+    # Had an unknown outcome, then was read as absent
+    absent: set[bytes] = field(default_factory=set)
 
 
 @dataclass
 class Verdict:
-    """What a recovered server holds against the promises."""
+    """The violations that were found on a recovered server."""
 
     lost: int = 0
-    revived: int = 0  # absent before, there now
+    revived: int = 0  # absent earlier, present now
     torn: int = 0  # counters that disagree with the keys set in the same transactions
 
 
@@ -36,8 +37,8 @@ def value_of(key: bytes) -> bytes:
     return b"value of " + key + b" " * 40
 
 
-async def write(port: int, name: bytes, promises: Promises) -> None:
-    """Write until the server is gone; `name` makes the keys this writer's own."""
+async def write(port: int, name: bytes, outcomes: WriteOutcomes) -> None:
+    """Write until the connection breaks; `name` is the prefix of this writer's keys."""
     client = await Connection.open(port)
     number = 0
     try:
@@ -48,41 +49,41 @@ async def write(port: int, name: bytes, promises: Promises) -> None:
             if number % TRANSACTION_EVERY == 0:
                 key = b"%b:in-transaction:%d" % (name, number)
                 commands = [[b"MULTI"], [b"SET", key, value_of(key)], [b"INCR", name], [b"EXEC"]]
-            promises.unknown.add(key)
+            outcomes.unknown.add(key)
             reply = (await client.call(*commands))[-1]
             assert reply == b"OK" or isinstance(reply, list), reply
-            promises.unknown.remove(key)
-            promises.acknowledged.add(key)
+            outcomes.unknown.remove(key)
+            outcomes.acknowledged.add(key)
     except OSError:
         pass
     finally:
         client.close()
 
 
-async def judge(port: int, promises: Promises) -> Verdict:
-    """Compare what the server holds with the promises; unknown outcomes are known afterwards."""
+async def judge(port: int, outcomes: WriteOutcomes) -> Verdict:
+    """Compare the server's keys with the recorded outcomes, and resolve the unknown ones."""
     client = await Connection.open(port)
     verdict = Verdict()
     in_transactions: dict[bytes, int] = {}
-    keys = [*promises.acknowledged, *promises.unknown, *promises.absent]
+    keys = [*outcomes.acknowledged, *outcomes.unknown, *outcomes.absent]
     for at in range(0, len(keys), KEYS_PER_READ):
         chunk = keys[at : at + KEYS_PER_READ]
         values = (await client.call([b"MGET", *chunk]))[0]
         assert isinstance(values, list)
         for key, value in zip(chunk, values, strict=True):
-            there = value == value_of(key)
-            if key in promises.acknowledged:
-                verdict.lost += not there
-            elif key in promises.absent:
-                verdict.revived += there
-            elif there:
-                promises.acknowledged.add(key)
+            is_present = value == value_of(key)
+            if key in outcomes.acknowledged:
+                verdict.lost += not is_present
+            elif key in outcomes.absent:
+                verdict.revived += is_present
+            elif is_present:
+                outcomes.acknowledged.add(key)
             else:
-                promises.absent.add(key)
+                outcomes.absent.add(key)
             name, in_transaction, _ = key.partition(b":in-transaction:")
             if in_transaction:
-                in_transactions[name] = in_transactions.get(name, 0) + there
-    promises.unknown.clear()
+                in_transactions[name] = in_transactions.get(name, 0) + is_present
+    outcomes.unknown.clear()
     for name, expected in in_transactions.items():
         counted = (await client.call([b"GET", name]))[0]
         verdict.torn += int(counted or 0) != expected  # type: ignore[call-overload]
