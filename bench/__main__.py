@@ -1,7 +1,8 @@
-"""`python -m bench`: respkv, pure and compiled, beside redis-server, valkey-server and etcd in one run.
+"""`python -m bench`: compares respkv with redis-server, valkey-server and etcd in one run.
 
-It builds both from this tree into virtual environments of its own (or takes those of --builds),
-runs the scenarios round by round, each build in turn, and prints medians with what was asked.
+Installs the interpreted and the compiled build of this tree into virtual environments (or reuses
+those under --environments). In each round of a scenario, the builds are measured in turn. The
+report shows the medians and their targets.
 """
 
 import argparse
@@ -30,7 +31,7 @@ from bench.large import huge_commands, many_keys
 from bench.long_runs import LONG_RUNS
 from bench.lua.scenario import scripts
 from bench.production import production
-from bench.replicated import one_server
+from bench.replicated import replicated
 from bench.report import BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.scaling import growing, twenty_nodes
 from bench.scenarios import SCENARIOS as ONE_NODE
@@ -45,7 +46,7 @@ SCENARIOS = {
     "scripts": scripts,
     "production": production,
     "cluster": cluster,
-    "one-server": one_server,
+    "one-server": replicated,
     "growing": growing,
     "twenty-nodes": twenty_nodes,
     "fixtures": fixtures,
@@ -56,15 +57,15 @@ SCENARIOS = {
 ROOT = Path(__file__).resolve().parent.parent
 
 
-def _say(text: str) -> None:
+def _log_progress(text: str) -> None:
     print(text, file=sys.stderr, flush=True)
 
 
 def _install(folder: Path, compiled: bool) -> str:
-    """Install this tree into a virtual environment there; return its respkv program."""
+    """Install this tree into a virtual environment in `folder`; return the path of `respkv`."""
     program = folder / "bin" / "respkv"
     if not program.exists():
-        _say(f"building respkv {'with' if compiled else 'without'} mypyc in {folder.name}")
+        _log_progress(f"building respkv {'with' if compiled else 'without'} mypyc in {folder.name}")
         venv.create(folder, with_pip=True)
         environment = {**os.environ, "RESPKV_COMPILE": "1" if compiled else "0"}
         command = [str(folder / "bin" / "pip"), "install", "-q", str(ROOT)]
@@ -72,15 +73,15 @@ def _install(folder: Path, compiled: bool) -> str:
     return str(program)
 
 
-def _names_of(known: Iterable[str]) -> Callable[[str], list[str]]:
-    """Return what reads a comma-separated list of known names."""
+def _name_list(known: Iterable[str]) -> Callable[[str], list[str]]:
+    """Return an argparse type that parses a comma-separated list of known names."""
 
     def read(text: str) -> list[str]:
         names = text.split(",")
         unknown = [name for name in names if name not in known]
         if unknown:
             wrong, right = ", ".join(map(repr, unknown)), ", ".join(known)
-            raise argparse.ArgumentTypeError(f"{wrong} not known; there are {right}")
+            raise argparse.ArgumentTypeError(f"unknown: {wrong}; choose from {right}")
         return names
 
     return read
@@ -88,7 +89,7 @@ def _names_of(known: Iterable[str]) -> Callable[[str], list[str]]:
 
 def _builds(chosen: list[str], folder: Path) -> list[Build]:
     prefer_unpacked()
-    redis_server = reference_server()  # redis-benchmark, which drives every build, is beside it
+    redis_server = reference_server()  # redis-benchmark is in the same directory
     programs = {
         REDIS: lambda: redis_server,
         VALKEY: lambda: other_server("valkey"),
@@ -102,7 +103,7 @@ def _builds(chosen: list[str], folder: Path) -> list[Build]:
     ]
 
 
-def _about(arguments: argparse.Namespace, bench: Bench) -> dict[str, Any]:
+def _run_metadata(arguments: argparse.Namespace, bench: Bench) -> dict[str, Any]:
     def output(*command: str) -> str:
         found = subprocess.run(command, capture_output=True, text=True, check=False, cwd=ROOT)
         return found.stdout.strip()
@@ -131,22 +132,28 @@ def _about(arguments: argparse.Namespace, bench: Bench) -> dict[str, Any]:
 
 
 def main() -> int:
-    """Measure, print, keep; 1 when something asked for was not reached."""
+    """Run the scenarios and report the results; return 1 if a target was missed."""
     parser = argparse.ArgumentParser(prog="python -m bench")
-    names, listed = list(SCENARIOS), "comma-separated, of"
+    names, listed = list(SCENARIOS), "comma-separated list of:"
     parser.add_argument(
-        "--only", type=_names_of(names), default=names, help=f"{listed} {', '.join(names)}"
+        "--only", type=_name_list(names), default=names, help=f"{listed} {', '.join(names)}"
     )
     parser.add_argument(
-        "--builds", type=_names_of(BUILDS), default=BUILDS, help=f"{listed} {', '.join(BUILDS)}"
+        "--builds", type=_name_list(BUILDS), default=BUILDS, help=f"{listed} {', '.join(BUILDS)}"
     )
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--seconds", type=float, default=4, help="of one of a cluster or script")
-    parser.add_argument("--faults", type=int, default=50, help="of each kind in a cluster")
-    parser.add_argument("--minutes", type=float, default=10, help="of each long run of a cluster")
+    parser.add_argument(
+        "--seconds", type=float, default=4, help="duration of one cluster or script measurement"
+    )
+    parser.add_argument("--faults", type=int, default=50, help="number of faults of each kind")
+    parser.add_argument(
+        "--minutes", type=float, default=10, help="duration of each long cluster run"
+    )
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 16))
-    parser.add_argument("--environments", type=Path, help="keep the builds there, and reuse them")
-    parser.add_argument("--out", type=Path, help="write report.md, results.json and plots there")
+    parser.add_argument(
+        "--environments", type=Path, help="directory in which builds are stored and reused"
+    )
+    parser.add_argument("--out", type=Path, help="directory for report.md, results.json and plots")
     arguments = parser.parse_args()
     names = arguments.only
     started = time.monotonic()
@@ -163,13 +170,13 @@ def main() -> int:
         bench = Bench(
             builds, etcd, Path(scratch),
             arguments.rounds, arguments.seconds, arguments.faults, arguments.minutes,
-            random.Random(arguments.seed), _say,
+            random.Random(arguments.seed), _log_progress,
         )  # fmt: skip
         for name in names:
             scenario_started = time.monotonic()
             figures += SCENARIOS[name](bench)
-            _say(f"{name} took {time.monotonic() - scenario_started:.0f} s")
-            lines = _keep(figures, arguments, bench, time.monotonic() - started)
+            _log_progress(f"{name} took {time.monotonic() - scenario_started:.0f} s")
+            lines = _save_results(figures, arguments, bench, time.monotonic() - started)
     print("\n".join(lines))
     missed = [
         figure for figure in figures for build in builds if "NO" in figure.verdict(build.name)
@@ -177,11 +184,14 @@ def main() -> int:
     return 1 if missed else 0
 
 
-def _keep(
+def _save_results(
     figures: list[Figure], arguments: argparse.Namespace, bench: Bench, seconds: float
 ) -> list[str]:
-    """Write what there is after each scenario: a long run may be cut short; return the report."""
-    about = _about(arguments, bench)
+    """Write the results so far and return the report's lines.
+
+    Called after each scenario, so that an interrupted run loses little.
+    """
+    about = _run_metadata(arguments, bench)
     about["took"] = f"{seconds / 60:.1f} minutes"
     lines = [f"{key}: {value}" for key, value in about.items()]
     lines += ["", *report.table(figures), "", *report.cpu_table(figures), "", "```"]
@@ -213,12 +223,12 @@ def _plots(figures: list[Figure], folder: Path) -> None:
     report.plot(
         figures,
         lambda figure: figure.name.startswith(ELEMENT),
-        "What a server grows by for each element",
+        "Server memory per element",
         folder / "elements.svg",
     )
     report.histogram(
         [figure for figure in figures if figure.name.endswith(RESUME)],
-        "Faults of a leader: ms until all its keys are written again",
+        "Leader faults: ms until writes to all its keys resume",
         folder / "faults.svg",
     )
     report.plot(

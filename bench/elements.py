@@ -1,23 +1,23 @@
-"""What an element of each type weighs: in values of 1,000 elements, and in one of 1,000,000."""
+"""Memory per element of each data type, in values of 1,000 and of 1,000,000 elements."""
 
 from collections.abc import Callable, Iterator
 
 from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.processes import Build, running
-from bench.report import FASTEST, Asked, Figure, of_both
+from bench.report import FASTEST, Figure, Goal, both_builds
 from respkv.wire.run import encode_command
 
 POLICY = "everysec"
 SMALL, LARGE = 1_000, 1_000_000
-TOTAL = 1_000_000  # elements of all values: the growth is of megabytes
+TOTAL = 1_000_000  # elements over all values: enough to grow the process by megabytes
 PER_COMMAND = 50
 PER_PIPELINE = 100
-OF_FASTEST_MAX = 2
+PEER_RATIO_MAX = 2
 ELEMENT = "memory of an element: "
 
-Arguments = Callable[[int], list[bytes]]  # of one element, to a command that takes many
-MANY: dict[str, tuple[bytes, Arguments]] = {
+Arguments = Callable[[int], list[bytes]]  # one element's arguments to a variadic command
+VARIADIC: dict[str, tuple[bytes, Arguments]] = {
     "hash": (b"HSET", lambda at: [b"field:%08d" % at, b"value:%08d" % at]),
     "list": (b"RPUSH", lambda at: [b"value:%08d" % at]),
     "set of strings": (b"SADD", lambda at: [b"value:%08d" % at]),
@@ -28,7 +28,7 @@ MANY: dict[str, tuple[bytes, Arguments]] = {
 
 
 def _commands(kind: str, size: int) -> Iterator[list[bytes]]:
-    """Yield what stores TOTAL elements in values of `size` elements each."""
+    """Yield the commands that store TOTAL elements in values of `size` elements each."""
     for value in range(TOTAL // size):
         key = b"key:%012d" % value
         first = value * size
@@ -36,7 +36,7 @@ def _commands(kind: str, size: int) -> Iterator[list[bytes]]:
             for at in range(first, first + size):
                 yield [b"XADD", key, b"%d-1" % (at + 1), b"field", b"value:%08d" % at]
         else:
-            name, arguments = MANY[kind]
+            name, arguments = VARIADIC[kind]
             for start in range(first, first + size, PER_COMMAND):
                 argv = [name, key]
                 for at in range(start, start + PER_COMMAND):
@@ -67,19 +67,19 @@ def _send(port: int, commands: Iterator[list[bytes]]) -> None:
 
 
 def elements(bench: Bench) -> list[Figure]:
-    """What the process grows by an element. It hardly varies, so each is filled once."""
-    asked = of_both(Asked("≤", OF_FASTEST_MAX, FASTEST))
+    """Measure process growth per element. Results hardly vary, so there is one round."""
+    goals = both_builds(Goal("≤", PEER_RATIO_MAX, FASTEST))
     figures: list[Figure] = []
-    plans = [(kind, size) for kind in (*MANY, "stream") for size in (SMALL, LARGE)]
-    plans.remove(("HyperLogLog", LARGE))  # one value of 12 KB
+    plans = [(kind, size) for kind in (*VARIADIC, "stream") for size in (SMALL, LARGE)]
+    plans.remove(("HyperLogLog", LARGE))  # a single value of 12 KB
     for kind, size in [("key with a string", LARGE), *plans]:
-        figure = Figure(f"{ELEMENT}{kind}, {size:,}", "bytes", asked)
+        figure = Figure(f"{ELEMENT}{kind}, {size:,}", "bytes", goals)
         figures.append(figure)
         bench.say(figure.name)
         for build in bench.builds:
             commands = _commands(kind, size) if (kind, size) in plans else _strings()
             figure.add(build.name, _growth(bench, build, commands) / TOTAL)
-            figure.commands[build.name] = build.shown(POLICY, *_options(build))
+            figure.commands[build.name] = build.command_line(POLICY, *_options(build))
     return figures
 
 

@@ -1,4 +1,4 @@
-"""How long writers wait when a leader is killed, stopped or cut off, and when nodes restart."""
+"""Write pauses when a leader is killed, stopped or cut off, and during rolling restarts."""
 
 import contextlib
 import functools
@@ -9,103 +9,103 @@ from collections.abc import Callable, Iterator
 from bench.harness.bench import Bench
 from bench.harness.pauses import Writers, writing
 from bench.harness.processes import Build
-from bench.harness.three_nodes import Node, RespkvNodes, even_tags, home_of, running_nodes
-from bench.report import Asked, Figure, of_both
+from bench.harness.three_nodes import Node, RespkvNodes, cluster_directory, even_tags, running_nodes
+from bench.report import Figure, Goal, both_builds
 from respkv.keyspace.slots import slot_of
 from tests.harness.fault_proxy import FaultProxy
 
-WRITERS = 48  # each with a tag of its own
+WRITERS = 48  # each with its own hash tag
 BEFORE_SECONDS = 1.0
 PAUSE_MS_MAX = 100
 RESUME = "writes of the leader's keys resume after"
-OF_FIFTY = 49 / 50
+ON_TIME_SHARE_MIN = 49 / 50
 
 
-class Loaded:
-    """A cluster with writers; the faults are done to its nodes."""
+class LoadedCluster:
+    """A cluster under write load, with methods that inject and heal faults."""
 
     def __init__(self, nodes: RespkvNodes, writers: Writers, proxy: FaultProxy | None) -> None:
         self.nodes = nodes
         self.writers = writers
         self.proxy = proxy
 
-    def tags_led(self) -> dict[int, set[str]]:
-        """Return the writers' tags by their leader's port."""
-        leaders = self.nodes.leaders_seen()
+    def tags_by_leader(self) -> dict[int, set[str]]:
+        """Return the writers' hash tags, by the port of their leader."""
+        leaders = self.nodes.slot_leaders()
         led: dict[int, set[str]] = {node.port: set() for node in self.nodes.nodes}
         for tag in writers_tags():
             led[leaders[slot_of(tag.encode())]].add(tag)
         return led
 
     def cut(self, node: Node) -> None:
-        """Let nothing pass between this node and the others."""
+        """Drop all traffic between this node and the others."""
         assert self.proxy is not None
         one = self.nodes.nodes.index(node)
         others = [number for number in range(len(self.nodes.nodes)) if number != one]
         self.proxy.cut(*[pair for other in others for pair in ((one, other), (other, one))])
 
     def heal(self, node: Node) -> None:
-        """Let all pass again."""
+        """Restore all links."""
         assert self.proxy is not None
         self.proxy.cut()
 
     def kill(self, node: Node) -> None:
-        """kill -9."""
+        """Kill the node with SIGKILL."""
         node.kill()
 
     def restart(self, node: Node) -> None:
-        """Start a node that has ended."""
+        """Restart a node that has exited."""
         node.start()
 
     def pause(self, node: Node) -> None:
-        """SIGSTOP: its connections stay."""
+        """Pause the node with SIGSTOP; its connections stay open."""
         node.process.send_signal(signal.SIGSTOP)
 
     def resume(self, node: Node) -> None:
-        """SIGCONT."""
+        """Resume the node with SIGCONT."""
         node.process.send_signal(signal.SIGCONT)
 
     def stop(self, node: Node) -> None:
-        """SIGTERM: it hands leadership over and ends."""
+        """Stop the node with SIGTERM: it transfers leadership and exits."""
         node.stop()
 
 
 def writers_tags() -> list[str]:
-    """Return the tags that are written, evenly over the slots."""
+    """Return the writers' hash tags, spread evenly over the slots."""
     tags = even_tags()
     return tags[:: len(tags) // WRITERS]
 
 
 @contextlib.contextmanager
-def loaded(bench: Bench, build: Build, with_proxy: bool = False) -> Iterator[Loaded]:
-    """Run three nodes with default settings, and writers on them."""
+def loaded(bench: Bench, build: Build, with_proxy: bool = False) -> Iterator[LoadedCluster]:
+    """Run three nodes with default settings, under write load."""
     with contextlib.ExitStack() as stack:
-        nodes = RespkvNodes(build, stack.enter_context(home_of(bench.scratch)))
+        nodes = RespkvNodes(build, stack.enter_context(cluster_directory(bench.scratch)))
         proxy = None
         if with_proxy:
             proxy = FaultProxy(len(nodes.nodes))
             stack.callback(proxy.close)
             for number, node in enumerate(nodes.nodes):
-                node.words += ["--cluster-announce-bus-port", str(proxy.ports[number])]
+                node.argv += ["--cluster-announce-bus-port", str(proxy.ports[number])]
                 proxy.targets[number] = node.peer_port
         stack.enter_context(running_nodes(nodes))
         if proxy is not None:
             proxy.node_ids = nodes.ids()
-            proxy.drop_connections()  # those of before are of no known sender
+            proxy.drop_connections()  # the proxy cannot attribute earlier connections to a node
             nodes.wait_ready()
         ports = [node.port for node in nodes.nodes]
         writers = stack.enter_context(writing(ports, writers_tags()))
-        yield Loaded(nodes, writers, proxy)
+        yield LoadedCluster(nodes, writers, proxy)
 
 
-class _Kind:
-    """A kind of fault: how it is done and healed, and how long it lasts."""
+class _FaultKind:
+    """A kind of fault: how to inject and heal it, and the target time for writes to resume."""
 
     def __init__(
         self,
         name: str,
-        fault: Callable[[Loaded, Node], None],
-        heal: Callable[[Loaded, Node], None],
+        fault: Callable[[LoadedCluster, Node], None],
+        heal: Callable[[LoadedCluster, Node], None],
         resume_ms: float,
         with_proxy: bool = False,
     ) -> None:
@@ -116,21 +116,23 @@ class _Kind:
         self.with_proxy = with_proxy
 
 
-KILL = _Kind("kill -9", Loaded.kill, Loaded.restart, 1_500)
-STOP = _Kind("SIGSTOP", Loaded.pause, Loaded.resume, 3_000)
-CUT = _Kind("silent link cut", Loaded.cut, Loaded.heal, 3_000, with_proxy=True)
+KILL = _FaultKind("kill -9", LoadedCluster.kill, LoadedCluster.restart, 1_500)
+STOP = _FaultKind("SIGSTOP", LoadedCluster.pause, LoadedCluster.resume, 3_000)
+CUT = _FaultKind("silent link cut", LoadedCluster.cut, LoadedCluster.heal, 3_000, with_proxy=True)
 
 
-def _measure(bench: Bench, kind: _Kind) -> list[Figure]:
-    def figure(name: str, unit: str, asked: Asked | None = None) -> Figure:
-        return Figure(f"{kind.name}: {name}", unit, of_both(asked) if asked else None)
+def _measure(bench: Bench, kind: _FaultKind) -> list[Figure]:
+    def figure(name: str, unit: str, goals: Goal | None = None) -> Figure:
+        return Figure(f"{kind.name}: {name}", unit, both_builds(goals) if goals else None)
 
-    share = figure(f"writes back in {kind.resume_ms / 1e3:g} s", "of all", Asked("≥", OF_FIFTY))
+    share = figure(
+        f"writes back in {kind.resume_ms / 1e3:g} s", "of all", Goal("≥", ON_TIME_SHARE_MIN)
+    )
     resumed = figure(RESUME, "ms")
     others = figure("pause of other leaders' keys", "ms")
-    worst = figure("worst pause of other leaders' keys", "ms", Asked("≤", PAUSE_MS_MAX))
+    worst = figure("worst pause of other leaders' keys", "ms", Goal("≤", PAUSE_MS_MAX))
     noise = figure("longest pause in the second before", "ms")
-    failed = figure("writes given up", "writes", Asked("≤", 0))
+    failed = figure("writes given up", "writes", Goal("≤", 0))
     for build in bench.respkv_builds():
         with loaded(bench, build, kind.with_proxy) as cluster:
             for number in range(bench.faults):
@@ -146,38 +148,46 @@ def _measure(bench: Bench, kind: _Kind) -> list[Figure]:
         worst.add(build.name, max(others.rounds[build.name]))
         errors = [write for write in cluster.writers.slow if write.error is not None]
         failed.add(build.name, len(errors))
-        resumed.commands[build.name] = cluster.nodes.shown()
+        resumed.commands[build.name] = cluster.nodes.command_line()
     return [share, resumed, others, worst, noise, failed]
 
 
-def _one_fault(bench: Bench, cluster: Loaded, kind: _Kind) -> tuple[float, float, float]:
-    """Return ms: until all of the leader's keys are written again; others' pause; the noise."""
+def _one_fault(
+    bench: Bench, cluster: LoadedCluster, kind: _FaultKind
+) -> tuple[float, float, float]:
+    """Inject and heal one fault, and return three durations in ms.
+
+    They are the time until all of the leader's keys are written again, the longest pause of other
+    keys, and the longest pause before the fault (the noise).
+    """
     cluster.nodes.wait_ready()
-    led = cluster.tags_led()
+    led = cluster.tags_by_leader()
     time.sleep(BEFORE_SECONDS)
-    node = bench.chance.choice([node for node in cluster.nodes.nodes if led[node.port]])
-    struck = time.monotonic()
+    node = bench.rng.choice([node for node in cluster.nodes.nodes if led[node.port]])
+    injected = time.monotonic()
     kind.fault(cluster, node)
     time.sleep(kind.resume_ms / 1e3 + 0.5)
     others = set(writers_tags()) - led[node.port]
     ended = time.monotonic()
     kind.heal(cluster, node)
-    cluster.nodes.wait_ready()  # so that every write that hung has ended and is known
-    back = [cluster.writers.longest(struck, ended, {tag}) for tag in led[node.port]]
-    resumed = max([(write.ended - struck) * 1e3 for write in back if write is not None], default=0)
+    cluster.nodes.wait_ready()  # so that every stalled write has finished and been reported
+    back = [cluster.writers.longest(injected, ended, {tag}) for tag in led[node.port]]
+    resumed = max(
+        [(write.ended - injected) * 1e3 for write in back if write is not None], default=0
+    )
     return (
         resumed,
-        cluster.writers.longest_ms(struck, ended, others),
-        cluster.writers.longest_ended_ms(struck - BEFORE_SECONDS, struck),
+        cluster.writers.longest_ms(injected, ended, others),
+        cluster.writers.longest_ended_ms(injected - BEFORE_SECONDS, injected),
     )
 
 
 def restarts(bench: Bench) -> list[Figure]:
-    """SIGTERM and a start of each node in turn: nobody may see an error, or wait long."""
-    stop = Figure("graceful stop: longest pause", "ms", of_both(Asked("≤", PAUSE_MS_MAX)))
-    roll = Figure("rolling restart: longest pause", "ms", of_both(Asked("≤", PAUSE_MS_MAX)))
+    """Stop each node in turn with SIGTERM and restart it; expect no errors or long pauses."""
+    stop = Figure("graceful stop: longest pause", "ms", both_builds(Goal("≤", PAUSE_MS_MAX)))
+    roll = Figure("rolling restart: longest pause", "ms", both_builds(Goal("≤", PAUSE_MS_MAX)))
     retried = Figure("rolling restart: writes sent again", "writes")
-    failed = Figure("rolling restart: client errors", "errors", of_both(Asked("≤", 0)))
+    failed = Figure("rolling restart: client errors", "errors", both_builds(Goal("≤", 0)))
 
     def measure(build: Build) -> None:
         tags = set(writers_tags())
@@ -198,10 +208,10 @@ def restarts(bench: Bench) -> list[Figure]:
         roll.add(build.name, cluster.writers.longest_ms(began, ended, tags))
         retried.add(build.name, sum(write.retries > 0 for write in slow))
         failed.add(build.name, sum(write.error is not None for write in slow))
-        roll.commands[build.name] = cluster.nodes.shown()
+        roll.commands[build.name] = cluster.nodes.command_line()
         bench.say(
             f"{build.name}: {roll.rounds[build.name][-1]:.0f} ms at most, "
-            f"{retried.rounds[build.name][-1]:.0f} writes sent again"
+            f"{retried.rounds[build.name][-1]:.0f} writes retried"
         )
 
     for number in range(bench.rounds):

@@ -1,4 +1,4 @@
-"""What a test run waits for: the plugin's import, its fixtures, and the example of `simulate`."""
+"""Startup costs of the pytest plugin: its import, its fixtures, and the `simulate` example."""
 
 import json
 import subprocess
@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 
 from bench.harness.bench import Bench
-from bench.report import Asked, Figure, of_both
+from bench.report import Figure, Goal, both_builds
 from tests.manual.pages import examples
 
 PROBE = Path(__file__).with_name("fixtures_probe.py")
@@ -24,10 +24,12 @@ GOALS_MS = {
 
 
 def fixtures(bench: Bench) -> list[Figure]:
-    """Each round is a new Python of the build; the seeds run once."""
-    figures = {name: Figure(name, "ms", of_both(Asked("≤", ms))) for name, ms in GOALS_MS.items()}
+    """Time the fixtures in a fresh interpreter each round; run the simulation example once."""
+    figures = {
+        name: Figure(name, "ms", both_builds(Goal("≤", ms))) for name, ms in GOALS_MS.items()
+    }
     floor = Figure("beside them: Python starts and imports uvloop", "ms")
-    seeds = Figure("simulate(): 1,000 seeds of the manual's lock", "s", of_both(Asked("≤", 60)))
+    seeds = Figure("simulate(): 1,000 seeds of the manual's lock", "s", both_builds(Goal("≤", 60)))
     for build in bench.respkv_builds():
         python = [str(Path(build.program).with_name("python")), "-I"]
         subprocess.run([*python, "-m", "pip", "install", "-q", "pytest"], check=True)

@@ -1,4 +1,4 @@
-"""One round of `fixtures.py`, in the Python of a build: prints milliseconds by name, as JSON."""
+"""One round of `fixtures.py`, run by a build's interpreter. Prints timings in ms as JSON."""
 
 import json
 import statistics
@@ -17,14 +17,14 @@ spent: defaultdict[str, list[float]] = defaultdict(list)
 
 @contextmanager
 def timed(name: str) -> Iterator[None]:
-    """Note how long the block takes."""
+    """Record the duration of the block under `name`."""
     began = time.perf_counter()
     yield
     spent[name].append((time.perf_counter() - began) * 1000)
 
 
 def main() -> None:
-    """Do what the fixtures do, for some tests that write a few keys."""
+    """Use each service as its fixture does, for a series of tests that write a few keys."""
     with timed("import of the plugin"):
         from respkv.testing.plugin import SETTINGS
     from respkv.testing.session import KINDS, Session

@@ -1,4 +1,4 @@
-"""Clusters over minutes: one kill, full load beside KEYS, and nothing at all."""
+"""Long cluster runs: availability with one kill, full load during KEYS, and idle CPU usage."""
 
 import contextlib
 import subprocess
@@ -9,11 +9,11 @@ from bench.faults import loaded
 from bench.harness.bench import Bench
 from bench.harness.loads import Load, compiled_load, drive_resp
 from bench.harness.processes import Build, die_with_parent
-from bench.harness.three_nodes import RespkvNodes, home_of, running_nodes
-from bench.report import Asked, Figure, of_both
+from bench.harness.three_nodes import RespkvNodes, cluster_directory, running_nodes
+from bench.report import Figure, Goal, both_builds
 
 SUCCESS = 0.999
-DOWN_SECONDS = 5.0  # of the node that is killed
+DOWN_SECONDS = 5.0  # downtime of the killed node
 CLIENTS = 32
 SCANNED_KEYS = 1_000_000
 IDLE_SECONDS = 30
@@ -21,17 +21,17 @@ IDLE_PERCENT_MAX = 0.3
 
 
 def availability(bench: Bench) -> list[Figure]:
-    """A run with one kill in its middle: a write that had to be sent again counts as failed."""
-    asked = of_both(Asked("≥", SUCCESS))
+    """Measure the write success rate with one kill halfway; a retried write counts as failed."""
+    goals = both_builds(Goal("≥", SUCCESS))
     name = f"writes that succeed at once in {bench.minutes:g} minutes with one kill"
-    figure = Figure(name, "of all", asked)
+    figure = Figure(name, "of all", goals)
     written = Figure(f"writes in {bench.minutes:g} minutes with one kill", "writes/s")
     for build in bench.respkv_builds():
         bench.say(f"{bench.minutes:g} minutes with one kill, {build.name}")
         with loaded(bench, build) as cluster:
             began = time.monotonic()
             time.sleep(bench.minutes * 30)
-            node = bench.chance.choice(cluster.nodes.nodes)
+            node = bench.rng.choice(cluster.nodes.nodes)
             cluster.kill(node)
             time.sleep(DOWN_SECONDS)
             cluster.restart(node)
@@ -40,20 +40,20 @@ def availability(bench: Bench) -> list[Figure]:
         failed = sum(write.retries > 0 or write.error is not None for write in writers.slow)
         figure.add(build.name, 1 - failed / writers.written)
         written.add(build.name, writers.written / (time.monotonic() - began))
-        figure.commands[build.name] = cluster.nodes.shown()
+        figure.commands[build.name] = cluster.nodes.command_line()
     return [figure, written]
 
 
 def keys_under_load(bench: Bench) -> list[Figure]:
-    """Full load, and a client that runs KEYS * over a million keys: no leader may be doubted."""
+    """Run full load while a client repeats KEYS * over a million keys; expect no elections."""
     name = f"elections in {bench.minutes:g} minutes of full load with KEYS *"
-    elections = Figure(name, "elections", of_both(Asked("≤", 0)))
+    elections = Figure(name, "elections", both_builds(Goal("≤", 0)))
     rate = Figure("SET beside KEYS * over 1,000,000 keys", "requests/s")
     longest = Figure("longest wait beside KEYS * over 1,000,000 keys", "ms")
     program = compiled_load(bench.scratch)
     for build in bench.respkv_builds():
         bench.say(f"{bench.minutes:g} minutes of full load with KEYS *, {build.name}")
-        with home_of(bench.scratch) as home:
+        with cluster_directory(bench.scratch) as home:
             nodes = RespkvNodes(build, home)
             with running_nodes(nodes):
                 drive_resp(program, nodes, Load("fill", 8, 16, SCANNED_KEYS), 0, 1)
@@ -64,13 +64,13 @@ def keys_under_load(bench: Bench) -> list[Figure]:
                 elections.add(build.name, nodes.elections() - before)
         rate.add_run(build.name, run, "rps")
         longest.add(build.name, run.max_ms)
-        elections.commands[build.name] = nodes.shown()
+        elections.commands[build.name] = nodes.command_line()
     return [elections, rate, longest]
 
 
 @contextlib.contextmanager
 def _listing_keys(nodes: RespkvNodes) -> Iterator[None]:
-    """Run KEYS * again and again, on one node after the other."""
+    """Run KEYS * in a loop, on each node in turn."""
     ports = " ".join(str(node.port) for node in nodes.nodes)
     script = f"while :; do for port in {ports}; do redis-cli -p $port KEYS '*'; done; done"
     lister = subprocess.Popen(
@@ -84,19 +84,19 @@ def _listing_keys(nodes: RespkvNodes) -> Iterator[None]:
 
 
 def idle(bench: Bench) -> list[Figure]:
-    """What each node takes of a core while nobody asks anything; the busiest counts."""
+    """Measure the CPU usage of the busiest node in an idle cluster."""
     return [
         _idle(bench, 3, "default partitions"),
         _idle(bench, 5, "64 partitions", "--cluster-partitions", "64"),
     ]
 
 
-def _idle(bench: Bench, count: int, what: str, *more: str) -> Figure:
-    name = f"the busiest of {count} idle nodes, {what}"
-    figure = Figure(name, "% of a core", of_both(Asked("≤", IDLE_PERCENT_MAX)))
+def _idle(bench: Bench, count: int, label: str, *more: str) -> Figure:
+    name = f"the busiest of {count} idle nodes, {label}"
+    figure = Figure(name, "% of a core", both_builds(Goal("≤", IDLE_PERCENT_MAX)))
 
     def measure(build: Build) -> None:
-        with home_of(bench.scratch) as home:
+        with cluster_directory(bench.scratch) as home:
             nodes = RespkvNodes(build, home, *more, count=count)
             with running_nodes(nodes):
                 before = [node.cpu_seconds() for node in nodes.nodes]
@@ -106,7 +106,7 @@ def _idle(bench: Bench, count: int, what: str, *more: str) -> Figure:
                 elapsed = time.monotonic() - began
         spent = [(last - first) / elapsed for first, last in zip(before, after, strict=True)]
         figure.add(build.name, 100 * max(spent))
-        figure.commands[build.name] = nodes.shown()
+        figure.commands[build.name] = nodes.command_line()
         bench.say(f"idle, {build.name}: {', '.join(f'{share:.1%}' for share in spent)}")
 
     for build in bench.respkv_builds():

@@ -1,7 +1,7 @@
-"""What TLS, the records of slow commands, and functions cost.
+"""Overhead of TLS, of SLOWLOG and LATENCY tracking, and of functions.
 
-Each figure compares two short runs on one server, right after each other and in changing order: a
-busy machine moves both alike.
+Each figure compares two short consecutive runs on one server, in alternating order, so that
+background load affects both alike.
 """
 
 import math
@@ -9,57 +9,57 @@ from dataclasses import dataclass, field
 
 from bench.harness.bench import Bench
 from bench.harness.client import Client, fill
-from bench.harness.driver import Run, drive, shown
+from bench.harness.driver import Run, drive, driver_command_line
 from bench.harness.processes import Build, Server, running
 from bench.lua.calls import EVALSHA, FCALL, GET, KEYS, RANDOM, SET, VALUE
-from bench.report import Asked, Figure, of_both
+from bench.report import Figure, Goal, both_builds
 from tests.harness.certificates import Authority
 from tests.harness.ports import listening_port
 
 POLICY = "everysec"
-RUNS_IN_SECONDS = 8  # so many runs share the time of one measurement of other scenarios
+RUNS_IN_SECONDS = 8  # each run lasts --seconds divided by this
 TRIAL_REQUESTS = 8_000
-TLS_LENGTH = 8  # its runs are longer and fewer, or 50 handshakes would be much of each
-TLS_SHARES = {16: 0.8, 1: 0.55}  # by pipeline
-USUAL = "slowlog-log-slower-than 10000 latency-monitor-threshold 0 latency-tracking yes"
+TLS_LENGTH = 8  # TLS runs are longer and fewer, or the 50 handshakes would dominate
+TLS_SHARES = {16: 0.8, 1: 0.55}  # target ratio to plain TCP, by pipeline depth
+DEFAULT_SETTINGS = "slowlog-log-slower-than 10000 latency-monitor-threshold 0 latency-tracking yes"
 RECORDING = "slowlog-log-slower-than 10000 latency-monitor-threshold 10 latency-tracking yes"
-# Calls and their time are counted all the same, as in Redis: commandstats has no switch.
+# Calls and their durations are still counted, as in Redis: commandstats cannot be disabled.
 NOT_RECORDING = "slowlog-log-slower-than -1 latency-monitor-threshold 0 latency-tracking no"
 
 
 @dataclass
 class Side:
-    """One of two things that are compared."""
+    """One side of a comparison."""
 
     command: list[str]
-    options: list[str] = field(default_factory=list)  # of the driver
-    settings: str = USUAL  # of the server
+    options: list[str] = field(default_factory=list)  # for redis-benchmark
+    settings: str = DEFAULT_SETTINGS  # for CONFIG SET
 
 
 @dataclass
 class Pair:
-    """Its figure is a `value` of the runs: that of `side` divided by that of `base`."""
+    """A comparison: the `Run` attribute `value` of `side`, divided by that of `base`."""
 
     figure: Figure
     pipeline: int
     value: str
     base: Side
     side: Side
-    length: int = 1  # of its runs, beside those of others
+    length: int = 1  # multiplier of the run duration
 
     def options(self) -> list[str]:
-        """Return the driver's options for both."""
+        """Return the redis-benchmark options that both sides share."""
         return ["-c", "50", "-P", str(self.pipeline), *RANDOM]
 
     def run(self, server: Server, side: Side, requests: int) -> Run:
-        """Measure one of them."""
+        """Measure one side."""
         with Client(server.port) as client:
             client.call(b"CONFIG", b"SET", *side.settings.encode().split())
         return drive(server, [*self.options(), *side.options], requests, *side.command)
 
 
 def production(bench: Bench) -> list[Figure]:
-    """TLS beside plain connections, SLOWLOG and LATENCY on and off, FCALL beside EVALSHA."""
+    """Compare TLS with plain TCP, SLOWLOG and LATENCY on with off, and FCALL with EVALSHA."""
     authority, port = Authority(bench.scratch), str(listening_port())
     own = authority.issue("server")
     tls = ("--tls-port", port, "--tls-auth-clients", "no")
@@ -77,23 +77,23 @@ def production(bench: Bench) -> list[Figure]:
     return [pair.figure for pair in pairs]
 
 
-def _pairs(by_tls: list[str]) -> list[Pair]:
+def _pairs(tls_options: list[str]) -> list[Pair]:
     pairs = []
     for call in (SET, GET):
-        alone = call.alone()
+        alone = call.plain()
         for pipeline, share in TLS_SHARES.items():
-            what = f"{call.name} at -P {pipeline}"
-            figure = Figure(f"rate of {what} by TLS", "× plain", of_both(Asked("≥", share)))
+            label = f"{call.name} at -P {pipeline}"
+            figure = Figure(f"rate of {label} by TLS", "× plain", both_builds(Goal("≥", share)))
             pairs.append(
-                Pair(figure, pipeline, "rps", Side(alone), Side(alone, by_tls), TLS_LENGTH)
+                Pair(figure, pipeline, "rps", Side(alone), Side(alone, tls_options), TLS_LENGTH)
             )
-            name = f"CPU of {what} with SLOWLOG and LATENCY"
-            figure = Figure(name, "× without", of_both(Asked("≤", 1.02)))
+            name = f"CPU of {label} with SLOWLOG and LATENCY"
+            figure = Figure(name, "× without", both_builds(Goal("≤", 1.02)))
             sides = Side(alone, settings=NOT_RECORDING), Side(alone, settings=RECORDING)
             pairs.append(Pair(figure, pipeline, "server_cpu_us", *sides))
         name = f"CPU of FCALL of {call.name} at -P 16"
-        figure = Figure(name, "× EVALSHA", of_both(Asked("≤", 1)))
-        sides = Side(call.by(EVALSHA)), Side(call.by(FCALL))
+        figure = Figure(name, "× EVALSHA", both_builds(Goal("≤", 1)))
+        sides = Side(call.scripted(EVALSHA)), Side(call.scripted(FCALL))
         pairs.append(Pair(figure, 16, "server_cpu_us", *sides))
     return pairs
 
@@ -109,5 +109,5 @@ def _measure(bench: Bench, build: Build, server: Server, pair: Pair) -> None:
         base, side = runs[::order]
         figure.add(build.name, getattr(side, pair.value) / getattr(base, pair.value))
         figure.add_cpu(build.name, side)
-    figure.commands[build.name] = build.shown(POLICY)
-    figure.commands["driver"] = shown([*pair.options(), *pair.side.command])
+    figure.commands[build.name] = build.command_line(POLICY)
+    figure.commands["driver"] = driver_command_line([*pair.options(), *pair.side.command])

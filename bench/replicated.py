@@ -1,4 +1,4 @@
-"""Three nodes that look like one server: what a node costs that does not lead, and what a kill does."""
+"""Replicated mode: the cost of writing through a follower, and the pause after a leader kill."""
 
 import threading
 import time
@@ -9,27 +9,27 @@ from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.driver import DRIVER, DriverProcess
 from bench.harness.processes import Build
-from bench.harness.three_nodes import Node, RespkvNodes, even_tags, home_of, running_nodes
-from bench.report import Asked, Figure, of_both
+from bench.harness.three_nodes import Node, RespkvNodes, cluster_directory, even_tags, running_nodes
+from bench.report import Figure, Goal, both_builds
 
-CALLS = 500  # of one client, in turn at the leader and at a follower
-MORE_MS_MAX = 0.15
+CALLS = 500  # SETs of one client, alternating between the leader and a follower
+EXTRA_MS_MAX = 0.15
 CLIENTS = (32, 128)
 SPREAD_MIN = 0.9
-AGAIN_MS_MAX = 300
-OF_HUNDRED = 95 / 100
-WRITES_BEFORE = 50  # of each client before a kill, and after it
-SETTLED_SECONDS = 1  # before a kill: for 0.6 s after its start, a node elects nobody
+RESUME_MS_MAX = 300
+ON_TIME_SHARE_MIN = 95 / 100
+WRITES_BEFORE = 50  # writes per client before a kill, and again after it
+SETTLED_SECONDS = 1  # wait before a kill: a node does not vote in its first 0.6 s
 
 
-class OneServerNodes(RespkvNodes):
-    """Three nodes of one build; none of them is a cluster's to clients."""
+class ReplicatedNodes(RespkvNodes):
+    """Three nodes of one build in replicated mode."""
 
     def __init__(self, build: Build, home: Path) -> None:
         super().__init__(build, home, "--cluster-enabled", "no")
 
     def leader(self) -> Node | None:
-        """Return the node that leads, None while there is none, nodes differ, or one is loading."""
+        """Return the leader; None if there is none, the nodes disagree, or one is loading."""
         ports = set()
         for node in self.nodes:
             if node.process.poll() is not None:
@@ -46,79 +46,83 @@ class OneServerNodes(RespkvNodes):
         return found[0] if found else None
 
     def is_ready(self) -> bool:
-        """Whether all nodes that run have the same leader."""
+        """Return whether all running nodes agree on a leader."""
         return self.leader() is not None
 
     def endpoints(self) -> list[str]:
-        """Return the leader with all tags, as `load` wants it."""
-        return [f"{self.led_and_others()[0].port}:{','.join(even_tags())}"]
+        """Return the PORT:TAG,... argument of `load`: the leader has all tags."""
+        return [f"{self.leader_and_followers()[0].port}:{','.join(even_tags())}"]
 
-    def led_and_others(self) -> tuple[Node, list[Node]]:
-        """Return the leader and the other nodes, once they agree."""
+    def leader_and_followers(self) -> tuple[Node, list[Node]]:
+        """Return the leader and the followers, once the nodes agree."""
         while (leader := self.leader()) is None:
             self.wait_ready()
         return leader, [node for node in self.nodes if node is not leader]
 
 
-def one_server(bench: Bench) -> list[Figure]:
-    """SETs at the leader and at others, in turn; then the leader is killed under load."""
-    further = Figure(
+def replicated(bench: Bench) -> list[Figure]:
+    """Compare SETs at the leader and through followers, then kill the leader under load."""
+    extra_latency = Figure(
         "one client's SET, one server of 3 nodes: longer through a follower",
         "ms",
-        of_both(Asked("≤", MORE_MS_MAX)),
+        both_builds(Goal("≤", EXTRA_MS_MAX)),
     )
     spread = [
         Figure(
             f"SET, {clients} clients over all nodes, of as many at the leader",
             "×",
-            of_both(Asked("≥", SPREAD_MIN)),
+            both_builds(Goal("≥", SPREAD_MIN)),
         )
         for clients in CLIENTS
     ]
-    again = Figure(
-        "others' clients write again after a kill of the leader", "ms", of_both(Asked("≤", 300))
+    resumed = Figure(
+        "others' clients write again after a kill of the leader", "ms", both_builds(Goal("≤", 300))
     )
     in_time = Figure(
-        f"the same, share of kills within {AGAIN_MS_MAX} ms", "", of_both(Asked("≥", OF_HUNDRED))
+        f"the same, share of kills within {RESUME_MS_MAX} ms",
+        "",
+        both_builds(Goal("≥", ON_TIME_SHARE_MIN)),
     )
-    kept = Figure("the same, connections that a kill has closed", "", of_both(Asked("≤", 0)))
+    disconnects = Figure(
+        "the same, connections that a kill has closed", "", both_builds(Goal("≤", 0))
+    )
 
     def measure(build: Build) -> None:
         if build.is_redis:
             return
-        with home_of(bench.scratch) as home:
-            nodes = OneServerNodes(build, home)
+        with cluster_directory(bench.scratch) as home:
+            nodes = ReplicatedNodes(build, home)
             with running_nodes(nodes):
-                leader, others = nodes.led_and_others()
-                further.add(build.name, _longer_ms(leader, others[0]))
+                leader, others = nodes.leader_and_followers()
+                extra_latency.add(build.name, _extra_latency_ms(leader, others[0]))
                 for figure, clients in zip(spread, CLIENTS, strict=True):
-                    here = _rate(bench, {leader: clients})
+                    leader_rate = _rate(bench, {leader: clients})
                     share = clients // len(nodes.nodes)
-                    there = _rate(bench, dict.fromkeys(nodes.nodes, share))
-                    figure.add(build.name, there / here)
-                further.commands[build.name] = nodes.shown()
+                    spread_rate = _rate(bench, dict.fromkeys(nodes.nodes, share))
+                    figure.add(build.name, spread_rate / leader_rate)
+                extra_latency.commands[build.name] = nodes.command_line()
 
     def kill(build: Build) -> None:
         if build.is_redis:
             return
-        with home_of(bench.scratch) as home:
-            nodes = OneServerNodes(build, home)
+        with cluster_directory(bench.scratch) as home:
+            nodes = ReplicatedNodes(build, home)
             with running_nodes(nodes):
                 found = [_kill_leader(nodes) for _ in range(bench.faults)]
         pauses = [pause for pause, _ in found]
         for pause in pauses:
-            again.add(build.name, pause)
-        in_time.add(build.name, sum([pause <= AGAIN_MS_MAX for pause in pauses]) / len(pauses))
-        kept.add(build.name, sum([closed for _, closed in found]))
+            resumed.add(build.name, pause)
+        in_time.add(build.name, sum([pause <= RESUME_MS_MAX for pause in pauses]) / len(pauses))
+        disconnects.add(build.name, sum([closed for _, closed in found]))
 
-    bench.each("one server", measure)
+    bench.run_rounds("replicated mode", measure)
     for build in bench.builds:
         kill(build)
-    return [further, *spread, again, in_time, kept]
+    return [extra_latency, *spread, resumed, in_time, disconnects]
 
 
-def _longer_ms(leader: Node, follower: Node) -> float:
-    """Return how much longer a SET takes at the follower: the difference of the medians."""
+def _extra_latency_ms(leader: Node, follower: Node) -> float:
+    """Return the difference between the median SET latencies at follower and leader, in ms."""
     spent: dict[int, list[float]] = {leader.port: [], follower.port: []}
     with Client(leader.port) as one, Client(follower.port) as other:
         for _ in range(CALLS):
@@ -131,12 +135,12 @@ def _longer_ms(leader: Node, follower: Node) -> float:
 
 
 def _rate(bench: Bench, clients: dict[Node, int]) -> float:
-    """Return how many SETs a second so many clients of these nodes get done together."""
+    """Return the total SET rate of the given number of clients at each node."""
     requests = int(2_000 * bench.seconds)
     drivers = []
     began = time.perf_counter()
     for node, count in clients.items():
-        words = [
+        argv = [
             DRIVER,
             "-p",
             str(node.port),
@@ -150,17 +154,17 @@ def _rate(bench: Bench, clients: dict[Node, int]) -> float:
             "set",
         ]
         share = requests * count // sum(clients.values())
-        drivers.append(DriverProcess([*words, "-n", str(share), "-q"]))
+        drivers.append(DriverProcess([*argv, "-n", str(share), "-q"]))
     for driver in drivers:
         driver.end()
     return requests / (time.perf_counter() - began)
 
 
-def _kill_leader(nodes: OneServerNodes) -> tuple[float, int]:
-    """Return the longest pause of others' clients, in ms, and how many were disconnected."""
+def _kill_leader(nodes: ReplicatedNodes) -> tuple[float, int]:
+    """Kill the leader; return the clients' longest pause in ms, and their disconnects."""
     nodes.wait_ready()
     time.sleep(SETTLED_SECONDS)
-    leader, others = nodes.led_and_others()
+    leader, others = nodes.leader_and_followers()
     writers = [_Writer(node.port) for node in others]
     for writer in writers:
         writer.start()
@@ -190,7 +194,7 @@ def _wait(condition: Callable[[], bool]) -> None:
 
 
 class _Writer(threading.Thread):
-    """One client that writes without a break."""
+    """A client that writes continuously and records its longest pause."""
 
     def __init__(self, port: int) -> None:
         super().__init__()

@@ -16,30 +16,30 @@ FASTEST = "the fastest peer"
 GROUPS_A_ROW = 6  # of bars in a plot
 
 
-class Asked:
+class Goal:
     """A target for a figure: absolute, or a multiple of another build's value in the same run."""
 
-    def __init__(self, sign: str, bound: float, of: str = "") -> None:
+    def __init__(self, sign: str, bound: float, relative_to: str = "") -> None:
         self.sign = sign  # "≥" or "≤"
         self.bound = bound
-        self.of = of  # a build, FASTEST, or nothing
+        self.relative_to = relative_to  # a build's name, FASTEST, or empty for an absolute bound
 
     def judge(self, value: float, reference: float | None) -> str:
         """Return the report's verdict on whether `value` meets the target."""
         bound = self.bound
-        if self.of:
+        if self.relative_to:
             if reference is None:
                 return "not compared"
             bound *= reference
         return "yes" if (value >= bound if self.sign == "≥" else value <= bound) else "NO"
 
     def __str__(self) -> str:
-        return f"{self.sign} {self.bound:g}{f' × {self.of}' if self.of else ''}"
+        return f"{self.sign} {self.bound:g}{f' × {self.relative_to}' if self.relative_to else ''}"
 
 
-def of_both(*asked: Asked) -> dict[str, list[Asked]]:
+def both_builds(*goals: Goal) -> dict[str, list[Goal]]:
     """Return the same bounds for the pure and the compiled build."""
-    return {build: list(asked) for build in (PURE, COMPILED)}
+    return {build: list(goals) for build in (PURE, COMPILED)}
 
 
 class Figure:
@@ -49,13 +49,13 @@ class Figure:
         self,
         name: str,
         unit: str,
-        asked: dict[str, list[Asked]] | None = None,
+        goals: dict[str, list[Goal]] | None = None,
     ) -> None:
         self.name = name
         self.unit = unit
-        self.asked = asked or {}
+        self.goals = goals or {}
         self.rounds: dict[str, list[float]] = {}
-        self.server_cpu_us: dict[str, list[float]] = {}  # a request
+        self.server_cpu_us: dict[str, list[float]] = {}  # per request
         self.driver_cpu: dict[str, list[float]] = {}  # share of one core
         self.commands: dict[str, str] = {}  # how server and driver were started
 
@@ -79,7 +79,7 @@ class Figure:
         return statistics.median(values) if values else None
 
     def fastest(self) -> str:
-        """Return the peer with the best median, nothing if none was measured."""
+        """Return the peer with the best median; empty if no peer was measured."""
         medians = {peer: value for peer in PEERS if (value := self.median(peer)) is not None}
         best = max if self.unit.endswith("/s") else min
         return best(medians, key=medians.__getitem__, default="")
@@ -90,13 +90,15 @@ class Figure:
         if value is None:
             return ""
         verdicts = []
-        for asked in self.asked.get(build, []):
-            reference = self.median(self.fastest() if asked.of == FASTEST else asked.of)
-            verdicts.append(f"{asked} {asked.judge(value, reference)}")
+        for goal in self.goals.get(build, []):
+            reference = self.median(
+                self.fastest() if goal.relative_to == FASTEST else goal.relative_to
+            )
+            verdicts.append(f"{goal} {goal.judge(value, reference)}")
         return ", ".join(verdicts)
 
 
-def shown(value: float | None) -> str:
+def format_value(value: float | None) -> str:
     """Format a value with its significant digits."""
     if value is None:
         return "-"
@@ -122,11 +124,11 @@ def table(figures: list[Figure]) -> list[str]:
 
 
 def _row(figure: Figure, peers: list[str], builds: list[str]) -> str:
-    cells = [figure.name, figure.unit, *[shown(figure.median(peer)) for peer in peers]]
+    cells = [figure.name, figure.unit, *[format_value(figure.median(peer)) for peer in peers]]
     best = figure.median(figure.fastest())
     for build in builds:
         value = figure.median(build)
-        cells.append(shown(value))
+        cells.append(format_value(value))
         if peers:
             cells.append(f"{value / best:.2f}" if value is not None and best else "")
         cells.append(figure.verdict(build))
@@ -166,8 +168,8 @@ def as_json(figures: list[Figure], about: dict[str, Any]) -> str:
                     "name": figure.name,
                     "unit": figure.unit,
                     "asked": {
-                        build: [str(asked) for asked in bounds]
-                        for build, bounds in figure.asked.items()
+                        build: [str(goal) for goal in bounds]
+                        for build, bounds in figure.goals.items()
                     },
                     "rounds": figure.rounds,
                     "server_cpu_us": figure.server_cpu_us,
@@ -236,12 +238,12 @@ def plot(figures: list[Figure], choose: Callable[[Figure], bool], title: str, pa
 def _bars(axes: Any, row: list[Figure], builds: list[str]) -> None:
     width = 0.8 / len(builds)
     for offset, build in enumerate(builds):
-        places = [group + offset * width for group in range(len(row))]
+        positions = [group + offset * width for group in range(len(row))]
         medians = [figure.median(build) for figure in row]
         heights = [median or 0.0 for median in medians]
         color = f"C{BUILDS.index(build)}"  # the same in all plots
-        bars = axes.bar(places, heights, width * 0.95, label=build, color=color)
-        axes.bar_label(bars, list(map(shown, medians)), fontsize=6, padding=2)
+        bars = axes.bar(positions, heights, width * 0.95, label=build, color=color)
+        axes.bar_label(bars, list(map(format_value, medians)), fontsize=6, padding=2)
     middle = width * (len(builds) - 1) / 2
     axes.set_xticks(
         [group + middle for group in range(len(row))],

@@ -1,4 +1,4 @@
-"""What clients notice while nodes join and leave, and how fast copies move."""
+"""Client latency while nodes join and leave, and the speed of rebalancing."""
 
 import contextlib
 import json
@@ -12,8 +12,8 @@ from bench.harness.bench import Bench
 from bench.harness.client import FILL_COMMANDS, Client
 from bench.harness.pauses import ROOT
 from bench.harness.processes import Build, die_with_parent
-from bench.harness.three_nodes import Node, RespkvNodes, even_tags, home_of, running_nodes
-from bench.report import Asked, Figure, of_both
+from bench.harness.three_nodes import Node, RespkvNodes, cluster_directory, even_tags, running_nodes
+from bench.report import Figure, Goal, both_builds
 from respkv.admin.client import Refused, Unreachable
 from respkv.admin.members import give, members_seen, watch
 from respkv.admin.target import Target
@@ -25,13 +25,13 @@ KEYS = 1_000_000
 MANY_NODES = 20
 MOVED_MB = 900
 MOVED_VALUE = b"x" * 100_000
-ORDER_SECONDS = 300.0
+ADMIN_TIMEOUT_SECONDS = 300.0
 STEADY_SECONDS = 10.0
 SHARE_SECONDS_MAX = 60
 
 
 class Load:
-    """The process of clients under way."""
+    """A running process of the clients in `bench.harness.mixed`."""
 
     def __init__(self, ports: list[int]) -> None:
         tags = even_tags()[:: len(even_tags()) // CLIENTS][:CLIENTS]
@@ -51,7 +51,7 @@ class Load:
         )
 
     def window(self) -> tuple[int, float, list[str]]:
-        """End a window: return its calls, their 99th percentile in ms, and what was refused."""
+        """Close a measurement window; return its call count, p99 latency in ms, and errors."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         self._process.stdin.write("\n")
@@ -60,20 +60,20 @@ class Load:
         return calls, p99_ms, errors
 
     def stop(self) -> None:
-        """End the clients."""
+        """Stop the clients."""
         assert self._process.stdin is not None
         self._process.stdin.close()
         self._process.wait()
 
 
-class GrowingNodes(RespkvNodes):
-    """A cluster that takes in more nodes."""
+class ScalableNodes(RespkvNodes):
+    """A cluster to which nodes can be added, and from which they can be removed."""
 
-    def start_one_more(self, home: Path) -> Node:
-        """Start one more node, which waits to be taken in."""
+    def start_joining_node(self, home: Path) -> Node:
+        """Start a joining node, which waits to be added."""
         node = Node(home / f"node{len(self.nodes)}")
         first = self.nodes[0]
-        node.words = [
+        node.argv = [
             *self._build.command(str(node.port), str(node.directory), "always"),
             *("--cluster-enabled", "yes", "--cluster-join", f"127.0.0.1:{first.port}"),
             *("--cluster-port", str(node.peer_port), "--cluster-announce-ip", "127.0.0.1"),
@@ -82,59 +82,59 @@ class GrowingNodes(RespkvNodes):
         self.nodes.append(node)
         return node
 
-    def take_in(self, node: Node) -> None:
-        """Have a node that waits taken in, and return when it has its share."""
-        self.order("ADD", f"127.0.0.1:{node.port}")
+    def add_node(self, node: Node) -> None:
+        """Add a joining node, and wait until it has its share of the replicas."""
+        self.admin_request("ADD", f"127.0.0.1:{node.port}")
 
-    def leave(self, node: Node) -> None:
-        """Let a node go, and return when it has ended."""
-        self.order("REMOVE", f"127.0.0.1:{node.port}")
-        node.process.wait(ORDER_SECONDS)
+    def remove_node(self, node: Node) -> None:
+        """Remove a node, and wait until it has exited."""
+        self.admin_request("REMOVE", f"127.0.0.1:{node.port}")
+        node.process.wait(ADMIN_TIMEOUT_SECONDS)
         self.nodes.remove(node)
 
-    def order(self, *words: str) -> None:
-        """Give an order, and wait until everything is where it is wanted."""
+    def admin_request(self, *argv: str) -> None:
+        """Send an admin request, and wait until rebalancing has finished."""
         target = Target("127.0.0.1", self.nodes[0].port, "")
-        deadline = time.monotonic() + ORDER_SECONDS
+        deadline = time.monotonic() + ADMIN_TIMEOUT_SECONDS
         while True:
             try:
-                give(target, deadline, *words)
+                give(target, deadline, *argv)
                 break
-            except Refused:  # a newcomer has not asked yet
+            except Refused:  # the joining node has not contacted the cluster yet
                 if time.monotonic() > deadline:
                     raise
                 time.sleep(0.1)
         with contextlib.suppress(Unreachable):
             watch(target, deadline, lambda _: None)
 
-    def wait_founded(self) -> None:
-        """Wait until orders are taken."""
+    def wait_bootstrapped(self) -> None:
+        """Wait until the cluster accepts admin requests."""
         target = Target("127.0.0.1", self.nodes[0].port, "")
         while not members_seen(target)["version"]:
             time.sleep(0.05)
 
 
 @contextlib.contextmanager
-def _cluster(bench: Bench, build: Build, count: int) -> Iterator[tuple[GrowingNodes, Path]]:
-    with home_of(bench.scratch) as home:
-        nodes = GrowingNodes(build, home, count=count)
+def _cluster(bench: Bench, build: Build, count: int) -> Iterator[tuple[ScalableNodes, Path]]:
+    with cluster_directory(bench.scratch) as home:
+        nodes = ScalableNodes(build, home, count=count)
         with running_nodes(nodes):
-            nodes.wait_founded()
+            nodes.wait_bootstrapped()
             yield nodes, home
 
 
 def growing(bench: Bench) -> list[Figure]:
-    """3, 5 and 3 nodes again under 32 clients; then a million keys, and large values."""
-    still = Figure("p99 of a call, 32 clients, 5 nodes that stay", "ms")
-    moving = Figure("p99 of a call, 32 clients, while 3 nodes become 5 and 3 again", "ms")
-    ratio = Figure("the second of the first", "×", of_both(Asked("≤", 2)))
-    failed = Figure("calls refused meanwhile", "", of_both(Asked("≤", 0)))
+    """Scale from 3 to 5 nodes and back under 32 clients; then time rebalancing of large data."""
+    steady = Figure("p99 of a call, 32 clients, 5 nodes that stay", "ms")
+    rebalancing = Figure("p99 of a call, 32 clients, while 3 nodes become 5 and 3 again", "ms")
+    ratio = Figure("the second of the first", "×", both_builds(Goal("≤", 2)))
+    failed = Figure("calls refused meanwhile", "", both_builds(Goal("≤", 0)))
     share = Figure(
         "a fourth node has its share of 1,000,000 keys after",
         "s",
-        of_both(Asked("≤", SHARE_SECONDS_MAX)),
+        both_builds(Goal("≤", SHARE_SECONDS_MAX)),
     )
-    rate = Figure("bytes that arrive at a fourth node", "MB/s", of_both(Asked("≥", 30)))
+    rate = Figure("bytes that arrive at a fourth node", "MB/s", both_builds(Goal("≥", 30)))
 
     def measure(build: Build) -> None:
         if build.is_redis:
@@ -150,17 +150,17 @@ def growing(bench: Bench) -> list[Figure]:
             load = Load([node.port for node in nodes.nodes])
             time.sleep(1)
             load.window()
-            newcomers = [nodes.start_one_more(home) for _ in range(2)]
-            for node in newcomers:
-                nodes.take_in(node)
-            for node in newcomers:
-                nodes.leave(node)
-            _, moving_ms, errors = load.window()
+            joining = [nodes.start_joining_node(home) for _ in range(2)]
+            for node in joining:
+                nodes.add_node(node)
+            for node in joining:
+                nodes.remove_node(node)
+            _, rebalancing_ms, errors = load.window()
             load.stop()
-            moving.commands[build.name] = nodes.shown()
-        still.add(build.name, steady_ms)
-        moving.add(build.name, moving_ms)
-        ratio.add(build.name, moving_ms / steady_ms)
+            rebalancing.commands[build.name] = nodes.command_line()
+        steady.add(build.name, steady_ms)
+        rebalancing.add(build.name, rebalancing_ms)
+        ratio.add(build.name, rebalancing_ms / steady_ms)
         failed.add(build.name, len(errors))
 
     def move(build: Build) -> None:
@@ -168,68 +168,68 @@ def growing(bench: Bench) -> list[Figure]:
             return
         with _cluster(bench, build, 3) as (nodes, home):
             _fill(nodes, KEYS, b"x" * 64)
-            node = nodes.start_one_more(home)
+            node = nodes.start_joining_node(home)
             began = time.monotonic()
-            nodes.take_in(node)
+            nodes.add_node(node)
             share.add(build.name, time.monotonic() - began)
         with _cluster(bench, build, 3) as (nodes, home):
             _fill(nodes, MOVED_MB * 1_000_000 // len(MOVED_VALUE), MOVED_VALUE)
-            node = nodes.start_one_more(home)
+            node = nodes.start_joining_node(home)
             began = time.monotonic()
-            nodes.take_in(node)
+            nodes.add_node(node)
             with Client(node.port) as client:
                 held = int(client.info("used_memory"))
             rate.add(build.name, held / 1e6 / (time.monotonic() - began))
 
-    bench.each("growing", measure)
-    bench.each("moving", move)
-    return [still, moving, ratio, failed, share, rate]
+    bench.run_rounds("growing", measure)
+    bench.run_rounds("rebalancing", move)
+    return [steady, rebalancing, ratio, failed, share, rate]
 
 
 def twenty_nodes(bench: Bench) -> list[Figure]:
-    """Twenty nodes form a cluster, and one more joins it under 32 clients."""
-    formed = Figure("20 nodes have formed after", "s")
+    """Bootstrap a cluster of twenty nodes, then add one more under 32 clients."""
+    bootstrap = Figure("20 nodes have formed after", "s")
     joined = Figure("one more has its share after", "s")
-    elected = Figure("other partitions that elect meanwhile", "", of_both(Asked("≤", 0)))
-    failed = Figure("calls of 32 clients refused meanwhile", "", of_both(Asked("≤", 0)))
+    elected = Figure("other partitions that elect meanwhile", "", both_builds(Goal("≤", 0)))
+    failed = Figure("calls of 32 clients refused meanwhile", "", both_builds(Goal("≤", 0)))
 
     def measure(build: Build) -> None:
         if build.is_redis:
             return
         began = time.monotonic()
         with _cluster(bench, build, MANY_NODES) as (nodes, home):
-            formed.add(build.name, time.monotonic() - began)
+            bootstrap.add(build.name, time.monotonic() - began)
             load = Load([node.port for node in nodes.nodes])
             time.sleep(STEADY_SECONDS)
             load.window()
             before = _terms(nodes.nodes)
             began = time.monotonic()
-            newcomer = nodes.start_one_more(home)
-            nodes.take_in(newcomer)
+            joining_node = nodes.start_joining_node(home)
+            nodes.add_node(joining_node)
             joined.add(build.name, time.monotonic() - began)
             nodes.wait_ready()
             failed.add(build.name, len(load.window()[2]))
             load.stop()
-            after, moved = _terms(nodes.nodes), _terms([newcomer])
+            after, moved = _terms(nodes.nodes), _terms([joining_node])
             elected.add(build.name, sum(after[at] != before[at] for at in before.keys() - moved))
 
-    bench.each("twenty nodes", measure)
-    return [formed, joined, elected, failed]
+    bench.run_rounds("twenty nodes", measure)
+    return [bootstrap, joined, elected, failed]
 
 
 def _terms(nodes: list[Node]) -> dict[int, int]:
-    """Return the highest term of each partition that these nodes have a copy of."""
+    """Return the highest term of each partition that has a replica on these nodes."""
     terms: dict[int, int] = {}
     for node in nodes:
         with Client(node.port) as client:
-            told = client.call(b"INFO", b"partitions").decode()
-        for row in partitions_told(told):
+            info = client.call(b"INFO", b"partitions").decode()
+        for row in partitions_told(info):
             terms[row["partition"]] = max(row["term"], terms.get(row["partition"], 0))
     return terms
 
 
-def _fill(nodes: GrowingNodes, keys: int, value: bytes) -> None:
-    """Set keys evenly over the slots, at their leaders."""
+def _fill(nodes: ScalableNodes, keys: int, value: bytes) -> None:
+    """Set keys evenly over the slots, each at its leader."""
     nodes.wait_ready()
     for endpoint in nodes.endpoints():
         port, _, tags = endpoint.partition(":")

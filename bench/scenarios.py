@@ -1,13 +1,13 @@
-"""What is measured: each scenario runs every build in turn, round by round, and yields figures."""
+"""Standalone scenarios. Each measures every build in each round and returns its figures."""
 
 import time
 from collections.abc import Callable
 
 from bench.harness.bench import Bench
 from bench.harness.client import Client, fill, percentile, probe
-from bench.harness.driver import drive, shown
+from bench.harness.driver import drive, driver_command_line
 from bench.harness.processes import Build, Server, running
-from bench.report import COMPILED, FASTEST, PURE, REDIS, Asked, Figure, of_both
+from bench.report import COMPILED, FASTEST, PURE, REDIS, Figure, Goal, both_builds
 from respkv.wire.run import encode_command
 
 KEYS = 1_000_000
@@ -16,87 +16,89 @@ EXPIRING_KEYS = 100_000
 PAUSE_MS_MAX = 20
 
 
-def _driven(
+def _run_plans(
     bench: Bench, policy: str, plans: list[tuple[Figure, list[str], int, str]]
 ) -> list[Figure]:
-    """Run redis-benchmark for each plan: (figure, options, requests, which of the Run's values)."""
+    """Run redis-benchmark for each plan: (figure, options, requests, attribute of `Run`)."""
 
     def measure(build: Build) -> None:
         with running(build, bench.scratch, policy) as server:
             for figure, options, requests, value in plans:
                 run = drive(server, options, requests)
                 figure.add_run(build.name, run, value)
-                figure.commands[build.name] = build.shown(policy)
-                figure.commands["driver"] = f"{shown(options)} -n {requests}"
+                figure.commands[build.name] = build.command_line(policy)
+                figure.commands["driver"] = f"{driver_command_line(options)} -n {requests}"
 
-    bench.each(f"appendfsync {policy}", measure)
+    bench.run_rounds(f"appendfsync {policy}", measure)
     return [plan[0] for plan in plans]
 
 
 def throughput(bench: Bench) -> list[Figure]:
-    """SET and GET, unpipelined and at -P 16, under both policies."""
+    """Measure SET and GET, unpipelined and at -P 16, under both fsync policies."""
     figures = []
     for policy in ("everysec", "always"):
         plans = []
         for pipeline, pure in ((1, 0.5), (16, 0.35)):
             for test in ("set", "get"):
-                asked = {
-                    PURE: [Asked("≥", pure, REDIS)],
-                    COMPILED: [Asked("≥", 1, FASTEST)],
+                goals = {
+                    PURE: [Goal("≥", pure, REDIS)],
+                    COMPILED: [Goal("≥", 1, FASTEST)],
                 }
                 name = f"{test.upper()} -P {pipeline}, {policy}"
                 options = ["-c", "50", "-d", "64", "-r", "100000", "-t", test]
                 options += ["-P", str(pipeline)] if pipeline > 1 else []
                 requests = 200_000 if pipeline == 1 else 1_000_000
-                plans.append((Figure(name, "requests/s", asked), options, requests, "rps"))
-        figures += _driven(bench, policy, plans)
+                plans.append((Figure(name, "requests/s", goals), options, requests, "rps"))
+        figures += _run_plans(bench, policy, plans)
     for figure in list(figures):
         if figure.name == "SET -P 16, everysec":
-            asked = {PURE: [Asked("≤", 7)], COMPILED: [Asked("≤", 4)]}
-            cpu = Figure("CPU of a SET at -P 16, everysec", "µs", asked)
+            goals = {PURE: [Goal("≤", 7)], COMPILED: [Goal("≤", 4)]}
+            cpu = Figure("CPU of a SET at -P 16, everysec", "µs", goals)
             cpu.rounds = {build: list(spent) for build, spent in figure.server_cpu_us.items()}
             figures.append(cpu)
     return figures
 
 
 def connections(bench: Bench) -> list[Figure]:
-    """A thousand connections: an error fails the run; p99 beside redis-server's."""
-    asked = of_both(Asked("≤", 3, REDIS))
+    """Measure p99 latency with 1,000 connections; any error fails the run."""
+    goals = both_builds(Goal("≤", 3, REDIS))
     plans = []
     for test in ("set", "get"):
         options = ["-c", "1000", "-d", "64", "-r", "100000", "-t", test]
-        figure = Figure(f"{test.upper()} p99, 1,000 connections", "ms", asked)
+        figure = Figure(f"{test.upper()} p99, 1,000 connections", "ms", goals)
         plans.append((figure, options, 100_000, "p99_ms"))
-    return _driven(bench, "everysec", plans)
+    return _run_plans(bench, "everysec", plans)
 
 
 def one_client(bench: Bench) -> list[Figure]:
-    """One client that waits for each of its SETs to be on disk."""
-    asked = of_both(Asked("≤", 2, REDIS))
+    """Measure the SET latency of a single client with `appendfsync always`."""
+    goals = both_builds(Goal("≤", 2, REDIS))
     options = ["-c", "1", "-d", "64", "-r", "100000", "-t", "set"]
-    figure = Figure("SET p50, one client, always", "ms", asked)
-    return _driven(bench, "always", [(figure, options, 10_000, "p50_ms")])
+    figure = Figure("SET p50, one client, always", "ms", goals)
+    return _run_plans(bench, "always", [(figure, options, 10_000, "p50_ms")])
 
 
 def start(bench: Bench) -> list[Figure]:
-    """How long a new server takes until it has done its first SET."""
-    figure = Figure("a new server's first answer after", "ms", {COMPILED: [Asked("≤", 120)]})
+    """Measure the time from starting a new server to its first successful SET."""
+    figure = Figure("a new server's first answer after", "ms", {COMPILED: [Goal("≤", 120)]})
 
     def measure(build: Build) -> None:
         with running(build, bench.scratch, "everysec") as server:
             figure.add(build.name, server.start_seconds * 1000)
-        figure.commands[build.name] = build.shown("everysec")
+        figure.commands[build.name] = build.command_line("everysec")
 
-    bench.each("start", measure)
+    bench.run_rounds("start", measure)
     return [figure]
 
 
 def memory_and_recovery(bench: Bench) -> list[Figure]:
-    """A million keys: what they weigh, and how fast their log and their snapshot load after kill -9."""
-    memory = Figure("memory of 1,000,000 keys of 64 bytes", "MB", of_both(Asked("≤", 1.4, FASTEST)))
-    asked = {PURE: [Asked("≥", 500_000)], COMPILED: [Asked("≥", 1, FASTEST)]}
-    recovery = Figure("recovery from the log", "commands/s", asked)
-    loading = Figure("loading a snapshot", "keys/s", {COMPILED: [Asked("≥", 1, FASTEST)]})
+    """Measure memory for a million keys, and recovery from log and snapshot after kill -9."""
+    memory = Figure(
+        "memory of 1,000,000 keys of 64 bytes", "MB", both_builds(Goal("≤", 1.4, FASTEST))
+    )
+    goals = {PURE: [Goal("≥", 500_000)], COMPILED: [Goal("≥", 1, FASTEST)]}
+    recovery = Figure("recovery from the log", "commands/s", goals)
+    loading = Figure("loading a snapshot", "keys/s", {COMPILED: [Goal("≥", 1, FASTEST)]})
 
     def measure(build: Build) -> None:
         more = ["--auto-aof-rewrite-percentage", "0"] if build.is_redis else ["--save", ""]
@@ -112,27 +114,27 @@ def memory_and_recovery(bench: Bench) -> list[Figure]:
             with Client(server.port) as client:
                 if int(client.call(b"DBSIZE")) < KEYS:
                     raise RuntimeError(f"{build.name} lost keys")
-        memory.commands[build.name] = build.shown("everysec", *more)
+        memory.commands[build.name] = build.command_line("everysec", *more)
 
-    bench.each("memory and recovery", measure)
+    bench.run_rounds("memory and recovery", measure)
     return [memory, recovery, loading]
 
 
 def _restart(server: Server) -> float:
-    time.sleep(1.2)  # everysec: what was written is synced after a second
+    time.sleep(1.2)  # with everysec, writes are synced within a second
     server.kill()
     return server.start()
 
 
 def pauses(bench: Bench) -> list[Figure]:
-    """What a client waits at most while a snapshot, an expiry or a FLUSHALL is under way."""
+    """Measure client pauses during a snapshot, a mass expiry and a FLUSHALL."""
     plain = Figure("p99.9 of SETs, nothing else under way", "ms")
     snapshot = Figure("p99.9 of SETs, during a snapshot: more by", "ms")
     expiry = Figure("longest pause, 100,000 keys expire at once", "ms")
     flush = Figure("longest pause, FLUSHALL of 1,000,000 keys", "ms")
     collection = Figure("longest pause in 10 s with 1,000,000 keys", "ms")
     for figure in (snapshot, expiry, flush, collection):
-        figure.asked = of_both(Asked("≤", PAUSE_MS_MAX))
+        figure.goals = both_builds(Goal("≤", PAUSE_MS_MAX))
 
     def measure(build: Build) -> None:
         with running(build, bench.scratch, "everysec") as server:
@@ -147,7 +149,7 @@ def pauses(bench: Bench) -> list[Figure]:
             flushed = probe(server.port, 4, lambda client: client.send(b"FLUSHALL ASYNC\r\n"))
             flush.add(build.name, flushed[-1])
 
-    bench.each("pauses", measure)
+    bench.run_rounds("pauses", measure)
     return [plain, collection, snapshot, expiry, flush]
 
 

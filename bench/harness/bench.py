@@ -1,4 +1,4 @@
-"""What every scenario is given: the builds, the scratch directory, how often and how long."""
+"""The context of every scenario: builds, scratch directory, rounds and durations."""
 
 import random
 from collections.abc import Callable
@@ -12,23 +12,23 @@ from bench.harness.processes import Build
 class Bench:
     """One run of the benchmark."""
 
-    builds: list[Build]  # each in turn, round by round
-    etcd: str | None  # its program; None: without it
+    builds: list[Build]  # measured in turn within each round
+    etcd: str | None  # path of the program; None to skip etcd
     scratch: Path
     rounds: int
-    seconds: float  # of each measurement of a cluster
-    faults: int  # of each kind
-    minutes: float  # of each long run
-    chance: random.Random
+    seconds: float  # duration of each cluster or script measurement
+    faults: int  # number of faults of each kind
+    minutes: float  # duration of each long run
+    rng: random.Random
     say: Callable[[str], None]
 
-    def each(self, what: str, measure: Callable[[Build], None]) -> None:
-        """Measure every build in turn, round by round."""
+    def run_rounds(self, label: str, measure: Callable[[Build], None]) -> None:
+        """Call `measure` for every build, once per round."""
         for number in range(self.rounds):
-            self.say(f"{what}, round {number + 1} of {self.rounds}")
+            self.say(f"{label}, round {number + 1} of {self.rounds}")
             for build in self.builds:
                 measure(build)
 
     def respkv_builds(self) -> list[Build]:
-        """Return the builds of this tree."""
+        """Return the builds of respkv, without Redis and Valkey."""
         return [build for build in self.builds if not build.is_redis]

@@ -1,4 +1,4 @@
-"""A blocking client for the benchmark's own traffic: filling, probing, asking INFO."""
+"""A blocking RESP client for filling a server, probing its latency and reading INFO."""
 
 import socket
 import time
@@ -6,15 +6,15 @@ from collections.abc import Callable, Iterator
 
 from respkv.wire.run import encode_command
 
-ANSWER_SECONDS = 120
+REPLY_TIMEOUT_SECONDS = 120
 FILL_COMMANDS = 200  # in one pipeline
 
 
 class Client:
-    """One connection; replies come back as bytes, errors are raised."""
+    """A connection that returns replies as bytes and raises on error replies."""
 
-    def __init__(self, port: int, answer_seconds: float = ANSWER_SECONDS) -> None:
-        self._socket = socket.create_connection(("127.0.0.1", port), answer_seconds)
+    def __init__(self, port: int, timeout_seconds: float = REPLY_TIMEOUT_SECONDS) -> None:
+        self._socket = socket.create_connection(("127.0.0.1", port), timeout_seconds)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._file = self._socket.makefile("rb", 1 << 16)
 
@@ -31,14 +31,14 @@ class Client:
         return self.reply()
 
     def send(self, data: bytes) -> None:
-        """Send bytes of commands as they are."""
+        """Send already encoded commands."""
         self._socket.sendall(data)
 
     def reply(self) -> bytes:
         """Read one reply.
 
         Raises:
-            RuntimeError: it is an error.
+            RuntimeError: the reply is an error or of an unsupported type.
         """
         line = self._file.readline()
         if line[:1] == b"$":
@@ -58,7 +58,7 @@ class Client:
 
 
 def fill_commands(keys: int, value: bytes, first: int = 0) -> Iterator[tuple[bytes, int]]:
-    """Yield pipelines that set `keys` different keys of 16 bytes, and how many each holds."""
+    """Yield pipelines that set `keys` distinct 16-byte keys, each with its command count."""
     for start in range(first, first + keys, FILL_COMMANDS):
         numbers = range(start, min(start + FILL_COMMANDS, first + keys))
         yield (
@@ -68,7 +68,7 @@ def fill_commands(keys: int, value: bytes, first: int = 0) -> Iterator[tuple[byt
 
 
 def fill(port: int, keys: int, value: bytes) -> None:
-    """Set `keys` different keys, two pipelines under way at a time."""
+    """Set `keys` distinct keys, with two pipelines in flight."""
     with Client(port) as client:
         waiting = 0
         for data, count in fill_commands(keys, value):
@@ -86,10 +86,10 @@ def probe(
     event: Callable[[Client], None] | None = None,
     until: Callable[[], bool] = lambda: False,
 ) -> list[float]:
-    """Return latencies in ms of SETs sent one after the other, sorted; `until` ends it early.
+    """Send SETs sequentially and return their sorted latencies in ms; stop early on `until`.
 
-    `event` is called once, on a connection of its own, when a tenth of the time has passed; it must
-    only send, so that what it waits for is not missing from the latencies.
+    `event` is called once, with a second connection, after a tenth of the time. It must send
+    without waiting for the reply, or the latencies would miss the pause that it causes.
     """
     latencies: list[float] = []
     command = encode_command([b"SET", b"probe", b"x" * 64])

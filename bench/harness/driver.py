@@ -1,4 +1,4 @@
-"""redis-benchmark as the driver of load: its figures, its own CPU and the server's."""
+"""Runs redis-benchmark as the load generator, and records its results and the CPU usage."""
 
 import csv
 import math
@@ -9,11 +9,11 @@ import time
 from bench.harness.processes import Server, die_with_parent
 
 DRIVER = "redis-benchmark"
-TRIAL_REQUESTS = 2_000  # tell how many requests fill the time
+TRIAL_REQUESTS = 2_000  # a trial run of this size estimates the request rate
 
 
 class DriverProcess:
-    """A driver that runs: its output and its CPU."""
+    """A running load generator, whose output and CPU time are collected when it exits."""
 
     def __init__(self, command: list[str]) -> None:
         self._command = command
@@ -27,10 +27,10 @@ class DriverProcess:
         )
 
     def end(self) -> tuple[str, float]:
-        """Wait; return what it printed and its CPU seconds.
+        """Wait for the process to exit; return its output and its CPU seconds.
 
         Raises:
-            RuntimeError: it failed.
+            RuntimeError: the exit status is not 0.
         """
         assert self._process.stdout is not None
         try:
@@ -47,7 +47,7 @@ class DriverProcess:
 
 
 class Run:
-    """What one run of redis-benchmark measured."""
+    """The results of one run of a load generator."""
 
     def __init__(
         self,
@@ -62,30 +62,30 @@ class Run:
         self.p99_ms = figures["p99_latency_ms"]
         self.max_ms = figures["max_latency_ms"]
         self.driver_cpu_share = driver_cpu / elapsed  # of one core
-        self.server_cpu_us = server_cpu / requests * 1e6  # a request
+        self.server_cpu_us = server_cpu / requests * 1e6  # per request
 
 
-def shown(options: list[str]) -> str:
+def driver_command_line(options: list[str]) -> str:
     """Return the driver's command line as printed in reports."""
-    words = [DRIVER, "-p", "PORT", *options]
-    return " ".join(f'"{word}"' if " " in word else word for word in words)
+    argv = [DRIVER, "-p", "PORT", *options]
+    return " ".join(f'"{word}"' if " " in word else word for word in argv)
 
 
 def drive(server: Server, options: list[str], requests: int, *command: str) -> Run:
-    """Run redis-benchmark for one test (`-t` names one, or `command`) and `requests` requests.
+    """Run one redis-benchmark test (named by `-t`, or `command`) with `requests` requests.
 
     Raises:
-        RuntimeError: it failed, or printed an error.
+        RuntimeError: redis-benchmark failed or printed an error.
     """
-    words = [DRIVER, "-p", str(server.port), *options, "-n", str(requests), "--csv", *command]
+    argv = [DRIVER, "-p", str(server.port), *options, "-n", str(requests), "--csv", *command]
     cpu_before = server.cpu_seconds()
     started = time.perf_counter()
-    text, driver_cpu = DriverProcess(words).end()
+    text, driver_cpu = DriverProcess(argv).end()
     elapsed = time.perf_counter() - started
     server_cpu = server.cpu_seconds() - cpu_before
     lines = text.splitlines()
     if len(lines) < 2 or any("rror" in line for line in lines):
-        raise RuntimeError(f"{' '.join(words)}: {' / '.join(lines)[-500:]}")
+        raise RuntimeError(f"{' '.join(argv)}: {' / '.join(lines)[-500:]}")
     names, values = csv.reader(lines[-2:])
     figures = {
         name: float(value) for name, value in zip(names, values, strict=True) if name != "test"
@@ -94,7 +94,7 @@ def drive(server: Server, options: list[str], requests: int, *command: str) -> R
 
 
 def drive_for(server: Server, options: list[str], seconds: float, *command: str) -> Run:
-    """Run as many requests as fill the time, as a short run before tells."""
+    """Run redis-benchmark for about `seconds`, at a request count estimated by a trial run."""
     trial = drive(server, options, TRIAL_REQUESTS, *command)
     # A run too short for redis-benchmark's clock has an infinite rate.
     requests = trial.rps * seconds if math.isfinite(trial.rps) else 0.0

@@ -1,11 +1,11 @@
-/* A load of SET or GET for redis-server and for the nodes of a cluster, on one core.
+/* A single-threaded SET and GET load generator for redis-server and for cluster nodes.
  *
- * load MODE CLIENTS PIPELINE SECONDS KEYS SEED PORT:TAG[,TAG...] ...
+ *   load MODE CLIENTS PIPELINE SECONDS KEYS SEED PORT:TAG[,TAG...] ...
  *
- * MODE: fill (each key once, whatever SECONDS says), set, get, or wait (SET, then WAIT 1 0; a
- * request is done when both have answered). A client has a connection to each port and one
- * pipeline under way: random keys of a random tag's leader. MOVED teaches who leads the tag.
- * Prints one line of JSON; a wrong reply ends it with status 1.
+ * MODE is fill (set each key once, ignoring SECONDS), set, get, or wait (SET, then WAIT 1 0; a
+ * request completes with the second reply). Each client has a connection to every port and one
+ * pipeline in flight, of random keys that share a leader. A MOVED reply updates the tag's leader.
+ * Prints one line of JSON. An unexpected reply makes the program exit with status 1.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -29,8 +29,8 @@ struct connection {
 };
 
 struct client {
-    struct connection *connections; /* one a port */
-    int *tags;                      /* of the requests under way */
+    struct connection *connections; /* one per port */
+    int *tags;                      /* of the requests in flight */
     int replies_left, replies_all;
     double sent_at;
 };
@@ -42,13 +42,13 @@ static long keys_per_tag, filled, done, moved, refused;
 static double ends_at;
 static float *latencies;
 static size_t latency_count, latency_space;
-static unsigned long chance;
+static unsigned long rng_state;
 static char value[VALUE_BYTES + 1];
 
 static void fail(const char *format, ...) {
-    va_list words;
-    va_start(words, format);
-    vfprintf(stderr, format, words);
+    va_list arguments;
+    va_start(arguments, format);
+    vfprintf(stderr, format, arguments);
     fprintf(stderr, "\n");
     exit(1);
 }
@@ -60,10 +60,10 @@ static double now(void) {
 }
 
 static unsigned long draw(unsigned long below) { /* xorshift64 */
-    chance ^= chance << 13;
-    chance ^= chance >> 7;
-    chance ^= chance << 17;
-    return (chance >> 11) % below;
+    rng_state ^= rng_state << 13;
+    rng_state ^= rng_state >> 7;
+    rng_state ^= rng_state << 17;
+    return (rng_state >> 11) % below;
 }
 
 static int other_tag_of(int owner) {
@@ -107,17 +107,17 @@ static int send_pipeline(struct client *client) { /* 0 when there is nothing mor
     return 1;
 }
 
-static void take_reply(struct client *client, const char *line) {
-    int place = client->replies_all - client->replies_left--;
+static void handle_reply(struct client *client, const char *line) {
+    int position = client->replies_all - client->replies_left--;
     if (!strncmp(line, "-MOVED", 6)) {
         int port = atoi(strrchr(line, ':') + 1), owner = 0;
         while (owner < port_count && ports[owner] != port) owner++;
-        if (owner == port_count) fail("moved to a stranger: %.80s", line);
-        tag_owners[client->tags[place]] = owner;
+        if (owner == port_count) fail("MOVED to an unknown port: %.80s", line);
+        tag_owners[client->tags[position]] = owner;
         moved++;
     } else if (line[0] == '-') {
         if (!refused++) fprintf(stderr, "%.80s\n", line);
-    } else if (wait && place % 2) {
+    } else if (wait && position % 2) {
         if (line[0] != ':' || atoi(line + 1) < 1) fail("WAIT answered %.80s", line);
         done++;
     } else if (get) {
@@ -136,8 +136,8 @@ static void take_reply(struct client *client, const char *line) {
 }
 
 static void receive(struct connection *from) {
-    int room = BUFFER_BYTES - 1 - from->held, taken = 0;
-    int count = read(from->socket, from->input + from->held, room);
+    int capacity = BUFFER_BYTES - 1 - from->held, taken = 0;
+    int count = read(from->socket, from->input + from->held, capacity);
     if (count <= 0) fail("the server closed a connection");
     from->held += count;
     from->input[from->held] = 0;
@@ -147,7 +147,7 @@ static void receive(struct connection *from) {
         int size = end + 1 - line;
         if (line[0] == '$' && line[1] != '-') size += atoi(line + 1) + 2;
         if (taken + size > from->held) break;
-        take_reply(from->client, line);
+        handle_reply(from->client, line);
         taken += size;
     }
     from->held -= taken;
@@ -169,47 +169,47 @@ static int compare(const void *one, const void *two) {
     return (a > b) - (a < b);
 }
 
-int main(int count, char **words) {
+int main(int count, char **argv) {
     if (count < 8) fail("usage: load MODE CLIENTS PIPELINE SECONDS KEYS SEED PORT:TAG,... ...");
-    fill = !strcmp(words[1], "fill");
-    get = !strcmp(words[1], "get");
-    wait = !strcmp(words[1], "wait");
-    clients = atoi(words[2]);
-    pipeline = atoi(words[3]);
+    fill = !strcmp(argv[1], "fill");
+    get = !strcmp(argv[1], "get");
+    wait = !strcmp(argv[1], "wait");
+    clients = atoi(argv[2]);
+    pipeline = atoi(argv[3]);
     if (pipeline < 1 || pipeline > 256) fail("a pipeline has 1 to 256 requests");
-    chance = atol(words[6]) * 2654435761UL + 88172645463325252UL;
+    rng_state = atol(argv[6]) * 2654435761UL + 88172645463325252UL;
     memset(value, 'x', VALUE_BYTES);
-    for (int place = 7; place < count && port_count < PORTS_MAX; place++, port_count++) {
-        char *names = strchr(words[place], ':');
-        ports[port_count] = atoi(words[place]);
+    for (int position = 7; position < count && port_count < PORTS_MAX; position++, port_count++) {
+        char *names = strchr(argv[position], ':');
+        ports[port_count] = atoi(argv[position]);
         for (char *name = strtok(names + 1, ","); name && tags < TAGS_MAX; name = strtok(0, ",")) {
             tag_owners[tags] = port_count;
             tag_names[tags++] = name;
         }
     }
-    keys_per_tag = (atol(words[5]) + tags - 1) / tags;
+    keys_per_tag = (atol(argv[5]) + tags - 1) / tags;
     poller = epoll_create1(0);
     struct client *all = calloc(clients, sizeof *all);
     for (int number = 0; number < clients; number++) {
         all[number].tags = calloc(2 * pipeline, sizeof(int));
         all[number].connections = calloc(port_count, sizeof(struct connection));
         for (int to = 0; to < port_count; to++) {
-            struct connection *made = &all[number].connections[to];
-            made->socket = connected(ports[to]);
-            made->client = &all[number];
-            struct epoll_event event = {.events = EPOLLIN, .data.ptr = made};
-            epoll_ctl(poller, EPOLL_CTL_ADD, made->socket, &event);
+            struct connection *opened = &all[number].connections[to];
+            opened->socket = connected(ports[to]);
+            opened->client = &all[number];
+            struct epoll_event event = {.events = EPOLLIN, .data.ptr = opened};
+            epoll_ctl(poller, EPOLL_CTL_ADD, opened->socket, &event);
         }
     }
     double started = now();
-    ends_at = started + atof(words[4]);
+    ends_at = started + atof(argv[4]);
     int busy = 0;
     for (int number = 0; number < clients; number++) busy += send_pipeline(&all[number]);
     while (busy) {
         struct epoll_event events[256];
         int ready = epoll_wait(poller, events, 256, -1);
-        for (int place = 0; place < ready; place++) {
-            struct connection *from = events[place].data.ptr;
+        for (int position = 0; position < ready; position++) {
+            struct connection *from = events[position].data.ptr;
             receive(from);
             if (!from->client->replies_left && !send_pipeline(from->client)) busy--;
         }

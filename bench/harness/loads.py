@@ -1,6 +1,6 @@
-"""Drivers of load for clusters: `load` for the Redis protocol, h2load for etcd's gRPC.
+"""Load generators for clusters: `load` (load.c) for RESP, and h2load for etcd's gRPC.
 
-Both are compiled and take one thread a process; what they used of a core is measured.
+Both are native programs with one thread per process. Their CPU usage is measured too.
 """
 
 import json
@@ -17,7 +17,7 @@ from bench.harness.three_nodes import EtcdNodes, RedisNodes, RespkvNodes
 SOURCE = Path(__file__).with_name("load.c")
 KEYS = 96_000
 VALUE = b"x" * 64
-TRIAL_REQUESTS = 500  # tell how many requests fill the time
+TRIAL_REQUESTS = 500  # a trial run of this size estimates the request rate
 _FINISHED = re.compile(r"finished in ([\d.]+)(us|ms|s),")
 _UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0}
 
@@ -27,13 +27,13 @@ def compiled_load(scratch: Path) -> str:
     program = scratch / "load"
     compiler = shutil.which("cc")
     if compiler is None:
-        raise SystemExit("install a C compiler first: it makes the driver of the load")
+        raise SystemExit("no C compiler (cc) found; install one to build the load generator")
     subprocess.run([compiler, "-O2", "-o", str(program), str(SOURCE)], check=True)
     return str(program)
 
 
 class Load:
-    """One way of asking: what, from how many clients, how many requests in a pipeline."""
+    """A workload: the operation, the number of clients, the pipeline depth and the key count."""
 
     def __init__(self, mode: str, clients: int, pipeline: int = 1, keys: int = KEYS) -> None:
         self.mode = mode  # "set", "get" or "fill"
@@ -45,17 +45,17 @@ class Load:
 def drive_resp(
     program: str, nodes: RespkvNodes | RedisNodes, load: Load, seconds: float, seed: int
 ) -> Run:
-    """Load nodes that speak the Redis protocol; a redis-server's SET is followed by WAIT 1 0."""
+    """Run a workload on RESP nodes. On Redis and Valkey, each SET is followed by WAIT 1 0."""
     mode = load.mode
     if mode == "set" and isinstance(nodes, RedisNodes):
         mode = "wait"
-    words = [mode, *map(str, (load.clients, load.pipeline, seconds, load.keys, seed))]
+    argv = [mode, *map(str, (load.clients, load.pipeline, seconds, load.keys, seed))]
     cpu_before = nodes.cpu_seconds()
-    text, driver_cpu = DriverProcess([program, *words, *nodes.endpoints()]).end()
+    text, driver_cpu = DriverProcess([program, *argv, *nodes.endpoints()]).end()
     server_cpu = nodes.cpu_seconds() - cpu_before
     found = json.loads(text.splitlines()[-1])
     if found["refused"]:
-        raise RuntimeError(f"{nodes.shown()}: {text}")
+        raise RuntimeError(f"{nodes.command_line()}: {text}")
     requests, elapsed = found["requests"], found["seconds"]
     figures = {
         "rps": requests / elapsed,
@@ -66,7 +66,7 @@ def drive_resp(
     return Run(figures, elapsed, driver_cpu, server_cpu, requests)
 
 
-def shown_resp(load: Load, waits: bool) -> str:
+def load_command_line(load: Load, waits: bool) -> str:
     """Return the driver's command line as printed in reports."""
     mode = "wait" if waits and load.mode == "set" else load.mode
     return (
@@ -75,10 +75,10 @@ def shown_resp(load: Load, waits: bool) -> str:
 
 
 def _body(mode: str, number: int) -> bytes:
-    """Return a PutRequest or a RangeRequest (linearizable, as is the default) as gRPC frames it."""
+    """Return a gRPC frame with a PutRequest or a RangeRequest (linearizable by default)."""
 
-    def field(place: int, data: bytes) -> bytes:
-        return bytes([place << 3 | 2, len(data)]) + data
+    def field(field_number: int, data: bytes) -> bytes:
+        return bytes([field_number << 3 | 2, len(data)]) + data
 
     message = field(1, b"key:%012d" % number)
     if mode == "set":
@@ -90,13 +90,12 @@ _METHODS = {"set": "Put", "get": "Range"}
 
 
 def drive_etcd(nodes: EtcdNodes, load: Load, seconds: float, scratch: Path) -> Run:
-    """Load etcd with one h2load a node, each with its share of the clients and one key.
+    """Run a workload on etcd: one h2load per node, each with a share of the clients and one key.
 
-    How many requests fill the time is told by a short run before. A single client asks the
-    leader.
+    A trial run estimates how many requests fill `seconds`. A single client connects to the leader.
 
     Raises:
-        RuntimeError: not every request was answered OK, or the puts did not move the revision.
+        RuntimeError: a request failed, or the puts did not advance the revision.
     """
     targets = nodes.leader_first()[: load.clients]
     trial = _etcd(nodes, load, TRIAL_REQUESTS * len(targets), len(targets), scratch)
@@ -105,7 +104,7 @@ def drive_etcd(nodes: EtcdNodes, load: Load, seconds: float, scratch: Path) -> R
 
 def _etcd(nodes: EtcdNodes, load: Load, requests: int, targets: int, scratch: Path) -> Run:
     method = _METHODS[load.mode]
-    revision = nodes.revision()  # itself a Range
+    revision = nodes.revision()  # first, because this call also counts as a Range
     before = nodes.handled(method)
     cpu_before, started = nodes.cpu_seconds(), time.perf_counter()
     drivers, sent = [], 0
@@ -138,7 +137,7 @@ def _etcd(nodes: EtcdNodes, load: Load, requests: int, targets: int, scratch: Pa
 
 
 def etcd_command(body: str, clients: int, requests: int, url: str, method: str) -> list[str]:
-    """Return an h2load command line: one stream a connection, a gRPC call each."""
+    """Return an h2load command line with one gRPC call in flight per connection."""
     return [
         "h2load", "-n", str(requests), "-c", str(clients), "-m", "1", "-d", body,
         "-H", "content-type: application/grpc", "-H", "te: trailers",

@@ -1,9 +1,10 @@
-"""Clients that read and write the keys of a cluster, one call after the other; each has one tag.
+"""Cluster clients that alternate SET and GET, each on the keys of one hash tag.
 
-python -m bench.harness.mixed PORT,PORT,... TAG,TAG,...
+    python -m bench.harness.mixed PORT,PORT,... TAG,TAG,...
 
-A process of its own, so that nothing else delays it. Each line on standard input ends a window, which
-is answered by a line of JSON: the calls in it, their 99th percentile in ms, and what was refused.
+The clients run in a separate process, so that the scenario does not delay them. Each line on
+standard input closes a measurement window. The response is a line of JSON: the number of calls in
+the window, their p99 latency in ms, and the errors.
 """
 
 import asyncio
@@ -22,7 +23,7 @@ VALUE = b"x" * 64
 
 
 class MixedClient:
-    """It follows MOVED, and sends again what was certainly not done."""
+    """A client that follows MOVED and retries failed commands until GIVE_UP_SECONDS."""
 
     def __init__(self, number: int, ports: list[int], tag: str) -> None:
         self.spent: list[float] = []
@@ -33,7 +34,7 @@ class MixedClient:
         self._connections: dict[int, Connection] = {}
 
     async def run(self) -> None:
-        """Write a key and read it, again and again."""
+        """Write a key and read it back, in a loop."""
         serial = 0
         while True:
             serial += 1

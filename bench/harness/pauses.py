@@ -1,4 +1,4 @@
-"""The writers' process as the scenarios use it: what they wrote, and which writes were slow."""
+"""Controls the process of `writers.py`, and collects its write count and slow writes."""
 
 import contextlib
 import json
@@ -17,7 +17,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 @dataclass
 class SlowWrite:
-    """A write that took long, or was sent again; times in seconds of the monotonic clock."""
+    """A write that was slow or retried. Times are seconds on the monotonic clock."""
 
     tag: str
     began: float
@@ -27,19 +27,19 @@ class SlowWrite:
 
     @property
     def seconds(self) -> float:
-        """How long its client waited."""
+        """How long the client waited for the write."""
         return self.ended - self.began
 
 
 class Writers:
-    """One process of clients under way; `writing` makes them."""
+    """A running process of write clients, started by `writing`."""
 
     def __init__(self, ports: list[int], tags: list[str]) -> None:
         self.slow: list[SlowWrite] = []
         self.written = 0
-        words = [",".join(map(str, ports)), ",".join(tags)]
+        argv = [",".join(map(str, ports)), ",".join(tags)]
         self._process = subprocess.Popen(
-            [sys.executable, "-m", "bench.harness.writers", *words],
+            [sys.executable, "-m", "bench.harness.writers", *argv],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             text=True,
@@ -52,28 +52,28 @@ class Writers:
     def _read(self) -> None:
         assert self._process.stdout is not None
         for line in self._process.stdout:
-            told = json.loads(line)
-            if isinstance(told, int):
-                self.written = told
+            record = json.loads(line)
+            if isinstance(record, int):
+                self.written = record
             else:
-                self.slow.append(SlowWrite(*told))
+                self.slow.append(SlowWrite(*record))
 
     def wait_running(self) -> None:
-        """Wait until they write."""
+        """Wait until the clients have completed a write."""
         deadline = time.monotonic() + 30
         while not self.written:
             if self._process.poll() is not None or time.monotonic() > deadline:
-                raise RuntimeError("the writers do not write")
+                raise RuntimeError("the write clients did not complete any write")
             time.sleep(0.05)
 
     def stop(self) -> None:
-        """End them, their last writes done."""
+        """Stop the clients after their writes in flight have finished."""
         self._process.terminate()
         self._process.wait()
         self._thread.join()
 
     def longest(self, first: float, last: float, tags: set[str]) -> SlowWrite | None:
-        """Return the longest write of these tags that was under way between two moments."""
+        """Return the slowest write of these tags that overlapped the interval, if any was slow."""
         found = [
             write for write in self.slow
             if write.tag in tags and write.began < last and write.ended > first
@@ -81,19 +81,19 @@ class Writers:
         return max(found, key=lambda write: write.seconds, default=None)
 
     def longest_ms(self, first: float, last: float, tags: set[str]) -> float:
-        """Return its milliseconds; 0 when none was slow."""
+        """Return the duration of `longest` in ms; 0 if no write was slow."""
         write = self.longest(first, last, tags)
         return 0.0 if write is None else write.seconds * 1e3
 
     def longest_ended_ms(self, first: float, last: float) -> float:
-        """Return the milliseconds of the longest write that ended between two moments."""
+        """Return the duration in ms of the slowest write that finished within the interval."""
         ended = [write.seconds * 1e3 for write in self.slow if first < write.ended < last]
         return max(ended, default=0.0)
 
 
 @contextlib.contextmanager
 def writing(ports: list[int], tags: list[str]) -> Iterator[Writers]:
-    """Let clients write until the end of the block."""
+    """Run write clients until the end of the block."""
     writers = Writers(ports, tags)
     try:
         writers.wait_running()

@@ -1,4 +1,4 @@
-"""Server processes under test: started on a free port, measured from /proc, always stopped."""
+"""Starts server processes on free ports, measures them through /proc, and stops them."""
 
 import contextlib
 import ctypes
@@ -14,26 +14,26 @@ from pathlib import Path
 from bench.harness.client import Client
 from tests.harness.ports import listening_port
 
-START_SECONDS = 300  # recovery of a large log included
+START_SECONDS = 300  # allows for recovery from a large log
 STOP_SECONDS = 30
 _TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
-_CPU_CLOCK = 2  # utime and stime of a process, in nanoseconds where /proc has ticks of 10 ms
+_CPU_CLOCK = 2  # clock of utime + stime in nanoseconds; /proc has only 10 ms ticks
 _PR_SET_PDEATHSIG = 1
 _libc = ctypes.CDLL(None)
 
 
 def die_with_parent() -> None:
-    """Runs in the child: no benchmark that is killed leaves a server behind."""
+    """Have the calling child process killed when its parent exits, so that no server leaks."""
     _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
 def _environment() -> dict[str, str]:
-    """Return this process' environment, without what would put this source before a build's."""
+    """Return the environment without PYTHONPATH, which could shadow a build's own modules."""
     return {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
 
 
 class Build:
-    """One column of the tables: how to start a server for a port and a directory."""
+    """A server program to measure, which is one column of the report."""
 
     def __init__(self, name: str, program: str, is_redis: bool) -> None:
         self.name = name
@@ -41,21 +41,21 @@ class Build:
         self.is_redis = is_redis
 
     def command(self, port: str, directory: str, policy: str, *more: str) -> list[str]:
-        """Return the command line; `policy` is what both call appendfsync."""
+        """Return the command line; `policy` is the value of appendfsync."""
         common = ["--port", port, "--dir", directory, "--appendfsync", policy]
         if self.is_redis:
             return [self.program, *common, "--appendonly", "yes", "--save", "", *more]
         return [self.program, "server", *common, *more]
 
-    def shown(self, policy: str, *more: str) -> str:
-        """Return the command line as printed in reports: without paths of this machine."""
-        words = self.command("PORT", "DIR", policy, *more)
-        words[0] = Path(words[0]).name
-        return " ".join(word or "''" for word in words)
+    def command_line(self, policy: str, *more: str) -> str:
+        """Return the command line as printed in reports, with placeholders for local paths."""
+        argv = self.command("PORT", "DIR", policy, *more)
+        argv[0] = Path(argv[0]).name
+        return " ".join(word or "''" for word in argv)
 
 
 class Process:
-    """One server process: launched, signalled, measured from /proc."""
+    """A server process that can be launched, signalled and measured through /proc."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -63,7 +63,7 @@ class Process:
         self.process: subprocess.Popen[bytes]
 
     def launch(self, command: list[str]) -> None:
-        """Start it; it may not be listening yet."""
+        """Start the process without waiting for it to listen."""
         self.directory.mkdir(parents=True, exist_ok=True)
         with self.log.open("ab") as output:
             self.process = subprocess.Popen(
@@ -77,16 +77,16 @@ class Process:
             )
 
     def log_end(self) -> str:
-        """Return the last lines that it has logged."""
+        """Return the last lines of the process's log."""
         return self.log.read_text(errors="replace")[-2000:]
 
     def kill(self) -> None:
-        """kill -9."""
+        """Kill the process with SIGKILL and wait for it."""
         self.process.kill()
         self.process.wait()
 
     def stop(self) -> None:
-        """End it politely, or else not."""
+        """Stop the process with SIGTERM, or with SIGKILL after STOP_SECONDS."""
         if self.process.poll() is None:
             self.process.send_signal(signal.SIGCONT)
             self.process.terminate()
@@ -96,14 +96,14 @@ class Process:
                 self.kill()
 
     def cpu_seconds(self) -> float:
-        """CPU used by the server and its child processes, ended ones included."""
+        """Return the CPU time of the server and its children, including those that exited."""
         return sum(map(_cpu_seconds, self._processes()))
 
     def memory_bytes(self) -> int:
-        """Memory held by the server and its children; what they share counts once (Pss)."""
+        """Return the memory of the server and its children; shared pages count once (Pss)."""
         total = 0
         for pid in self._processes():
-            for line in _told(pid, "smaps_rollup").splitlines():
+            for line in _read_proc(pid, "smaps_rollup").splitlines():
                 if line.startswith("Pss:"):
                     total += int(line.split()[1]) * 1024
         return total
@@ -113,12 +113,12 @@ class Process:
         for pid in found:
             with contextlib.suppress(OSError):
                 for task in os.listdir(f"/proc/{pid}/task"):
-                    found += map(int, _told(pid, f"task/{task}/children").split())
+                    found += map(int, _read_proc(pid, f"task/{task}/children").split())
         return found
 
 
 class Server(Process):
-    """One running server of a build; `running` makes them."""
+    """A standalone server of one build, started by `running`."""
 
     def __init__(self, build: Build, directory: Path, policy: str, *more: str) -> None:
         super().__init__(directory)
@@ -129,7 +129,7 @@ class Server(Process):
         self.start_seconds = 0.0
 
     def start(self) -> float:
-        """Start it and return the seconds until it serves."""
+        """Start the server and return the seconds until its first SET succeeds."""
         self.port = listening_port()
         command = self.build.command(str(self.port), str(self.directory), self.policy, *self.more)
         started = time.perf_counter()
@@ -142,7 +142,7 @@ class Server(Process):
         return self.start_seconds
 
     def snapshot(self) -> None:
-        """Have it write what it holds, so that its next start has little log to read."""
+        """Write a snapshot (Redis: rewrite the AOF), so that a restart replays little log."""
         with Client(self.port, START_SECONDS) as client:
             if not self.build.is_redis:
                 client.call(b"SAVE")
@@ -157,8 +157,8 @@ class Server(Process):
         return False
 
 
-def _told(pid: int, name: str) -> str:
-    """Return what /proc says of a process; nothing once it has ended."""
+def _read_proc(pid: int, name: str) -> str:
+    """Return the content of /proc/PID/NAME; empty if the process has exited."""
     try:
         return Path(f"/proc/{pid}/{name}").read_text()
     except OSError:
@@ -167,9 +167,9 @@ def _told(pid: int, name: str) -> str:
 
 def _cpu_seconds(pid: int) -> float:
     try:
-        own = time.clock_gettime(~pid << 3 | _CPU_CLOCK)  # as clock_getcpuclockid names it
+        own = time.clock_gettime(~pid << 3 | _CPU_CLOCK)  # the id that clock_getcpuclockid gives
         text = Path(f"/proc/{pid}/stat").read_text()
-    except OSError:  # ended meanwhile: its parent's child time has it
+    except OSError:  # already exited: counted in its parent's child time
         return 0.0
     fields = text[text.rindex(")") + 2 :].split()
     return own + sum(map(int, fields[13:15])) / _TICKS_PER_SECOND  # cutime, cstime
@@ -177,7 +177,7 @@ def _cpu_seconds(pid: int) -> float:
 
 @contextlib.contextmanager
 def running(build: Build, scratch: Path, policy: str, *more: str) -> Iterator[Server]:
-    """Run a server on an empty directory of its own; both are gone afterwards."""
+    """Run a server in a fresh directory; stop it and delete the directory afterwards."""
     home = Path(tempfile.mkdtemp(prefix="server-", dir=scratch))
     server = Server(build, home / "data", policy, *more)
     try:

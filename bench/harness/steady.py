@@ -1,4 +1,4 @@
-"""Writes at a fixed rate: load that stays the same, however fast they are answered."""
+"""A fixed-rate write load, which does not increase when the server replies faster."""
 
 import itertools
 import time
@@ -11,10 +11,10 @@ from respkv.wire.run import encode_command
 def steady_bursts(
     port: int, command: list[str], size: int, interval_seconds: float
 ) -> Iterator[None]:
-    """Send the command `size` times in one pipeline, again and again; yield when all are answered.
+    """Send a pipeline of `size` commands at each interval; yield after its last reply.
 
     Raises:
-        RuntimeError: an answer is an error.
+        RuntimeError: a reply is an error.
     """
     data = encode_command([word.encode() for word in command]) * size
     with Client(port) as client:

@@ -1,4 +1,4 @@
-"""Three nodes on this machine, each syncing every write: of respkv, of etcd, of redis-server."""
+"""Local clusters of respkv, etcd or Redis (three nodes by default) that fsync every write."""
 
 import base64
 import contextlib
@@ -19,75 +19,76 @@ from tests.harness.ports import listening_port
 
 NODES = 3
 READY_SECONDS = 60
-SETTLED_SECONDS = 1.2  # without a change: leaders move back one by one, half a second apart
+# Leaders must be stable this long: they move back one at a time, half a second apart
+SETTLED_SECONDS = 1.2
 TAGS = 96  # spread evenly over the slots
 SLOTS = 16_384
 
 
 def even_tags() -> list[str]:
-    """Return hash tags whose slots lie evenly over all."""
+    """Return hash tags whose slots are spread evenly over the slot range."""
     found: dict[int, str] = {}
     number = 0
     while len(found) < TAGS:
         found.setdefault(slot_of(b"%d" % number) * TAGS // SLOTS, str(number))
         number += 1
-    return [found[place] for place in range(TAGS)]
+    return [found[index] for index in range(TAGS)]
 
 
 class Node(Process):
-    """One node: its process and where clients find it."""
+    """A node's process, ports and command line."""
 
     def __init__(self, directory: Path) -> None:
         super().__init__(directory)
         self.port, self.peer_port = listening_port(), listening_port()
-        self.words: list[str] = []
+        self.argv: list[str] = []
 
     def start(self) -> None:
-        """Start it, for the first time or again."""
-        self.launch(self.words)
+        """Start or restart the node."""
+        self.launch(self.argv)
 
 
 class Nodes:
-    """What the three kinds share; `running_nodes` starts and stops them."""
+    """Base class of the local clusters; `running_nodes` starts and stops them."""
 
     def __init__(self, home: Path, count: int = NODES) -> None:
         self.nodes = [Node(home / f"node{number}") for number in range(count)]
 
     def start(self) -> None:
-        """Start all and wait until they serve.
+        """Start all nodes and wait until they accept writes.
 
         Raises:
-            RuntimeError: they do not, within a minute.
+            RuntimeError: a node exited, or the cluster is not ready within a minute.
         """
         for node in self.nodes:
             node.start()
         self.wait_ready()
 
     def wait_ready(self) -> None:
-        """Wait until writes are taken."""
+        """Wait until the cluster accepts writes."""
         deadline = time.monotonic() + READY_SECONDS
         while not self.is_ready():
             ended = [node for node in self.nodes if node.process.poll() is not None]
             if ended or time.monotonic() > deadline:
                 logs = "\n".join(node.log_end() for node in ended or self.nodes)
-                raise RuntimeError(f"{self.shown()} did not start:\n{logs}")
+                raise RuntimeError(f"{self.command_line()} did not start:\n{logs}")
             time.sleep(0.05)
 
     def is_ready(self) -> bool:
-        """Whether a write would be taken now."""
+        """Return whether the cluster accepts writes."""
         raise NotImplementedError
 
-    def shown(self) -> str:
+    def command_line(self) -> str:
         """Return the command line of one node as printed in reports."""
         raise NotImplementedError
 
     def cpu_seconds(self) -> float:
-        """CPU that all nodes have used."""
+        """Return the CPU time used by all nodes."""
         return sum(node.cpu_seconds() for node in self.nodes)
 
 
 class RespkvNodes(Nodes):
-    """A cluster of one build, with default settings beside what `more` says."""
+    """A respkv cluster of one build, with default settings apart from the options in `more`."""
 
     def __init__(self, build: Build, home: Path, *more: str, count: int = NODES) -> None:
         super().__init__(home, count)
@@ -95,29 +96,33 @@ class RespkvNodes(Nodes):
         self._more = more
         peers = ",".join(f"127.0.0.1:{node.port}" for node in self.nodes)
         for node in self.nodes:
-            node.words = [
+            node.argv = [
                 *build.command(str(node.port), str(node.directory), "always"),
                 *("--cluster-enabled", "yes", "--cluster-peers", peers),
                 *("--cluster-port", str(node.peer_port), "--cluster-announce-ip", "127.0.0.1"),
                 *more,
             ]
 
-    def shown(self) -> str:
+    def command_line(self) -> str:
         """Return the command line of one node as printed in reports."""
-        return self._build.shown(
+        return self._build.command_line(
             "always", "--cluster-enabled", "yes", "--cluster-peers", "PEERS", *self._more
         )
 
     def is_ready(self) -> bool:
-        """Whether all nodes name the same leaders, and have done so for a while."""
-        seen = self.leaders_seen()
+        """Return whether all nodes agree on the leaders, and still do after SETTLED_SECONDS."""
+        seen = self.slot_leaders()
         if not seen:
             return False
         time.sleep(SETTLED_SECONDS)
-        return self.leaders_seen() == seen
+        return self.slot_leaders() == seen
 
-    def leaders_seen(self) -> list[int]:
-        """Return the port of each slot's leader, empty while nodes differ or do not know."""
+    def slot_leaders(self) -> list[int]:
+        """Return the port of each slot's leader.
+
+        The list is empty unless the running nodes agree, every slot has a leader, and every running
+        node leads a slot.
+        """
         views = []
         for node in self.nodes:
             if node.process.poll() is None:
@@ -131,7 +136,7 @@ class RespkvNodes(Nodes):
         return views[0] if complete else []
 
     def elections(self) -> int:
-        """Return how many the nodes have started."""
+        """Return the number of elections started, summed over all nodes."""
         started = 0
         for node in self.nodes:
             with Client(node.port) as client:
@@ -147,8 +152,8 @@ class RespkvNodes(Nodes):
         return found
 
     def endpoints(self) -> list[str]:
-        """Return PORT:TAG,... for each node, as `load` wants them."""
-        leaders = self.leaders_seen()
+        """Return a PORT:TAG,... argument of `load` for each node."""
+        leaders = self.slot_leaders()
         tags: dict[int, list[str]] = {node.port: [] for node in self.nodes}
         for tag in even_tags():
             tags[leaders[slot_of(tag.encode())]].append(tag)
@@ -156,12 +161,12 @@ class RespkvNodes(Nodes):
 
 
 def _leaders(text: str) -> list[int]:
-    """Return the port that each slot has in the reply of CLUSTER NODES; 0: none."""
+    """Parse a CLUSTER NODES reply into the leader's port for each slot; 0 if there is none."""
     found = [0] * SLOTS
     for line in text.splitlines():
-        words = line.split()
-        port = int(words[1].partition("@")[0].rpartition(":")[2])
-        for word in words[8:]:
+        argv = line.split()
+        port = int(argv[1].partition("@")[0].rpartition(":")[2])
+        for word in argv[8:]:
             first, _, last = word.partition("-")
             for slot in range(int(first), int(last or first) + 1):
                 found[slot] = port
@@ -169,25 +174,25 @@ def _leaders(text: str) -> list[int]:
 
 
 class RedisNodes(Nodes):
-    """A master and its replicas; all of them append with fsync `always`."""
+    """A Redis or Valkey master with two replicas, all with `appendfsync always`."""
 
     def __init__(self, build: Build, home: Path) -> None:
         super().__init__(home)
         self._build = build
         master, *replicas = self.nodes
         for node in self.nodes:
-            node.words = build.command(str(node.port), str(node.directory), "always")
+            node.argv = build.command(str(node.port), str(node.directory), "always")
         for node in replicas:
-            # Redis waits 5 s by default before it copies to a first replica.
-            node.words += ["--replicaof", f"127.0.0.1 {master.port}"]
-        master.words += ["--repl-diskless-sync-delay", "0"]
+            # By default, Redis waits 5 s before the first full sync of a replica.
+            node.argv += ["--replicaof", f"127.0.0.1 {master.port}"]
+        master.argv += ["--repl-diskless-sync-delay", "0"]
 
-    def shown(self) -> str:
+    def command_line(self) -> str:
         """Return the command line of one node as printed in reports."""
-        return self._build.shown("always", "[--replicaof 127.0.0.1 MASTER]")
+        return self._build.command_line("always", "[--replicaof 127.0.0.1 MASTER]")
 
     def is_ready(self) -> bool:
-        """Whether both replicas follow."""
+        """Return whether both replicas are online."""
         with contextlib.suppress(OSError, RuntimeError), Client(self.nodes[0].port) as client:
             replicas = re.findall(rb"slave\d:.*state=online", client.call(b"INFO", b"replication"))
             return len(replicas) == NODES - 1
@@ -206,7 +211,7 @@ class EtcdNodes(Nodes):
         self._program = program
         members = ",".join(f"{n.directory.name}={_url(n.peer_port)}" for n in self.nodes)
         for node in self.nodes:
-            node.words = self._words(
+            node.argv = self._words(
                 node.directory.name, str(node.directory), _url(node.port), _url(node.peer_port),
                 members,
             )  # fmt: skip
@@ -219,41 +224,41 @@ class EtcdNodes(Nodes):
             "--initial-cluster", members, "--log-level", "error",
         ]  # fmt: skip
 
-    def shown(self) -> str:
+    def command_line(self) -> str:
         """Return the command line of one node as printed in reports."""
-        words = self._words("NAME", "DIR", "URL", "PEER-URL", "MEMBERS")
-        return " ".join([Path(words[0]).name, *words[1:]])
+        argv = self._words("NAME", "DIR", "URL", "PEER-URL", "MEMBERS")
+        return " ".join([Path(argv[0]).name, *argv[1:]])
 
     def is_ready(self) -> bool:
-        """Whether a put is taken by each node."""
+        """Return whether every node accepts a put."""
         body = {"key": _base64(b"started"), "value": _base64(b"1")}
         with contextlib.suppress(OSError):
             for node in self.nodes:
-                self.ask(node, "kv/put", body)
+                self.call(node, "kv/put", body)
             return True
         return False
 
-    def ask(self, node: Node, method: str, body: dict[str, Any]) -> dict[str, Any]:
-        """Call a method by way of the node's HTTP gateway."""
+    def call(self, node: Node, method: str, body: dict[str, Any]) -> dict[str, Any]:
+        """Call a method through the node's HTTP gateway."""
         data = json.dumps(body).encode()
         with urllib.request.urlopen(f"{_url(node.port)}/v3/{method}", data, 5) as reply:
             answer: dict[str, Any] = json.loads(reply.read())
         return answer
 
     def revision(self) -> int:
-        """Return the store's revision: every put moves it by one."""
-        answer = self.ask(self.nodes[0], "kv/range", {"key": _base64(b"started")})
+        """Return the store's revision, which every put increments."""
+        answer = self.call(self.nodes[0], "kv/range", {"key": _base64(b"started")})
         return int(answer["header"]["revision"])
 
     def leader_first(self) -> list[Node]:
-        """Return the nodes, the leader at the front."""
-        status = [self.ask(node, "maintenance/status", {}) for node in self.nodes]
+        """Return the nodes, leader first."""
+        status = [self.call(node, "maintenance/status", {}) for node in self.nodes]
         leads = [answer["leader"] == answer["header"]["member_id"] for answer in status]
         first = leads.index(True)
         return self.nodes[first:] + self.nodes[:first]
 
     def handled(self, method: str) -> dict[str, int]:
-        """Return how many calls of a gRPC method all nodes have answered, by status."""
+        """Return the number of handled calls of a gRPC method by status, over all nodes."""
         counts: dict[str, int] = {}
         for node in self.nodes:
             with urllib.request.urlopen(f"{_url(node.port)}/metrics", None, 5) as reply:
@@ -275,8 +280,8 @@ def _base64(data: bytes) -> str:
 
 
 @contextlib.contextmanager
-def home_of(scratch: Path) -> Iterator[Path]:
-    """Make a directory for one cluster; it is gone afterwards."""
+def cluster_directory(scratch: Path) -> Iterator[Path]:
+    """Create a directory for one cluster, and delete it afterwards."""
     home = Path(tempfile.mkdtemp(prefix="nodes-", dir=scratch))
     try:
         yield home
@@ -286,7 +291,7 @@ def home_of(scratch: Path) -> Iterator[Path]:
 
 @contextlib.contextmanager
 def running_nodes(nodes: Nodes) -> Iterator[None]:
-    """Run them until the end of the block."""
+    """Run the nodes until the end of the block."""
     try:
         nodes.start()
         yield

@@ -1,10 +1,11 @@
-"""Retrying cluster clients that write without a break, each one tag, and tell of their slow writes.
+"""Cluster clients that write continuously, retry on errors, and report their slow writes.
 
-python -m bench.harness.writers PORT,PORT,... TAG,TAG,...
+    python -m bench.harness.writers PORT,PORT,... TAG,TAG,...
 
-A process of its own, so that nothing else delays it. Every line it prints is JSON: a slow write as
-[tag, began, ended, retries, error or null], in seconds of the monotonic clock, and each half second
-a count of writes as one number. SIGTERM ends it once all writes under way have ended.
+Each client uses one hash tag. The clients run in a separate process, so that the scenario does not
+delay them. Every output line is JSON: a slow write as [tag, began, ended, retries, error or null],
+in seconds on the monotonic clock, or the total write count, every half second. On SIGTERM, the
+process exits after the writes in flight have finished.
 """
 
 import asyncio
@@ -20,64 +21,66 @@ import uvloop
 from respkv.wire.run import encode_command
 
 SLOW_SECONDS = 0.02
-REPLY_SECONDS = 0.5  # of silence on all connections: others are asked; a held write may wait
-SUSPECT_SECONDS = 0.5  # for so long nobody's MOVED leads back there
+# Try another node when one is silent on all connections for this long. A single write may take
+# longer, because a live node may hold it.
+REPLY_SECONDS = 0.5
+SUSPECT_SECONDS = 0.5  # MOVED redirects to a silent node are ignored for this long
 RETRY_SECONDS = 0.01
 GIVE_UP_SECONDS = 15.0
-TELL_SECONDS = 0.5
+REPORT_SECONDS = 0.5
 
 
 class Connection(asyncio.Protocol):
-    """To one node, one request at a time."""
+    """A connection to one node, with one request in flight."""
 
-    heard_at: ClassVar[dict[int, float]] = {}  # when each port has last answered anybody
+    last_reply_at: ClassVar[dict[int, float]] = {}  # time of the last reply to any client, by port
 
     def __init__(self, port: int) -> None:
         self._port = port
         self._transport: asyncio.Transport
-        self._answer: asyncio.Future[bytes] | None = None
+        self._reply: asyncio.Future[bytes] | None = None
         self._sent_at = 0.0
         self.is_open = True
         self.was_silent = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Keep the transport."""
-        self._transport = cast(asyncio.Transport, transport)  # uvloop's is of no common class
+        """Store the transport."""
+        self._transport = cast(asyncio.Transport, transport)  # uvloop's is not a subclass
 
     def data_received(self, data: bytes) -> None:
-        """Take a reply; those of SET fit into one packet."""
-        self.heard_at[self._port] = time.monotonic()
-        if self._answer is not None and not self._answer.done():
-            self._answer.set_result(data)
+        """Complete the pending call. Replies are short enough to arrive in one packet."""
+        self.last_reply_at[self._port] = time.monotonic()
+        if self._reply is not None and not self._reply.done():
+            self._reply.set_result(data)
 
     def connection_lost(self, error: Exception | None) -> None:
-        """Tell who waits."""
+        """Fail the pending call."""
         self.is_open = False
-        if self._answer is not None and not self._answer.done():
-            self._answer.set_exception(ConnectionResetError())
+        if self._reply is not None and not self._reply.done():
+            self._reply.set_exception(ConnectionResetError())
 
     async def call(self, command: bytes) -> bytes:
         """Return the reply; broken connections raise OSError."""
         if not self.is_open:
             raise ConnectionResetError
-        self._answer = asyncio.get_running_loop().create_future()
+        self._reply = asyncio.get_running_loop().create_future()
         self._sent_at = time.monotonic()
         self._transport.write(command)
         try:
-            return await self._answer
+            return await self._reply
         finally:
-            self._answer = None
+            self._reply = None
 
-    def end_overdue(self, now: float) -> None:
-        """Break a connection to a node that answers nobody."""
-        last = max(self._sent_at, self.heard_at.get(self._port, 0.0))
-        if self._answer is not None and now - last > REPLY_SECONDS:
+    def abort_if_overdue(self, now: float) -> None:
+        """Abort a pending call if the node has been silent on all connections for too long."""
+        last = max(self._sent_at, self.last_reply_at.get(self._port, 0.0))
+        if self._reply is not None and now - last > REPLY_SECONDS:
             self.was_silent = True
             self._transport.abort()
 
 
 class Writer:
-    """One client: one write after the other to the keys of one tag."""
+    """A client that writes the keys of one hash tag sequentially."""
 
     def __init__(self, number: int, ports: list[int], tag: str) -> None:
         self._ports = ports
@@ -89,7 +92,7 @@ class Writer:
         self.written = 0
 
     async def run(self, stop: asyncio.Event) -> None:
-        """Write until told to stop."""
+        """Write until `stop` is set."""
         while not stop.is_set():
             began = time.monotonic()
             retries, error = await self._write(began)
@@ -111,7 +114,7 @@ class Writer:
                 found = self.connections.pop(self._port, None)
                 if found is not None and found.was_silent:
                     self._suspected[self._port] = time.monotonic()
-                self._port = self._another()
+                self._port = self._next_port()
             if reply == b"+OK\r\n":
                 return retries, None
             if time.monotonic() - began > GIVE_UP_SECONDS:
@@ -121,7 +124,7 @@ class Writer:
                 if not self._is_suspected(port):
                     self._port = port
                     continue
-                self._port = self._another()
+                self._port = self._next_port()
             retries += 1
             await asyncio.sleep(RETRY_SECONDS)
 
@@ -136,10 +139,10 @@ class Writer:
     def _is_suspected(self, port: int) -> bool:
         return time.monotonic() - self._suspected.get(port, 0.0) < SUSPECT_SECONDS
 
-    def _another(self) -> int:
-        """Return the next node that is not suspected, or else just the next."""
-        place = self._ports.index(self._port) + 1
-        others = self._ports[place:] + self._ports[: place - 1]
+    def _next_port(self) -> int:
+        """Return the next node that is not suspected, or simply the next if all are."""
+        index = self._ports.index(self._port) + 1
+        others = self._ports[index:] + self._ports[: index - 1]
         return next((port for port in others if not self._is_suspected(port)), others[0])
 
 
@@ -149,16 +152,16 @@ async def _main(ports: list[int], tags: list[str]) -> None:
     writers = [Writer(number, ports, tag) for number, tag in enumerate(tags)]
     tasks = [asyncio.create_task(writer.run(stop)) for writer in writers]
     gc.freeze()
-    gc.disable()  # nothing here makes cycles in earnest, and its pauses would be measured
-    told_at = time.monotonic()
+    gc.disable()  # there are few reference cycles, and GC pauses would be measured
+    reported_at = time.monotonic()
     while not stop.is_set():
         await asyncio.sleep(REPLY_SECONDS / 10)
         now = time.monotonic()
         for writer in writers:
             for connection in writer.connections.values():
-                connection.end_overdue(now)
-        if now - told_at > TELL_SECONDS:
-            told_at = now
+                connection.abort_if_overdue(now)
+        if now - reported_at > REPORT_SECONDS:
+            reported_at = now
             print(sum(writer.written for writer in writers), flush=True)
     await asyncio.wait(tasks, timeout=GIVE_UP_SECONDS)
     print(sum(writer.written for writer in writers), flush=True)

@@ -1,4 +1,4 @@
-"""`respkv http` beside a server, for the benchmarks that ask it."""
+"""Runs `respkv http` and a server for the HTTP benchmarks."""
 
 import asyncio
 import contextlib
@@ -17,7 +17,7 @@ VALUE = b'{"value":"%b"}' % (b"x" * 64)
 
 
 class HttpProcess(Process):
-    """`respkv http` on a port of its own."""
+    """A `respkv http` process on a free port."""
 
     def __init__(self, directory: Path) -> None:
         super().__init__(directory)
@@ -25,32 +25,32 @@ class HttpProcess(Process):
 
 
 class HttpConnection(asyncio.Protocol):
-    """A connection with one request under way at a time."""
+    """An HTTP connection with one request in flight."""
 
     def __init__(self) -> None:
         self._data = b""
         self.transport: asyncio.Transport
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Keep what takes the requests."""
-        self.transport = transport  # type: ignore[assignment]  # of a stream it is one
+        """Store the transport."""
+        self.transport = transport  # type: ignore[assignment]  # always a stream transport
 
     def data_received(self, data: bytes) -> None:
-        """Tell of an answer once it is whole."""
+        """Call `on_response` once the response is complete."""
         self._data += data
         head, end, body = self._data.partition(b"\r\n\r\n")
         if not end or len(body) < int(head.lower().partition(b"content-length: ")[2].split()[0]):
             return
         self._data = b""
-        self.answered(head.startswith(b"HTTP/1.1 2"))
+        self.on_response(head.startswith(b"HTTP/1.1 2"))
 
-    def answered(self, is_done: bool) -> None:
-        """Take the news that a request was done, or refused."""
+    def on_response(self, succeeded: bool) -> None:
+        """Handle a response; `succeeded` means a 2xx status."""
 
 
 @contextlib.contextmanager
 def serving_http(policy: str = "always") -> Iterator[tuple[Server, HttpProcess]]:
-    """Run a server with some keys, and HTTP beside it; both end with the block."""
+    """Run a server with some keys, and `respkv http`, until the end of the block."""
     with (
         tempfile.TemporaryDirectory() as scratch,
         running(Build("respkv", "respkv", is_redis=False), Path(scratch), policy) as server,

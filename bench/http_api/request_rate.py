@@ -1,7 +1,7 @@
-"""How many requests a second `respkv http` answers, each client waiting for its answer.
+"""Throughput of `respkv http` under a closed-loop load.
 
-`python -m bench.http_api.request_rate` starts a server and an HTTP process of its own, and asks over 32
-connections. The load generator shares the machine with them.
+`python -m bench.http_api.request_rate` starts a server and an HTTP process, and sends requests over
+32 connections. The load generator runs on the same machine.
 """
 
 import argparse
@@ -14,8 +14,8 @@ import uvloop
 from bench.http_api.process import HttpConnection, requests_of, serving_http
 
 
-class Asker(HttpConnection):
-    """Sends the next request once it has the answer to the last."""
+class ClosedLoopClient(HttpConnection):
+    """A connection that sends the next request as soon as the previous response arrives."""
 
     def __init__(self, requests: list[bytes], first: int) -> None:
         super().__init__()
@@ -26,35 +26,38 @@ class Asker(HttpConnection):
         self.refused = 0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Begin."""
+        """Send the first request."""
         super().connection_made(transport)
-        self._ask()
+        self._send_next()
 
-    def _ask(self) -> None:
+    def _send_next(self) -> None:
         self._next = (self._next + 1) % len(self._requests)
         self._sent = time.perf_counter()
         self.transport.write(self._requests[self._next])
 
-    def answered(self, is_done: bool) -> None:
-        """Count it, and go on."""
-        self.refused += not is_done
+    def on_response(self, succeeded: bool) -> None:
+        """Record the response and send the next request."""
+        self.refused += not succeeded
         self.seconds.append(time.perf_counter() - self._sent)
-        self._ask()
+        self._send_next()
 
 
-async def ask(port: int, requests: list[bytes], connections: int, seconds: float) -> list[Asker]:
-    """Ask for some seconds and return what each connection has seen."""
+async def run_load(
+    port: int, requests: list[bytes], connections: int, seconds: float
+) -> list[ClosedLoopClient]:
+    """Generate load for `seconds`, and return the clients with their measurements."""
     loop = asyncio.get_running_loop()
-    askers = [
-        Asker(requests, number * len(requests) // connections) for number in range(connections)
+    clients = [
+        ClosedLoopClient(requests, number * len(requests) // connections)
+        for number in range(connections)
     ]
-    made = [await loop.create_connection(lambda a=a: a, "127.0.0.1", port) for a in askers]  # type: ignore[misc]
-    for asker in askers:
-        asker.seconds.clear()
+    opened = [await loop.create_connection(lambda a=a: a, "127.0.0.1", port) for a in clients]  # type: ignore[misc]
+    for client in clients:
+        client.seconds.clear()
     await asyncio.sleep(seconds)
-    for transport, _ in made:
+    for transport, _ in opened:
         transport.abort()
-    return askers
+    return clients
 
 
 def main() -> None:
@@ -69,15 +72,15 @@ def main() -> None:
             rates = []
             for _ in range(options.trials):
                 before = http.cpu_seconds(), server.cpu_seconds()
-                askers = uvloop.run(
-                    ask(http.port, requests_of(method), options.connections, options.seconds)
+                clients = uvloop.run(
+                    run_load(http.port, requests_of(method), options.connections, options.seconds)
                 )
-                seconds = [each for asker in askers for each in asker.seconds]
+                seconds = [each for client in clients for each in client.seconds]
                 rates.append(len(seconds) / options.seconds)
                 spent = http.cpu_seconds() - before[0], server.cpu_seconds() - before[1]
                 print(
                     f"{method} {rates[-1]:,.0f}/s, median {statistics.median(seconds) * 1e3:.1f} ms"
-                    f", refused {sum(asker.refused for asker in askers)}, CPU of a request: "
+                    f", refused {sum(client.refused for client in clients)}, CPU of a request: "
                     f"{spent[0] / len(seconds) * 1e6:.0f} us http, "
                     f"{spent[1] / len(seconds) * 1e6:.0f} us server",
                     flush=True,

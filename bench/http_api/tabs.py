@@ -1,7 +1,8 @@
-"""What open tabs of the dashboard cost the other clients of a node.
+"""The effect of open dashboard tabs on a node's throughput.
 
-`python -m bench.http_api.tabs` runs redis-benchmark without and with ten tabs in turn, and prints how much
-of its throughput is left. A tab is a client that listens to `/events`, as the page does.
+`python -m bench.http_api.tabs` alternates redis-benchmark runs with and without ten tabs, and
+prints the ratio of their throughput. A tab is a client that subscribes to `/events`, as the page
+does.
 """
 
 import argparse
@@ -12,26 +13,26 @@ import threading
 import time
 from collections.abc import Iterator
 
-from bench.harness.driver import drive, shown
+from bench.harness.driver import drive, driver_command_line
 from bench.http_api.process import serving_http
 from tests.harness.reference_programs import prefer_unpacked
 
 OPTIONS = ["-c", "50", "-d", "64", "-r", "1000", "-t", "set"]
-QUESTION = b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n"
+EVENTS_REQUEST = b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
 
 @contextlib.contextmanager
 def open_tabs(port: int, number: int) -> Iterator[None]:
-    """Listen to the overviews, so many times, until the end of the block."""
-    with contextlib.ExitStack() as ends:
+    """Keep `number` subscriptions to `/events` open until the end of the block."""
+    with contextlib.ExitStack() as stack:
         for _ in range(number):
-            tab = ends.enter_context(socket.create_connection(("127.0.0.1", port)))
-            tab.sendall(QUESTION)
+            tab = stack.enter_context(socket.create_connection(("127.0.0.1", port)))
+            tab.sendall(EVENTS_REQUEST)
             assert tab.recv(1 << 16).startswith(b"HTTP/1.1 200")
             listener = threading.Thread(target=_listen, args=(tab,))
             listener.start()
-            ends.callback(listener.join)
-            ends.callback(tab.shutdown, socket.SHUT_RDWR)
+            stack.callback(listener.join)
+            stack.callback(tab.shutdown, socket.SHUT_RDWR)
         yield
 
 
@@ -50,7 +51,7 @@ def main() -> None:
     prefer_unpacked()
     shares, cpu = [], []
     with serving_http("everysec") as (server, http):
-        print(shown([*OPTIONS, "-n", str(options.requests)]))
+        print(driver_command_line([*OPTIONS, "-n", str(options.requests)]))
         for number in range(options.rounds):
             rates = {}
             for tabs in (0, options.tabs) if number % 2 else (options.tabs, 0):

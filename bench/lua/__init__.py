@@ -1,1 +1,1 @@
-"""Benchmarks of Lua scripts: CPU a call, cost on followers, and delay to other clients."""
+"""Benchmarks of Lua scripts: CPU per call, cost on followers, and delay to other clients."""

@@ -1,43 +1,43 @@
-"""One command, sent as such and called by a script, as redis-benchmark is told to send it."""
+"""Builds redis-benchmark arguments that send a command directly or through a script."""
 
 import hashlib
 from dataclasses import dataclass
 
 KEYS = 10_000
 VALUE = "x" * 64
-RANDOM = ["-r", str(KEYS)]  # which __rand_int__ is drawn from
+RANDOM = ["-r", str(KEYS)]  # the range of __rand_int__
 EVAL, EVALSHA, FCALL = "EVAL", "EVALSHA", "FCALL"
 
 
 @dataclass(frozen=True)
 class Call:
-    """A command of one key."""
+    """A single-key command."""
 
     name: str
     arguments: tuple[str, ...] = ()  # after the key
 
     @property
     def script(self) -> str:
-        """A script that only calls it."""
-        words = [f"'{self.name}'", "KEYS[1]"]
-        words += [f"ARGV[{place}]" for place in range(1, len(self.arguments) + 1)]
-        return f"return redis.call({', '.join(words)})"
+        """A script that does nothing but call the command."""
+        argv = [f"'{self.name}'", "KEYS[1]"]
+        argv += [f"ARGV[{index}]" for index in range(1, len(self.arguments) + 1)]
+        return f"return redis.call({', '.join(argv)})"
 
     @property
     def library(self) -> str:
-        """A library with the script as a function; both have the command's name."""
+        """A library with the script as its function; both are named after the command."""
         function = f"function(KEYS, ARGV) {self.script} end"
         return f"#!lua name={self.name}\nredis.register_function('{self.name}', {function})"
 
-    def alone(self, tag: str = "key") -> list[str]:
-        """Return the command as such, of a random key."""
+    def plain(self, tag: str = "key") -> list[str]:
+        """Return the plain command, on a random key."""
         return [self.name, _key(tag), *self.arguments]
 
-    def by(self, form: str, tag: str = "key") -> list[str]:
+    def scripted(self, form: str, tag: str = "key") -> list[str]:
         """Return EVAL, EVALSHA or FCALL of the script."""
         digest = hashlib.sha1(self.script.encode()).hexdigest()
-        text = {EVAL: self.script, EVALSHA: digest, FCALL: self.name}[form]
-        return [form, text, "1", _key(tag), *self.arguments]
+        target = {EVAL: self.script, EVALSHA: digest, FCALL: self.name}[form]
+        return [form, target, "1", _key(tag), *self.arguments]
 
 
 GET = Call("GET")
@@ -45,4 +45,4 @@ SET = Call("SET", (VALUE,))
 
 
 def _key(tag: str) -> str:
-    return f"{tag}:__rand_int__"  # what `client.fill` sets, if the tag is "key"
+    return f"{tag}:__rand_int__"  # with the tag "key", the keys that `client.fill` sets

@@ -1,4 +1,4 @@
-"""What a script costs the nodes of a cluster: its leader, and the followers that copy its writes."""
+"""CPU cost of a script on the leader, and on the followers that replicate its writes."""
 
 import math
 import time
@@ -10,20 +10,20 @@ from itertools import islice
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
 from bench.harness.steady import steady_bursts
-from bench.harness.three_nodes import RedisNodes, RespkvNodes, home_of, running_nodes
+from bench.harness.three_nodes import RedisNodes, RespkvNodes, cluster_directory, running_nodes
 from bench.lua.calls import EVAL, SET
-from bench.report import REDIS, Asked, Figure, of_both
+from bench.report import REDIS, Figure, Goal, both_builds
 
 BURST = 200  # commands in a pipeline
-BURST_SECONDS = 0.05  # from one to the next
-NOISE = 1.1  # "no more than": two runs of the same load differ by that
-ATTEMPTS = 5  # on a busy machine leaders change
+BURST_SECONDS = 0.05  # interval between bursts
+NOISE = 1.1  # tolerance: two runs of the same load differ by this factor
+ATTEMPTS = 5  # leadership can change on a busy machine
 NOT_THE_LEADER = ("MOVED", "CLUSTERDOWN")
 
 
 @dataclass
-class Used:
-    """CPU seconds of a leader and of a follower, in some seconds."""
+class CpuUsage:
+    """CPU seconds of the leader and of an average follower, over `seconds` of wall time."""
 
     seconds: float
     leader: float
@@ -31,62 +31,64 @@ class Used:
 
 
 def followers(bench: Bench) -> list[Figure]:
-    """CPU of a SET on each side, sent as such and called by a script.
+    """Measure the CPU time of a SET on leader and follower, sent directly and through a script.
 
-    Both come in the same bursts at the same rate: followers copy what came together at once, and
-    more of it at a time costs less. What idle nodes use is taken off.
+    Both variants use the same burst size and rate, because followers replicate in batches and
+    larger batches cost less per command. Idle CPU usage is subtracted.
     """
-    leader = Figure("leader's CPU of an EVAL of SET, 3 nodes", "µs", of_both(Asked("≤", 3, REDIS)))
-    copied = Figure("follower's CPU of a SET, 3 nodes", "µs")
-    called = Figure("follower's CPU of an EVAL of SET, 3 nodes", "µs")
-    share = Figure("the same, of the SET's", "×", of_both(Asked("≤", NOISE)))
+    leader = Figure(
+        "leader's CPU of an EVAL of SET, 3 nodes", "µs", both_builds(Goal("≤", 3, REDIS))
+    )
+    follower_set = Figure("follower's CPU of a SET, 3 nodes", "µs")
+    follower_eval = Figure("follower's CPU of an EVAL of SET, 3 nodes", "µs")
+    share = Figure("the same, of the SET's", "×", both_builds(Goal("≤", NOISE)))
 
     def measure(build: Build) -> None:
-        with home_of(bench.scratch) as home:
+        with cluster_directory(bench.scratch) as home:
             nodes = (RedisNodes if build.is_redis else RespkvNodes)(build, home)
             with running_nodes(nodes):
-                _, plain_us = _cost_us(bench, nodes, SET.alone)
-                leader_us, called_us = _cost_us(bench, nodes, lambda tag: SET.by(EVAL, tag))
+                _, plain_us = _cost_us(bench, nodes, SET.plain)
+                leader_us, script_us = _cost_us(bench, nodes, lambda tag: SET.scripted(EVAL, tag))
         leader.add(build.name, leader_us)
-        copied.add(build.name, plain_us)
-        called.add(build.name, called_us)
-        share.add(build.name, called_us / plain_us if plain_us else math.inf)
-        leader.commands[build.name] = nodes.shown()
+        follower_set.add(build.name, plain_us)
+        follower_eval.add(build.name, script_us)
+        share.add(build.name, script_us / plain_us if plain_us else math.inf)
+        leader.commands[build.name] = nodes.command_line()
 
-    bench.each("followers of scripts", measure)
-    return [leader, copied, called, share]
+    bench.run_rounds("scripts on followers", measure)
+    return [leader, follower_set, follower_eval, share]
 
 
 def _cost_us(
     bench: Bench, nodes: RedisNodes | RespkvNodes, command: Callable[[str], list[str]]
 ) -> tuple[float, float]:
-    """Return the µs of a command on a node that stays its leader, and on a follower."""
+    """Return a command's CPU µs on the leader and on a follower; retry if the leader changes."""
     bursts = max(1, int(bench.seconds / BURST_SECONDS))
     for _ in range(ATTEMPTS):
         port, _, tags = nodes.endpoints()[0].partition(":")
-        words = command(f"{{{tags.partition(',')[0]}}}")
-        idle = _used(nodes, int(port), lambda: time.sleep(bench.seconds))
-        load = steady_bursts(int(port), words, BURST, BURST_SECONDS)
+        argv = command(f"{{{tags.partition(',')[0]}}}")
+        idle = _cpu_usage(nodes, int(port), lambda: time.sleep(bench.seconds))
+        load = steady_bursts(int(port), argv, BURST, BURST_SECONDS)
         try:
-            next(load)  # connected, and the script compiled
-            busy = _used(nodes, int(port), partial(list, islice(load, bursts)))
+            next(load)  # warm up: connect and compile the script
+            busy = _cpu_usage(nodes, int(port), partial(list, islice(load, bursts)))
         except RuntimeError as error:
             if not any(word in str(error) for word in NOT_THE_LEADER):
                 raise
-            bench.say("another node leads now: measured again")
+            bench.say("the leader changed; repeating the measurement")
             nodes.wait_ready()
             continue
-        longer = busy.seconds / idle.seconds
+        time_ratio = busy.seconds / idle.seconds
         commands = bursts * BURST
         return (
-            (busy.leader - idle.leader * longer) / commands * 1e6,
-            (busy.follower - idle.follower * longer) / commands * 1e6,
+            (busy.leader - idle.leader * time_ratio) / commands * 1e6,
+            (busy.follower - idle.follower * time_ratio) / commands * 1e6,
         )
-    raise RuntimeError(f"no node led for {bench.seconds} s, {ATTEMPTS} times")
+    raise RuntimeError(f"no stable leader for {bench.seconds} s in {ATTEMPTS} attempts")
 
 
-def _used(nodes: RedisNodes | RespkvNodes, leader: int, run: Callable[[], object]) -> Used:
-    """Return what the nodes use meanwhile; `leader` is a port."""
+def _cpu_usage(nodes: RedisNodes | RespkvNodes, leader: int, run: Callable[[], object]) -> CpuUsage:
+    """Return the nodes' CPU usage during `run`; `leader` is the leader's port."""
     before = [node.cpu_seconds() for node in nodes.nodes]
     started = time.perf_counter()
     run()
@@ -94,5 +96,5 @@ def _used(nodes: RedisNodes | RespkvNodes, leader: int, run: Callable[[], object
     used = {
         node.port: node.cpu_seconds() - cpu for node, cpu in zip(nodes.nodes, before, strict=True)
     }
-    of_leader = used.pop(leader)
-    return Used(seconds, of_leader, sum(used.values()) / len(used))
+    leader_cpu = used.pop(leader)
+    return CpuUsage(seconds, leader_cpu, sum(used.values()) / len(used))

@@ -1,25 +1,25 @@
-"""A script that reads a long list: how long it keeps everybody waiting."""
+"""How long a script that reads a long list blocks the server."""
 
 import time
 
 from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.processes import Build, Server, running
-from bench.report import REDIS, Asked, Figure, of_both
+from bench.report import REDIS, Figure, Goal, both_builds
 
 POLICY = "everysec"
 ELEMENTS = 1_000_000
-PUSHED = 1_000  # elements a command
-CALLS = 3  # the first one finds an empty heap
-ANSWER_SECONDS = 30  # for each; redis-server takes 2 to 4
+PUSHED = 1_000  # elements per RPUSH
+CALLS = 3  # the first call starts with an empty heap
+TIMEOUT_SECONDS = 30  # timeout per call; redis-server takes 2 to 4 s
 LENGTH = b"return #redis.call('LRANGE', KEYS[1], 0, -1)"
 
 
 def long_read(bench: Bench, elements: int = ELEMENTS) -> list[Figure]:
-    """A script that reads a whole list; a build that once gave no answer is not asked again."""
-    name = f"LRANGE of {elements:,} in a script ({ANSWER_SECONDS} s: no answer)"
-    figure = Figure(name, "ms", of_both(Asked("≤", 3, REDIS)))
-    limit_ms = ANSWER_SECONDS * 1e3
+    """Time a script that reads an entire list. A build that has timed out is not run again."""
+    name = f"LRANGE of {elements:,} in a script ({TIMEOUT_SECONDS} s: no answer)"
+    figure = Figure(name, "ms", both_builds(Goal("≤", 3, REDIS)))
+    limit_ms = TIMEOUT_SECONDS * 1e3
 
     def measure(build: Build) -> None:
         if (figure.median(build.name) or 0) >= limit_ms:
@@ -30,13 +30,13 @@ def long_read(bench: Bench, elements: int = ELEMENTS) -> list[Figure]:
                 took_ms = _read_all(server, elements)
             except (TimeoutError, RuntimeError) as error:
                 bench.say(f"{build.name} did not read the list in a script: {error}")
-                server.kill()  # it would not end by itself
+                server.kill()  # a server that is stuck in the script would not exit
                 took_ms = limit_ms
             figure.add(build.name, took_ms)
-        figure.commands[build.name] = build.shown(POLICY)
+        figure.commands[build.name] = build.command_line(POLICY)
         figure.commands["script"] = f'EVAL "{LENGTH.decode()}" 1 list'
 
-    bench.each("a long list in a script", measure)
+    bench.run_rounds("a long list in a script", measure)
     return [figure]
 
 
@@ -48,8 +48,8 @@ def _push(server: Server, elements: int) -> None:
 
 
 def _read_all(server: Server, elements: int) -> float:
-    """Return the ms of a call."""
-    with Client(server.port, ANSWER_SECONDS) as client:
+    """Return the mean duration of a call in ms."""
+    with Client(server.port, TIMEOUT_SECONDS) as client:
         started = time.perf_counter()
         for _ in range(CALLS):
             length = int(client.call(b"EVAL", LENGTH, b"1", b"list"))

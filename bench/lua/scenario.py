@@ -1,34 +1,34 @@
-"""What Lua scripts cost: their CPU beside redis-server's, on followers, and what others wait."""
+"""The `scripts` scenario: CPU per call, cost on followers, and delay to other clients."""
 
 from bench.harness.bench import Bench
 from bench.harness.client import Client, fill
-from bench.harness.driver import drive_for, shown
+from bench.harness.driver import drive_for, driver_command_line
 from bench.harness.processes import Build, running
 from bench.lua.calls import EVAL, EVALSHA, GET, KEYS, RANDOM, SET, VALUE
 from bench.lua.followers import followers
 from bench.lua.long_read import long_read
-from bench.lua.readers import gets_beside_writes
-from bench.report import REDIS, Asked, Figure, of_both
+from bench.lua.readers import gets_during_writes
+from bench.report import REDIS, Figure, Goal, both_builds
 
 POLICY = "everysec"
 PIPELINES = (1, 16)
 
 
 def scripts(bench: Bench) -> list[Figure]:
-    """Everything about scripts."""
-    return [*call_cpu(bench), *followers(bench), *long_read(bench), *gets_beside_writes(bench)]
+    """Run all script benchmarks."""
+    return [*call_cpu(bench), *followers(bench), *long_read(bench), *gets_during_writes(bench)]
 
 
 def call_cpu(bench: Bench) -> list[Figure]:
-    """CPU of a script that calls one command, of all processes of a server."""
-    asked = of_both(Asked("≤", 3, REDIS))
+    """Measure the CPU time of a one-command script, over all processes of a server."""
+    goals = both_builds(Goal("≤", 3, REDIS))
     plans = []
     for call in (GET, SET):
         for form in (EVAL, EVALSHA):
             for pipeline in PIPELINES:
                 name = f"CPU of {form} of {call.name} at -P {pipeline}, {POLICY}"
                 options = ["-c", "50", "-P", str(pipeline), *RANDOM]
-                plans.append((Figure(name, "µs", asked), options, call.by(form)))
+                plans.append((Figure(name, "µs", goals), options, call.scripted(form)))
 
     def measure(build: Build) -> None:
         with running(build, bench.scratch, POLICY) as server:
@@ -39,8 +39,8 @@ def call_cpu(bench: Bench) -> list[Figure]:
             for figure, options, command in plans:
                 run = drive_for(server, options, bench.seconds, *command)
                 figure.add_run(build.name, run, "server_cpu_us")
-                figure.commands[build.name] = build.shown(POLICY)
-                figure.commands["driver"] = shown([*options, *command])
+                figure.commands[build.name] = build.command_line(POLICY)
+                figure.commands["driver"] = driver_command_line([*options, *command])
 
-    bench.each("scripts", measure)
+    bench.run_rounds("scripts", measure)
     return [figure for figure, *_ in plans]

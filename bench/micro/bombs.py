@@ -1,4 +1,4 @@
-"""How long one huge command keeps a node from everything else, in CPU time.
+"""How long one huge command blocks a node's event loop, in CPU time.
 
 python bench/micro/bombs.py [elements] [part of a command's name]
 """
@@ -16,8 +16,8 @@ ROUNDS = 1
 STRING_BYTES_MAX = 512 << 20
 
 
-def bombs(size: int) -> list[Argv]:
-    """Return commands on the keys of `fill`, and on new ones."""
+def huge_commands(size: int) -> list[Argv]:
+    """Return huge commands, on the keys that `fill` creates and on new keys."""
     numbers = [b"%d" % (number * 7_919 % size) for number in range(size)]
     pairs = [part for number in numbers[: size // 2] for part in (number, b"m" + number)]
     return [
@@ -77,13 +77,13 @@ def bombs(size: int) -> list[Argv]:
 
 
 def fill(size: int, argv: Argv) -> Keyspace:
-    """Return a keyspace with what one of `bombs` is for."""
+    """Return a keyspace with the keys that `argv` needs."""
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1)
     keyspace.applying = True
     numbers = [b"%d" % (number * 7_919 % size) for number in range(size)]
     pairs = [part for number in numbers for part in (number, b"m" + number)]
-    fillings: list[Argv] = [
+    setup_commands: list[Argv] = [
         [b"RPUSH", b"list", *numbers],
         [b"SADD", b"set", *numbers],
         [b"SADD", b"set2", *[b"2" + number for number in numbers]],
@@ -93,24 +93,24 @@ def fill(size: int, argv: Argv) -> Keyspace:
         [b"SETRANGE", b"string", b"%d" % (STRING_BYTES_MAX - 1), b"x"],
         [b"SETRANGE", b"string2", b"%d" % (STRING_BYTES_MAX - 2), b"x"],
     ]
-    for filling in fillings:
-        if filling[1] in argv[1:] or argv == [b"FLUSHALL"]:
-            resolve(filling).handler(keyspace, filling)
+    for setup in setup_commands:
+        if setup[1] in argv[1:] or argv == [b"FLUSHALL"]:
+            resolve(setup).handler(keyspace, setup)
     return keyspace
 
 
 def main() -> None:
-    """Print the shortest of some rounds for each, with and without the encoding of its reply."""
+    """Print each command's best time, with and without encoding its reply."""
     size = int(sys.argv[1]) if len(sys.argv) > 1 else 1_000_000
     chosen = sys.argv[2].encode() if len(sys.argv) > 2 else b""
     gc.disable()
-    for argv in bombs(size):
+    for argv in huge_commands(size):
         if chosen in b" ".join(argv[:6]):
             measure(size, argv)
 
 
 def measure(size: int, argv: Argv) -> None:
-    """Run one command on fresh keys, a few times."""
+    """Time one command on a fresh keyspace, ROUNDS times."""
     best: tuple[float, float] = (1e9, 1e9)
     for _ in range(ROUNDS):
         keyspace = fill(size, argv)

@@ -1,7 +1,7 @@
-"""What SET and GET handlers cost, and what a keyspace of a million keys weighs.
+"""CPU cost of the SET and GET handlers, and memory of a keyspace with a million keys.
 
-python bench/micro/commands.py            # handlers, dump, load, FLUSHALL in slices, memory
-python bench/micro/commands.py --redis    # memory also of a redis-server with the same keys
+python bench/micro/commands.py            # handlers, dump, load, lazy FLUSHALL, memory
+python bench/micro/commands.py --redis    # also redis-server's memory for the same keys
 """
 
 import gc
@@ -22,7 +22,7 @@ CALLS = 200_000
 
 
 def nanoseconds(run: Callable[[], object], calls: int) -> float:
-    """Return the best of three, per call."""
+    """Return the time per call in ns, best of three runs."""
     best = float("inf")
     for _ in range(3):
         started = time.perf_counter()
@@ -32,12 +32,12 @@ def nanoseconds(run: Callable[[], object], calls: int) -> float:
 
 
 def rss_bytes() -> int:
-    """Return the memory this process holds now."""
+    """Return the resident set size of this process."""
     return int(Path("/proc/self/statm").read_text().split()[1]) * 4096
 
 
 def handlers(keyspace: Keyspace, keys: int) -> None:
-    """Time one call of each hot handler, over keys in no particular order."""
+    """Time the hot handlers on keys in scattered order."""
     argvs = [[b"SET", b"key:%012d" % (at * 7919 % keys), VALUE] for at in range(CALLS)]
 
     def sets() -> None:
@@ -58,7 +58,7 @@ def handlers(keyspace: Keyspace, keys: int) -> None:
 
 
 def filled() -> Keyspace:
-    """Return a keyspace with KEYS keys, as if each had come from the network."""
+    """Return a keyspace with KEYS keys whose values are distinct objects, as after parsing."""
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1_700_000_000_000)
     keyspace.applying = True
@@ -68,7 +68,7 @@ def filled() -> Keyspace:
 
 
 def redis_bytes() -> int:
-    """Return what a redis-server holds for the same keys."""
+    """Return the resident set size of a redis-server with the same keys."""
     with tempfile.TemporaryDirectory() as directory:
         path = f"{directory}/redis.sock"
         server = subprocess.Popen(

@@ -1,4 +1,4 @@
-"""How many entries three Raft cores agree on in one process, without disk and network.
+"""Commit throughput of three Raft cores in one process, without disk or network.
 
 python bench/micro/consensus.py [--entries 50000] [--bytes 16384] [--in-flight 1]
 """
@@ -23,30 +23,30 @@ class Group:
         self.nodes = {
             number: Raft(number, VOTERS, 0, 0, 0, 0, [], SeededChance(number)) for number in VOTERS
         }
-        self._mail: deque[Message] = deque()
+        self._messages: deque[Message] = deque()
         self.leader = self.nodes[1]
         while self.leader.role != LEADER:
             self.leader.tick()
             self.deliver()
 
     def deliver(self) -> None:
-        """Pass on messages until nobody has anything to say."""
+        """Deliver messages until none are left."""
         while True:
             for raft in self.nodes.values():
                 self._drain(raft)
-            if not self._mail:
+            if not self._messages:
                 return
-            while self._mail:
-                message = self._mail.popleft()
+            while self._messages:
+                message = self._messages.popleft()
                 self.nodes[message.recipient].step(message)
 
     def _drain(self, raft: Raft) -> None:
         ready = raft.ready()
         while ready is not None:
-            self._mail.extend(ready.messages)
+            self._messages.extend(ready.messages)
             if ready.entries:
                 raft.persisted(ready.entries[-1].term, ready.entries[-1].index)
-            self._mail.extend(ready.messages_after_sync)
+            self._messages.extend(ready.messages_after_sync)
             raft.compact(
                 min(raft.commit_index, raft.last_index - max(raft.lags().values(), default=0))
             )

@@ -1,4 +1,4 @@
-"""What commands on a sorted set and on a stream of a million cost, in CPU time of the process.
+"""CPU time of commands on a sorted set and a stream of a million elements.
 
 python bench/micro/containers.py [--elements 1000000] [--json]
 """
@@ -42,7 +42,7 @@ STREAM_CALLS: dict[str, Callable[[bytes], list[bytes]]] = {
 
 
 def timed_us(keyspace: Keyspace, argvs: list[list[bytes]]) -> float:
-    """Run the calls and return what each took."""
+    """Run the commands and return their mean CPU time in µs."""
     handler = resolve(argvs[0]).handler
     started = time.process_time()
     for argv in argvs:
@@ -50,24 +50,24 @@ def timed_us(keyspace: Keyspace, argvs: list[list[bytes]]) -> float:
     return (time.process_time() - started) / len(argvs) * 1e6
 
 
-def sorted_set_us(keyspace: Keyspace, elements: int, chance: random.Random) -> dict[str, float]:
-    """Fill one sorted set, then time each command at random places of it."""
+def sorted_set_us(keyspace: Keyspace, elements: int, rng: random.Random) -> dict[str, float]:
+    """Fill a sorted set, then time each command at random positions."""
 
     def score() -> bytes:
-        return b"%d" % chance.randrange(10**9)
+        return b"%d" % rng.randrange(10**9)
 
     zadd = resolve([b"ZADD", b"z", b"0", b""]).handler
     for number in range(elements):
         zadd(keyspace, [b"ZADD", b"z", score(), b"element:%012d" % number])
     found = {}
     for name, call in ZSET_CALLS.items():
-        members = [b"element:%012d" % chance.randrange(elements) for _ in range(CALLS)]
+        members = [b"element:%012d" % rng.randrange(elements) for _ in range(CALLS)]
         found[name] = timed_us(keyspace, [call(score(), member) for member in members])
     return found
 
 
-def stream_us(keyspace: Keyspace, elements: int, chance: random.Random) -> dict[str, float]:
-    """Fill one stream, then time each command at random places of it."""
+def stream_us(keyspace: Keyspace, elements: int, rng: random.Random) -> dict[str, float]:
+    """Fill a stream, then time each command at random positions."""
     xadd = resolve([b"XADD", b"s", b"*", b"f", b"v"]).handler
     for number in range(1, elements + 1):
         xadd(keyspace, [b"XADD", b"s", b"%d-1" % number, b"field", b"value:%08d" % number])
@@ -75,24 +75,24 @@ def stream_us(keyspace: Keyspace, elements: int, chance: random.Random) -> dict[
     resolve(create).handler(keyspace, create)
     found = {}
     for name, call in STREAM_CALLS.items():
-        ids = [b"%d-1" % chance.randrange(1, elements) for _ in range(CALLS)]
+        ids = [b"%d-1" % rng.randrange(1, elements) for _ in range(CALLS)]
         found[name] = timed_us(keyspace, [call(entry_id) for entry_id in ids])
     return found
 
 
 def main() -> None:
-    """Measure, and print a line a command or all as JSON."""
+    """Print one line per command, or all results as JSON."""
     parser = argparse.ArgumentParser()
     parser.add_argument("--elements", type=int, default=1_000_000)
     parser.add_argument("--json", action="store_true")
     arguments = parser.parse_args()
-    chance = random.Random(1)
+    rng = random.Random(1)
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1)
     keyspace.applying = True
     gc.disable()
-    found = sorted_set_us(keyspace, arguments.elements, chance)
-    found |= stream_us(keyspace, arguments.elements, chance)
+    found = sorted_set_us(keyspace, arguments.elements, rng)
+    found |= stream_us(keyspace, arguments.elements, rng)
     if arguments.json:
         print(json.dumps(found))
         return

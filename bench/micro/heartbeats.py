@@ -1,4 +1,4 @@
-"""The least that an idle node can cost: `python -m bench.micro.heartbeats`.
+"""A lower bound for the CPU usage of an idle node: `python -m bench.micro.heartbeats`.
 
 Three event loops do nothing but send each other a few bytes ten times a second.
 """
@@ -31,7 +31,7 @@ async def _beat(own: int, links: Links) -> None:
         await asyncio.get_running_loop().create_connection(
             asyncio.Protocol, sock=links[other, own][1]
         )
-    await asyncio.sleep(TICK_SECONDS * own / NODES)  # nodes do not tick at once
+    await asyncio.sleep(TICK_SECONDS * own / NODES)  # stagger the ticks, as on real nodes
     began = time.process_time()
     for _ in range(TICKS):
         await asyncio.sleep(TICK_SECONDS)
@@ -41,7 +41,7 @@ async def _beat(own: int, links: Links) -> None:
 
 
 def main() -> None:
-    """Print what each of the loops takes."""
+    """Print the CPU usage of each loop."""
     links = {pair: _link() for pair in permutations(range(NODES), 2)}
     for own in range(NODES):
         get_context("fork").Process(target=lambda at=own: uvloop.run(_beat(at, links))).start()

@@ -1,9 +1,9 @@
-"""How long others wait at worst while one client SETs a value of many MB in a cluster of three nodes.
+"""The longest delay to other clients during a SET of many MB in a three-node cluster.
 
-python bench/micro/large_values.py [path of respkv] [MB] [times]
+    python bench/micro/large_values.py [path of respkv] [MB] [times]
 
-A client a node PINGs it each millisecond: a node that copies, checks or writes the value answers
-nobody meanwhile. Elections are counted as well: none should be called.
+One client per node sends a PING every millisecond. A node serves no requests while it copies,
+checksums or writes the value. Elections are counted too; there should be none.
 """
 
 import contextlib
@@ -23,8 +23,8 @@ SETTLING_SECONDS = 0.7
 KEY = b"large"
 
 
-class Pinging(threading.Thread):
-    """PINGs a node until it is told to stop."""
+class Pinger(threading.Thread):
+    """Sends PINGs to a node until `stopping` is set, and records the worst latency."""
 
     def __init__(self, port: int) -> None:
         super().__init__(daemon=True)
@@ -50,20 +50,20 @@ def main(respkv: str, megabytes: int, times: int) -> None:
         stack.enter_context(running_nodes(nodes))
         print("SET of   took ms   worst PING ms at its leader, elsewhere   elections")
         for _ in range(times):
-            leader = nodes.leaders_seen()[slot_of(KEY)]
+            leader = nodes.slot_leaders()[slot_of(KEY)]
             before = nodes.elections()
-            pinging = {node.port: Pinging(node.port) for node in nodes.nodes}
-            for each in pinging.values():
-                each.start()
+            pingers = {node.port: Pinger(node.port) for node in nodes.nodes}
+            for pinger in pingers.values():
+                pinger.start()
             started = time.perf_counter()
             with Client(leader) as client:
                 client.call(b"SET", KEY, value)
             took = time.perf_counter() - started
             time.sleep(SETTLING_SECONDS)
-            for each in pinging.values():
-                each.stopping = True
-                each.join()
-            worst = {port: round(each.worst_seconds * 1000) for port, each in pinging.items()}
+            for pinger in pingers.values():
+                pinger.stopping = True
+                pinger.join()
+            worst = {port: round(pinger.worst_seconds * 1000) for port, pinger in pingers.items()}
             at_leader = worst.pop(leader)
             print(
                 f"{megabytes} MB {took * 1000:10.0f} {at_leader:26} {max(worst.values()):11} "

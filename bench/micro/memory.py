@@ -1,6 +1,8 @@
-"""How near the estimate of memory comes to what the process grows by, per type.
+"""Compares the keyspace's memory estimate with the growth of the process, per data type.
 
-python -m bench.micro.memory [KIND SIZE ELEMENTS]      tests/keyspace/test_memory_estimate.py runs some
+    python -m bench.micro.memory [KIND SIZE ELEMENTS]
+
+tests/keyspace/test_memory_estimate.py runs some of these measurements.
 """
 
 import subprocess
@@ -11,18 +13,18 @@ from pathlib import Path
 from respkv.commands.table import lookup
 from respkv.keyspace.keyspace import Keyspace
 
-SMALL, LARGE = 8, 100_000  # elements of a value
+SMALL, LARGE = 8, 100_000  # elements per value
 ELEMENTS = 400_000
 
 
 def rss_bytes() -> int:
-    """Return the memory this process holds now."""
+    """Return the resident set size of this process."""
     return int(Path("/proc/self/statm").read_text().split()[1]) * 4096
 
 
-def fresh(text: bytes) -> bytes:
-    """Return an object of its own, as the parser makes it."""
-    return bytes(bytearray(text))
+def fresh(value: bytes) -> bytes:
+    """Return a distinct bytes object, as the parser would create."""
+    return bytes(bytearray(value))
 
 
 Fill = Callable[[bytes, int], list[bytes]]
@@ -39,7 +41,7 @@ FILLS: dict[str, Fill] = {
 
 
 def fill(kind: str, elements: int) -> Keyspace:
-    """Return a keyspace of so many elements in values of one kind."""
+    """Return a keyspace with `elements` elements in values of one kind."""
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1_700_000_000_000)
     keyspace.applying = True
@@ -62,7 +64,7 @@ def fill(kind: str, elements: int) -> Keyspace:
 
 
 def main() -> None:
-    """Measure each kind in a process of its own."""
+    """Measure each kind in a separate process."""
     if len(sys.argv) > 1:
         kind = " ".join(sys.argv[1:3])
         before = rss_bytes()

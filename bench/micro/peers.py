@@ -1,4 +1,4 @@
-"""What messages between nodes cost: the codec alone, then two nodes on uvloop over loopback.
+"""Cost of peer messages: the codec alone, then two nodes on uvloop over loopback.
 
 python bench/micro/peers.py
 """
@@ -24,7 +24,7 @@ def append(size: int) -> Message:
 
 
 def nanoseconds(run: Callable[[], object], calls: int) -> float:
-    """Return the best of three, per call."""
+    """Return the time per call in ns, best of three runs."""
     best = float("inf")
     for _ in range(3):
         started = time.perf_counter()
@@ -43,7 +43,7 @@ def codec(name: str, message: Message) -> None:
 
 
 async def network(size: int, per_turn: int, turns: int) -> None:
-    """Node 1 sends appends in turns, node 2 answers each; both share one loop and one core."""
+    """Send rounds of appends from node 1, which node 2 acknowledges; both share one loop."""
     done = asyncio.get_running_loop().create_future()
     up = asyncio.Event()
     answered = 0
@@ -65,12 +65,16 @@ async def network(size: int, per_turn: int, turns: int) -> None:
             one.send(partition, message)
         one.flush()
 
-    def came_up(number: int, is_up: bool) -> None:
+    def on_link_change(number: int, is_up: bool) -> None:
         if one.links[2].up and two.links[1].up:
             up.set()
 
-    one = PeerNetwork(1, "one", "cluster", b"secret", on_reply, came_up, QUEUE_BYTES, lambda: 1)
-    two = PeerNetwork(2, "two", "cluster", b"secret", on_append, came_up, QUEUE_BYTES, lambda: 1)
+    one = PeerNetwork(
+        1, "one", "cluster", b"secret", on_reply, on_link_change, QUEUE_BYTES, lambda: 1
+    )
+    two = PeerNetwork(
+        2, "two", "cluster", b"secret", on_append, on_link_change, QUEUE_BYTES, lambda: 1
+    )
     ports = one.listen(HOST, 0), two.listen(HOST, 0)
     one.set_peer(2, "two", HOST, ports[1])
     two.set_peer(1, "one", HOST, ports[0])

@@ -1,7 +1,7 @@
-"""How fast a node comes back: commands a second from the files of the log to the keyspace.
+"""Recovery speed: commands a second from the WAL files into the keyspace.
 
-python bench/micro/recovery.py            # 1,000,000 SETs of 64-byte values, 50 commands an entry
-python bench/micro/recovery.py --profile  # and where the time goes
+python bench/micro/recovery.py            # 1,000,000 SETs of 64 bytes, 50 per entry
+python bench/micro/recovery.py --profile  # also print a profile
 """
 
 import argparse
@@ -24,7 +24,7 @@ VALUE = b"x" * 64
 
 
 def write_log(directory: str, commands: int, keys: int) -> None:
-    """Write the SETs as a server would: one entry and one batch a turn."""
+    """Write the SETs as a server would: one entry and one WAL batch per turn."""
     wal = Wal.open(RealFileSystem(), directory)
     wal.add_hard_state(0, 1, 1)
     number = 0
@@ -39,7 +39,7 @@ def write_log(directory: str, commands: int, keys: int) -> None:
 
 
 def recover(directory: str) -> tuple[float, float, float, Keyspace]:
-    """Return the seconds of reading, of replaying, of both on a processor, and what they gave."""
+    """Return the read time, replay time and total CPU time in seconds, and the keyspace."""
     gc.collect()
     gc.disable()  # as the server does while it loads
     cpu = time.process_time()
@@ -56,7 +56,7 @@ def recover(directory: str) -> tuple[float, float, float, Keyspace]:
 
 
 def main() -> None:
-    """Print three rounds and the median of them."""
+    """Print each round and the median."""
     parser = argparse.ArgumentParser()
     parser.add_argument("--commands", type=int, default=COMMANDS)
     parser.add_argument("--keys", type=int, default=0, help="0: as many as commands")

@@ -1,6 +1,6 @@
-"""What reading a command takes in a pipeline of the interpreted build: split at line ends, or by hiredis.
+"""Cost of parsing pipelined commands in the interpreted build: line splitting versus hiredis.
 
-python bench/micro/requests.py    # CPU time, both ways in turns; the ratio is the median of all turns
+python bench/micro/requests.py    # CPU time; the parsers alternate, the ratio is the median
 """
 
 import time
@@ -16,30 +16,30 @@ TURNS = 41
 
 
 def nanoseconds(
-    take: Callable[[bytes, list[Run]], object], chunks: list[bytes], depth: int
+    parse: Callable[[bytes, list[Run]], object], chunks: list[bytes], depth: int
 ) -> float:
-    """Return what a command takes, in chunks of `depth` commands."""
+    """Return the CPU time per command in ns, for chunks of `depth` commands."""
     rounds = max(1, 32 // depth)
     started = time.process_time()
     for _ in range(rounds):
         for chunk in chunks:
-            take(chunk, [])
+            parse(chunk, [])
     return (time.process_time() - started) / (rounds * len(chunks) * depth) * 1e9
 
 
 def main() -> None:
-    """Print a line for each depth of the pipeline."""
+    """Print a line for each pipeline depth."""
     for depth in (1, 4, 8, 16, 100):
         keys = [b"key:%012d" % number for number in range(CHUNKS * depth)]
         gets = [encode_command([b"GET", key]) for key in keys]
         chunks = [b"".join(gets[at : at + depth]) for at in range(0, len(gets), depth)]
-        split, hired = [], []
+        split, with_hiredis = [], []
         for _ in range(TURNS):
             split.append(nanoseconds(take_by_splitting, chunks, depth))
-            hired.append(nanoseconds(take_alike, chunks, depth))
-        ratio = median([after / before for before, after in zip(split, hired, strict=True)])
+            with_hiredis.append(nanoseconds(take_alike, chunks, depth))
+        ratio = median([after / before for before, after in zip(split, with_hiredis, strict=True)])
         print(
-            f"GET at -P {depth:3}: split {min(split):5.0f} ns, hiredis {min(hired):5.0f} ns, "
+            f"GET at -P {depth:3}: split {min(split):5.0f} ns, hiredis {min(with_hiredis):5.0f} ns, "
             f"ratio {ratio:.2f}"
         )
 

@@ -1,4 +1,4 @@
-"""What a script costs, by part: CPU time of one EVAL in process, without a socket or a log.
+"""Breakdown of the CPU time of one EVAL, in process, without a socket or a log.
 
 python bench/micro/scripts.py
 """
@@ -13,21 +13,21 @@ from respkv.replica.apply import replay as _declares_commands  # noqa: F401
 from respkv.scripts.engine import engine
 from respkv.scripts.redis_call import Caller
 
-SECONDS = 0.05  # of CPU each time
+SECONDS = 0.05  # minimum CPU time of one sample
 ITEMS = 1_000_000
 
 
-class Forgotten:
-    """Effects that nobody replays."""
+class DiscardedEffects:
+    """An effects log that discards every command."""
 
     refuses_growth = False
 
     def add(self, db: int, argv: Argv) -> None:
-        """Take a command."""
+        """Discard a command."""
 
 
 def show(name: str, function: Callable[..., Any], *arguments: Any) -> None:
-    """Print the best of some, of as many calls each as take a while."""
+    """Print the best time per call over several samples of at least SECONDS each."""
     best, count, left = 1e9, 1, 10.0
     while left > 0:
         begin = time.process_time()
@@ -43,24 +43,30 @@ def show(name: str, function: Callable[..., Any], *arguments: Any) -> None:
 
 
 def main() -> None:
-    """The parts of a script that does nothing, then some that call commands."""
+    """Time the parts of an empty script, then scripts that call commands."""
     keyspace = Keyspace()
     keyspace.begin_entry(1, 1, 1)
-    keyspace.effects = Forgotten()
+    keyspace.effects = DiscardedEffects()
     load = lookup(b"FUNCTION")
     assert load is not None
     load.handler(keyspace, [b"FUNCTION", b"LOAD", LIBRARY])
-    text = b"return 1"
-    script = engine().script(text)
+    source = b"return 1"
+    script = engine().script(source)
     caller = Caller(keyspace, read_only=False, refuses_growth=False, slot=None)
     show("a Caller", Caller, keyspace, False, False, None)
     show(
-        "engine.run of 'return 1'", engine().run, script, keyspace, 0, [b"EVAL", text, b"0"], caller
+        "engine.run of 'return 1'",
+        engine().run,
+        script,
+        keyspace,
+        0,
+        [b"EVAL", source, b"0"],
+        caller,
     )
     for name, argv in (
         ("GET alone", [b"GET", b"key"]),
         ("SET alone", [b"SET", b"key", b"value"]),
-        ("EVAL return 1", [b"EVAL", text, b"0"]),
+        ("EVAL return 1", [b"EVAL", source, b"0"]),
         ("EVAL of a GET", [b"EVAL", b"return redis.call('get', KEYS[1])", b"1", b"key"]),
         ("FCALL of a GET", [b"FCALL", b"get", b"1", b"key"]),
         (

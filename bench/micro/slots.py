@@ -1,4 +1,4 @@
-"""What finding the slot of a key and of a command costs.
+"""Cost of computing the hash slot of a key and of a command.
 
 python bench/micro/slots.py
 """
@@ -23,7 +23,7 @@ def show(name: str, function: Callable[..., int], *arguments: object) -> None:
 
 
 def main() -> None:
-    """Keys of usual lengths, then whole commands."""
+    """Time keys of typical lengths, then complete commands."""
     for key in (b"key:00000001", b"key:%028d" % 1, b"{user:1000}:following"):
         show(f"slot_of {key.decode()}", slot_of, key)
     key = b"key:000000000001"

@@ -1,10 +1,10 @@
-"""How long a GET waits at worst while another client of the same server sends one huge command.
+"""The worst GET latency while another client of the same server sends one huge command.
 
-python bench/micro/stalls.py [elements] [part of a command's name]
+    python bench/micro/stalls.py [elements] [part of a command's name]
 
-The asking client is a process of its own, and so is the server. The table has the longest of its
-GETs; the most CPU time that the server's loop took during one of them, which on a busy machine says
-more; how many GETs were answered, and how long the huge command itself took.
+The GET client and the server each run in a separate process. The columns are the longest GET, the
+most CPU time that the server's event loop used during one GET (more reliable on a busy machine),
+the number of GETs, and the duration of the huge command.
 """
 
 import multiprocessing
@@ -21,11 +21,11 @@ from respkv.wire.run import encode_command
 
 Argv = list[bytes]
 FILLED_AT_ONCE = 1_000
-QUIET_SECONDS = 0.3  # of GETs before and behind the huge command
+QUIET_SECONDS = 0.3  # GETs run this long before and after the huge command
 
 
-def bombs(size: int) -> list[tuple[bytes, Argv]]:
-    """Return commands with what they are shown as, on the keys of `fill` and on new ones."""
+def huge_commands(size: int) -> list[tuple[bytes, Argv]]:
+    """Return labelled huge commands, on the keys of `setup_commands` and on new keys."""
     numbers = [b"%d" % (number * 7_919 % size) for number in range(size)]
     every, many = b"%d" % size, b"%d" % (size * 9 // 10)
     half = numbers[: size // 2]
@@ -83,8 +83,8 @@ def bombs(size: int) -> list[tuple[bytes, Argv]]:
     ]
 
 
-def fillings(size: int, argv: Argv) -> Iterator[Argv]:
-    """Return commands that make what a bomb is for."""
+def setup_commands(size: int, argv: Argv) -> Iterator[Argv]:
+    """Yield the commands that create the keys which `argv` needs."""
     numbers = [b"%d" % (number * 7_919 % size) for number in range(size)]
     keys = argv[:6]
     for start in range(0, size, FILLED_AT_ONCE):
@@ -133,18 +133,18 @@ class Server:
                     return
             except ConnectionRefusedError:
                 if self.process.poll() is not None:
-                    raise SystemExit("the server has ended; what it said is above") from None
+                    raise SystemExit("the server exited; see its output above") from None
                 time.sleep(0.05)
 
     def call(self, data: bytes) -> None:
-        """Send commands and read until an ECHO behind them is answered."""
+        """Send commands, followed by an ECHO, and read up to the reply to the ECHO."""
         self.connection.sendall(data + encode_command([b"ECHO", b"the end of it all"]))
         tail = b""
         while not tail.endswith(b"the end of it all\r\n"):
             tail = tail[-32:] + self.connection.recv(1 << 20)
 
     def close(self) -> None:
-        """Stop it."""
+        """Stop the server."""
         self.connection.close()
         self.process.terminate()
         self.process.wait()
@@ -156,8 +156,8 @@ def cpu_seconds(pid: int) -> float:
         return int(file.read().split()[0]) / 1e9
 
 
-def ask(port: int, pid: int, results: Connection, stop: Event) -> None:
-    """GET a key in a loop; the longest wait, of time and of CPU, and their number are the result."""
+def probe_latency(port: int, pid: int, results: Connection, stop: Event) -> None:
+    """GET a key in a loop; report the longest latency, its CPU equivalent, and the count."""
     request = encode_command([b"GET", b"none"])
     with socket.create_connection(("127.0.0.1", port)) as connection:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -174,20 +174,20 @@ def ask(port: int, pid: int, results: Connection, stop: Event) -> None:
     results.send((longest, longest_cpu, count))
 
 
-def measure(size: int, shown: bytes, argv: Argv) -> None:
-    """Send one bomb to a fresh server."""
+def measure(size: int, label: bytes, argv: Argv) -> None:
+    """Send one huge command to a fresh server and print the results."""
     with tempfile.TemporaryDirectory() as directory:
         server = Server(directory)
         try:
-            for filling in fillings(size, argv):
-                server.call(encode_command(filling))
+            for setup in setup_commands(size, argv):
+                server.call(encode_command(setup))
             data = encode_command(argv)
             mine, theirs = multiprocessing.Pipe()
             stop = multiprocessing.Event()
-            asking = multiprocessing.Process(
-                target=ask, args=(server.port, server.process.pid, theirs, stop)
+            prober = multiprocessing.Process(
+                target=probe_latency, args=(server.port, server.process.pid, theirs, stop)
             )
-            asking.start()
+            prober.start()
             time.sleep(QUIET_SECONDS)
             begun = time.perf_counter()
             server.call(data)
@@ -195,24 +195,24 @@ def measure(size: int, shown: bytes, argv: Argv) -> None:
             time.sleep(QUIET_SECONDS)
             stop.set()
             longest, longest_cpu, count = mine.recv()
-            asking.join()
+            prober.join()
         finally:
             server.close()
     print(
-        f"{shown.decode():36} {longest * 1e3:8.1f} ms {longest_cpu * 1e3:8.1f} ms CPU"
+        f"{label.decode():36} {longest * 1e3:8.1f} ms {longest_cpu * 1e3:8.1f} ms CPU"
         f" {count:8} GETs {seconds * 1e3:8.0f} ms",
         flush=True,
     )
 
 
 def main() -> None:
-    """Print a line for each."""
+    """Print a line for each command."""
     size = int(sys.argv[1]) if len(sys.argv) > 1 else 1_000_000
     chosen = sys.argv[2].encode() if len(sys.argv) > 2 else b""
     print(f"{size} elements: the longest GET, GETs, and the command itself")
-    for shown, argv in bombs(size):
-        if chosen in shown:
-            measure(size, shown, argv)
+    for label, argv in huge_commands(size):
+        if chosen in label:
+            measure(size, label, argv)
 
 
 if __name__ == "__main__":
