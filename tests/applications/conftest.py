@@ -1,4 +1,4 @@
-"""One server and three nodes, as an application's client sees them."""
+"""Servers and redis-py clients for the standalone, replicated and cluster modes."""
 
 import contextlib
 from collections.abc import AsyncIterator, Iterator
@@ -17,8 +17,8 @@ __all__ = ["shared_trio", "trio"]
 
 @pytest.fixture(scope="session")
 def one_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
-    """Three nodes that look like one server."""
-    options = ("--cluster-hold-ms", "60000")  # a busy machine may elect at any time
+    """Three nodes in replicated mode."""
+    options = ("--cluster-hold-ms", "60000")  # a busy machine can cause an election at any time
     with OneServer(tmp_path_factory.mktemp("one-server"), *options) as three:
         yield three
         assert three.faults_logged() == []
@@ -26,12 +26,12 @@ def one_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
 
 @pytest.fixture(params=["one node", "a follower"])
 def server(request: pytest.FixtureRequest) -> ServerProcess:
-    """One server, or a node that does not lead of three that look like one; without keys."""
+    """An empty standalone server, or a follower of an empty replicated deployment."""
     return empty_server(request, request.param)
 
 
 def empty_server(request: pytest.FixtureRequest, kind: str) -> ServerProcess:
-    """Return what `kind` says."""
+    """Flush and return a follower or the standalone server, depending on `kind`."""
     if kind == "a follower":
         found: ServerProcess = request.getfixturevalue("one_server").followers()[0]
     else:
@@ -42,7 +42,7 @@ def empty_server(request: pytest.FixtureRequest, kind: str) -> ServerProcess:
 
 @pytest.fixture(params=["one node, RESP2", "one node, RESP3", "a follower", "three nodes"])
 def client(request: pytest.FixtureRequest) -> Iterator[redis.Redis | redis.RedisCluster]:
-    """redis-py's client, or its cluster client, of an empty database."""
+    """A redis-py client or cluster client, connected to an empty database."""
     client: redis.Redis | redis.RedisCluster
     if request.param == "three nodes":
         nodes = request.getfixturevalue("trio").nodes
@@ -59,7 +59,7 @@ def client(request: pytest.FixtureRequest) -> Iterator[redis.Redis | redis.Redis
 async def async_client(
     request: pytest.FixtureRequest,
 ) -> AsyncIterator[redis.asyncio.Redis | AsyncRedisCluster]:
-    """The same of redis-py's asyncio clients."""
+    """An asyncio redis-py client or cluster client, connected to an empty database."""
     client: redis.asyncio.Redis | AsyncRedisCluster
     if request.param == "three nodes":
         nodes = request.getfixturevalue("trio").nodes

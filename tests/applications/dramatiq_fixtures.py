@@ -1,6 +1,7 @@
-"""Fixtures that dramatiq's tests ask for; its published package has the tests without them.
+"""Fixtures that dramatiq's tests need, and that its source package omits.
 
-`dramatiq_suite` puts this module beside them, as `common`. The server's port is in REDIS_PORT.
+`dramatiq_suite` copies this module next to the tests as `common`. The server's port is in
+REDIS_PORT.
 """
 
 import contextlib

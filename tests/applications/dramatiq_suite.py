@@ -1,6 +1,6 @@
-"""dramatiq's own tests of its Redis broker, results and rate limits, against a server here.
+"""Runs dramatiq's own tests of its Redis broker, results and rate limits on a local server.
 
-They come with its source package on PyPI, of the version that is installed.
+The tests come from the PyPI source package of the installed version.
 """
 
 import os
@@ -13,18 +13,18 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 VERSION = version("dramatiq")
-# Those of the other rate limits wait for seconds to pass, and are left out of its own CI as well.
+# Tests of the other rate limiters sleep for seconds; dramatiq's own CI skips them too.
 FILES = ["test_redis.py", "test_results.py", "test_barrier.py", "test_concurrent_rate_limiter.py"]
-# These two connect to port 6379, whoever listens there.
-LEFT_OUT = ["test_redis_broker_can_connect_via_url", "test_redis_broker_can_connect_via_client"]
+# These two connect to port 6379, which may belong to an unrelated server.
+EXCLUDED = ["test_redis_broker_can_connect_via_url", "test_redis_broker_can_connect_via_client"]
 TEST_SECONDS = 900  # the longest sends and handles 16,000 messages
 FIXTURES = Path(__file__).with_name("dramatiq_fixtures.py")
 
 
 def fetch(folder: Path) -> Path:
-    """Download the tests, put the fixtures beside them and return where they are."""
-    words = ["download", "-q", "--no-deps", "--no-binary", "dramatiq", f"dramatiq=={VERSION}"]
-    subprocess.run([sys.executable, "-m", "pip", *words, "-d", str(folder)], check=True)
+    """Download the tests, add the fixtures, and return the tests' directory."""
+    arguments = ["download", "-q", "--no-deps", "--no-binary", "dramatiq", f"dramatiq=={VERSION}"]
+    subprocess.run([sys.executable, "-m", "pip", *arguments, "-d", str(folder)], check=True)
     with tarfile.open(folder / f"dramatiq-{VERSION}.tar.gz") as package:
         package.extractall(folder, filter="data")
     tests = folder / f"dramatiq-{VERSION}" / "tests"
@@ -35,12 +35,12 @@ def fetch(folder: Path) -> Path:
 
 
 def run(tests: Path, port: int, chosen: str = "") -> dict[str, float]:
-    """Return the seconds of each test, or of those whose names have `chosen` in them.
+    """Run the tests that match `chosen` (default: all), and return each one's seconds.
 
     Raises:
-        RuntimeError: some failed.
+        RuntimeError: a test failed.
     """
-    unwanted = " or ".join(LEFT_OUT)
+    unwanted = " or ".join(EXCLUDED)
     report = tests.parent / "report.xml"
     done = subprocess.run(
         [

@@ -1,7 +1,7 @@
-"""python -m tests.applications.job_queues: job queues made of Lua scripts, beside redis-server.
+"""python -m tests.applications.job_queues: times Lua-based job queues on respkv and Redis.
 
-BullMQ publishes no tests: it gets a load of our own. dramatiq's are its own. Each server is timed in
-turn, and shown are the seconds of what took long, and of all together.
+BullMQ publishes no tests, so it runs a workload of our own. dramatiq runs its own tests. The
+servers are timed in turn. The table shows the slow parts and the total, in seconds.
 """
 
 import argparse
@@ -13,24 +13,24 @@ from collections.abc import Callable
 from pathlib import Path
 
 from bench.harness.processes import Build, Server, running
-from bench.report import COMPILED, PURE, REDIS, Asked, Figure, of_both, table
+from bench.report import COMPILED, PURE, REDIS, Figure, Goal, both_builds, table
 from tests.applications import dramatiq_suite
 from tests.harness.reference_programs import prefer_unpacked, reference_server
 
 BULLMQ, DRAMATIQ = "BullMQ, our load", "dramatiq, its tests"
 LOAD = Path(__file__).parent / "javascript" / "bullmq_load.mjs"
 POLICY = "everysec"
-SHOWN_SHARE = 0.03  # of all the time of a server: what takes less is only in the sum
-OF_REDIS_MAX = 2
+SHOWN_SHARE = 0.03  # a part below this share of a server's total has no row of its own
+REDIS_RATIO_MAX = 2
 
 Run = Callable[[Server], dict[str, float]]  # the seconds of each part
 
 
 def run_bullmq(server: Server, jobs: int) -> dict[str, float]:
-    """Return the seconds of each part of our load.
+    """Run the BullMQ workload and return the seconds of each part.
 
     Raises:
-        RuntimeError: a part found something wrong.
+        RuntimeError: a check in the workload failed.
     """
     command = ["node", str(LOAD), str(server.port), str(jobs)]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
@@ -43,7 +43,7 @@ def run_bullmq(server: Server, jobs: int) -> dict[str, float]:
 def compare(name: str, run: Run, builds: list[Build], scratch: Path) -> list[Figure]:
     """Time one queue on each build; the last figure is the sum."""
     parts: dict[str, Figure] = {}
-    total = Figure(f"{name}: all", "s", of_both(Asked("≤", OF_REDIS_MAX, REDIS)))
+    total = Figure(f"{name}: all", "s", both_builds(Goal("≤", REDIS_RATIO_MAX, REDIS)))
     shown: set[str] = set()
     for build in builds:
         print(f"{name}: {build.name}", file=sys.stderr, flush=True)
@@ -58,11 +58,13 @@ def compare(name: str, run: Run, builds: list[Build], scratch: Path) -> list[Fig
 
 
 def main() -> int:
-    """Print a table; 1 when a queue takes longer than asked."""
+    """Print the table; return 1 if a queue misses its target."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", choices=["bullmq", "dramatiq"])
-    parser.add_argument("--jobs", type=int, default=1_000, help="of most parts of BullMQ's load")
-    parser.add_argument("--tests", default="", help="only those of dramatiq with this in the name")
+    parser.add_argument(
+        "--jobs", type=int, default=1_000, help="jobs in most parts of the BullMQ load"
+    )
+    parser.add_argument("--tests", default="", help="run only the dramatiq tests that match this")
     parser.add_argument("--compiled", help="a respkv compiled with mypyc, to be timed as well")
     arguments = parser.parse_args()
     prefer_unpacked()

@@ -1,4 +1,4 @@
-"""Celery with its Redis transport and result backend, unchanged, and kombu's queues by themselves."""
+"""Unmodified Celery with its Redis transport and result backend, and kombu's queues directly."""
 
 import contextlib
 import importlib
@@ -51,7 +51,7 @@ class Worker:
         return self
 
     def kill(self) -> None:
-        """kill -9 it and its pool."""
+        """Kill the worker and its pool with SIGKILL."""
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()
@@ -67,8 +67,8 @@ def url(server: ServerProcess) -> str:
 
 @pytest.fixture
 def app(url: str) -> Iterator[Celery]:
-    """The application, of an empty server."""
-    importlib.reload(tasks)  # an application keeps its connections to the first server
+    """The Celery application, configured for an empty server."""
+    importlib.reload(tasks)  # otherwise it would reuse its connections to the first server
     tasks.app.conf.update(broker_url=url, result_backend=url)
     tasks.app.set_current()
     yield tasks.app
@@ -98,9 +98,9 @@ def test_tasks_groups_chords_retries_and_delays(app: Celery, url: str, tmp_path:
         assert result.state == "PENDING"
 
 
-@pytest.mark.parametrize("server", ["one node"], indirect=True)  # it takes long
+@pytest.mark.parametrize("server", ["one node"], indirect=True)  # a slow test
 def test_no_task_is_lost_with_its_worker(url: str, tmp_path: Path) -> None:
-    """Also those to be retried, or that are for later."""
+    """Includes retried and delayed tasks."""
 
     def worker(visible_after_s: int = 3600) -> Worker:
         environment = {"RESPKV_TEST_VISIBLE_AFTER": str(visible_after_s)}
@@ -137,7 +137,9 @@ def connection(url: str) -> Iterator[kombu.Connection]:
         yield connection
 
 
-def test_kombu_messages_are_taken_acknowledged_and_put_back(connection: kombu.Connection) -> None:
+def test_kombu_messages_are_consumed_acknowledged_and_requeued(
+    connection: kombu.Connection,
+) -> None:
     queue = connection.SimpleQueue("jobs")
     for number in range(3):
         queue.put({"number": number})
@@ -152,7 +154,7 @@ def test_kombu_messages_are_taken_acknowledged_and_put_back(connection: kombu.Co
     assert again.delivery_info["redelivered"]
     again.reject()
     queue.close()
-    connection.default_channel.close()  # the other, not acknowledged, goes back
+    connection.default_channel.close()  # requeues the unacknowledged message
     with connection.clone() as other:
         restored = other.SimpleQueue("jobs").get(timeout=PATIENCE_SECONDS)
         assert restored.payload == {"number": 2}
@@ -161,25 +163,28 @@ def test_kombu_messages_are_taken_acknowledged_and_put_back(connection: kombu.Co
         assert client.exists("unacked", "unacked_index", "jobs") == 0
 
 
-def test_kombu_routes_by_topic_and_takes_the_urgent_first(connection: kombu.Connection) -> None:
+def test_kombu_routes_by_topic_and_delivers_by_priority(connection: kombu.Connection) -> None:
     exchange = kombu.Exchange("logs", "topic")
     errors = kombu.Queue("errors", exchange, "*.error")
     everything = kombu.Queue("everything", exchange, "#", max_priority=9)
-    taken: list[Any] = []
+    received: list[Any] = []
     with connection.Producer(exchange=exchange) as producer:
         for priority, key in [(9, "app.info"), (0, "app.error"), (3, "db.info")]:
             producer.publish(key, routing_key=key, declare=[errors, everything], priority=priority)
 
-    def take(body: Any, message: kombu.Message) -> None:
-        taken.append(body)
+    def on_message(body: Any, message: kombu.Message) -> None:
+        received.append(body)
         message.ack()
 
     for queue, expected in [
         (errors, ["app.error"]),
         (everything, ["app.error", "db.info", "app.info"]),
     ]:
-        taken.clear()
-        with connection.channel() as channel, kombu.Consumer(channel, [queue], callbacks=[take]):
-            while len(taken) < len(expected):
+        received.clear()
+        with (
+            connection.channel() as channel,
+            kombu.Consumer(channel, [queue], callbacks=[on_message]),
+        ):
+            while len(received) < len(expected):
                 connection.drain_events(timeout=PATIENCE_SECONDS)
-        assert taken == expected
+        assert received == expected

@@ -1,4 +1,4 @@
-"""What `python -m tests.applications.job_queues` times, in short, against respkv alone."""
+"""Short versions of the workloads in `tests.applications.job_queues`, on respkv only."""
 
 import subprocess
 from pathlib import Path
@@ -12,7 +12,7 @@ from tests.node_client.test_node_client import run_script
 
 pytestmark = [
     pytest.mark.ecosystem,
-    pytest.mark.parametrize("server", ["one node"], indirect=True),  # they take long
+    pytest.mark.parametrize("server", ["one node"], indirect=True),  # slow tests
 ]
 
 
@@ -25,6 +25,6 @@ def test_dramatiq_passes_its_own_tests(server: ServerProcess, tmp_path: Path) ->
         tests = dramatiq_suite.fetch(tmp_path)
     except subprocess.CalledProcessError:
         pytest.skip("no package index to get dramatiq's tests from")
-    # Its other tests of limits fail on a busy machine: they expect every thread within 0.3 s.
+    # The other rate limit tests fail on a busy machine: they expect every thread within 0.3 s.
     chosen = "can_be_sent or dead_lettered and not cleaned or flush or missing_actors or releases"
     assert len(dramatiq_suite.run(tests, server.port, chosen)) == 5

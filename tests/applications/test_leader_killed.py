@@ -1,4 +1,4 @@
-"""Programs at the nodes that do not lead, of three that look like one server; the leader is killed."""
+"""Applications connected to followers in replicated mode, while the leader is killed."""
 
 import contextlib
 import os
@@ -31,7 +31,8 @@ BULLMQ = ("node", str(JAVASCRIPT / "bullmq_jobs.mjs"))
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
     folder = tmp_path_factory.mktemp("leader-killed")
-    server = OneServer(folder, "--cluster-hold-ms", "60000")  # an election may take long here
+    # Elections can be slow under test load
+    server = OneServer(folder, "--cluster-hold-ms", "60000")
     for node in server.nodes:
         node.options += ("--sentinel-port", str(listening_port()))
     with server:
@@ -49,7 +50,7 @@ def server(shared: OneServer) -> OneServer:
 
 @contextlib.contextmanager
 def running(command: Iterable[str], log: Path, **environment: str) -> Iterator[subprocess.Popen]:
-    """A program and what it starts, until the end of the block."""
+    """Run a program, and kill its process group at the end of the block."""
     with log.open("wb") as output:
         process = subprocess.Popen(
             command, stdout=output, stderr=output,
@@ -76,8 +77,8 @@ def put_in_bullmq(url: str, texts: Iterable[str]) -> None:
     subprocess.run([*BULLMQ, url, *texts], check=True, timeout=PATIENCE_SECONDS)
 
 
-def python(*words: str) -> tuple[str, ...]:
-    return sys.executable, "-m", *words
+def python(*arguments: str) -> tuple[str, ...]:
+    return sys.executable, "-m", *arguments
 
 
 CELERY = ("celery", "-A", "tests.applications.programs.celery_jobs", "worker", "--concurrency", "1")
@@ -106,7 +107,7 @@ def test_every_job_is_done_once(
 
 
 def test_every_job_of_arq_is_done_once(server: OneServer, tmp_path: Path) -> None:
-    """It wants an older redis-py than the other programs, so it gets packages of its own."""
+    """ARQ requires an older redis-py than the other programs, so it gets separate packages."""
     packages = tmp_path / "packages"
     install = [*python("pip", "install", "-q", "--target", str(packages)), "arq==0.28.0"]
     if subprocess.run(install, timeout=PATIENCE_SECONDS, check=False).returncode:
@@ -129,23 +130,24 @@ def check_queue(
     worker: tuple[str, ...],
     **environment: str,
 ) -> None:
-    """Have jobs done, one of which kills the leader, and look at what they have left."""
-    leader, (here, there) = leader_and_followers(server)
-    url = url_of(there)
+    """Run jobs, one of which kills the leader, and check that each ran exactly once."""
+    leader, (producer_node, worker_node) = leader_and_followers(server)
+    url = url_of(worker_node)
     command = [url if word == "URL" else word for word in worker]
     before = [*map(str, range(5)), f"kill {leader.process.pid}", *map(str, range(5, 10))]
     after = [str(number) for number in range(10, 15)]
-    with redis.Redis(port=here.port, decode_responses=True) as client:
-        put(url_of(here), before)  # first: a script that the kill meets is answered TRYAGAIN
+    with redis.Redis(port=producer_node.port, decode_responses=True) as client:
+        # Enqueue before the worker starts: a script interrupted by the kill would get TRYAGAIN.
+        put(url_of(producer_node), before)
         with running(command, log, RESPKV_TEST_URL=url, **environment):
             leader.process.wait(PATIENCE_SECONDS)
-            put(url_of(here), after)
+            put(url_of(producer_node), after)
             wait_until(lambda: client.llen("notes") >= len(before + after), log.read_text)
         assert sorted(client.lrange("notes", 0, -1)) == sorted(before + after)
 
 
 def leader_and_followers(server: OneServer) -> tuple[TrioProcess, list[TrioProcess]]:
-    """Return them as of one moment: a node that was started again may take the lead back."""
+    """Return leader and followers from one lookup: a restarted node may regain leadership."""
     leader = server.leader()
     return leader, [node for node in server.nodes if node is not leader]
 
@@ -154,7 +156,7 @@ def url_of(node: TrioProcess) -> str:
     return f"redis://127.0.0.1:{node.port}/0"
 
 
-# --- clients by themselves -----------------------------------------------------------------------
+# --- plain clients -------------------------------------------------------------------------------
 
 COUNTING = python("tests.applications.programs.counting")
 NODE_COUNTING = ("node", str(JAVASCRIPT / "counting.mjs"))
@@ -177,17 +179,17 @@ NODE_COUNTING = ("node", str(JAVASCRIPT / "counting.mjs"))
         ),
     ],
 )
-def test_everything_is_counted_once(
+def test_every_increment_is_applied_once(
     server: OneServer, tmp_path: Path, program: tuple[str, ...], times: int
 ) -> None:
-    """By one process at each node that does not lead."""
+    """One client process runs at each follower."""
     leader, followers = leader_and_followers(server)
     with contextlib.ExitStack() as stack:
         client = stack.enter_context(redis.Redis(port=followers[0].port))
         processes = []
         for node in followers:
-            words = {"PORT": str(node.port), "TIMES": str(times)}
-            command = [words.get(word, word) for word in program]
+            substitutions = {"PORT": str(node.port), "TIMES": str(times)}
+            command = [substitutions.get(word, word) for word in program]
             processes.append(stack.enter_context(running(command, tmp_path / f"{node.port}.log")))
         wait_until(lambda: int(client.get("counter") or 0) > times // 4)
         leader.kill()
@@ -199,9 +201,9 @@ def test_everything_is_counted_once(
         assert int(client.get("counter")) == 2 * times
 
 
-# --- clients that ask Sentinel --------------------------------------------------------------------
-# They speak to the leader itself. What was under way when it died is sent again, so it may be done
-# twice; what was acknowledged is there.
+# --- Sentinel clients ----------------------------------------------------------------------------
+# These connect to the leader directly. They retry commands that were in flight when it died, so a
+# command may run twice; no acknowledged write is lost.
 
 
 def sentinel_ports(server: OneServer) -> list[int]:
@@ -209,7 +211,7 @@ def sentinel_ports(server: OneServer) -> list[int]:
 
 
 def repeat(call: Callable[[], object]) -> None:
-    """Call until it succeeds."""
+    """Retry `call` until it succeeds."""
 
     def succeeds() -> bool:
         with contextlib.suppress(redis.RedisError, kombu.exceptions.OperationalError):

@@ -1,4 +1,4 @@
-"""What libraries do with messages, unchanged: kombu's fanout, redis-py's listeners that come back."""
+"""Pub/sub through unmodified libraries: kombu's fanout, and redis-py's resubscription."""
 
 import contextlib
 import threading
@@ -20,13 +20,13 @@ pytestmark = pytest.mark.ecosystem
 SECONDS = 60
 
 
-def test_kombu_sends_to_all_who_listen(server: ServerProcess) -> None:
-    """Its fanout, which is how Celery's remote control asks every worker."""
-    heard: dict[str, list[Any]] = {"one": [], "other": []}
+def test_kombu_fanout_reaches_every_consumer(server: ServerProcess) -> None:
+    """Celery's remote control uses fanout to reach every worker."""
+    received: dict[str, list[Any]] = {"one": [], "other": []}
     exchange = kombu.Exchange("orders", "fanout")
     url = f"redis://127.0.0.1:{server.port}/0"
     with kombu.Connection(url) as connection, contextlib.ExitStack() as stack:
-        for name, messages in heard.items():
+        for name, messages in received.items():
             queue = kombu.Queue(f"orders.{name}", exchange, exclusive=True)
             channel = stack.enter_context(connection.channel())
             consumer = kombu.Consumer(channel, [queue], no_ack=True)
@@ -34,30 +34,30 @@ def test_kombu_sends_to_all_who_listen(server: ServerProcess) -> None:
             stack.enter_context(consumer)
         deadline = time.monotonic() + SECONDS
         with connection.Producer(exchange=exchange) as producer:
-            while not all(heard.values()):  # a channel subscribes when it first looks
+            while not all(received.values()):  # a channel subscribes on its first poll
                 producer.publish({"do": "rest"})
                 with contextlib.suppress(TimeoutError):
                     connection.drain_events(timeout=0.1)
                 assert time.monotonic() < deadline
-    assert [messages[0] for messages in heard.values()] == [{"do": "rest"}] * 2
+    assert [messages[0] for messages in received.values()] == [{"do": "rest"}] * 2
 
 
-def test_a_listener_of_redis_py_comes_back_when_its_node_does(tmp_path: Path) -> None:
-    """Its thread reconnects and subscribes anew by itself; what it misses meanwhile is lost."""
+def test_redis_py_subscriber_reconnects_after_its_node_restarts(tmp_path: Path) -> None:
+    """The listener thread reconnects and resubscribes; messages sent in between are lost."""
     with Trio(tmp_path) as trio:
         doomed, sender, _ = trio.nodes
         retry = Retry(ConstantBackoff(0.05), 20 * SECONDS)
-        heard: list[bytes] = []
+        received: list[bytes] = []
         news = threading.Event()
 
-        def hear(message: dict[str, Any]) -> None:
-            heard.append(message["data"])
+        def on_message(message: dict[str, Any]) -> None:
+            received.append(message["data"])
             news.set()
 
-        def tell(text: str) -> None:
-            """Say it until it is heard: messages are delivered at most once."""
+        def publish(text: str) -> None:
+            """Publish until the message is received, since delivery is at most once."""
             deadline = time.monotonic() + SECONDS
-            while text.encode() not in heard:
+            while text.encode() not in received:
                 sender.call("PUBLISH", "news", text)
                 news.wait(0.1)
                 news.clear()
@@ -65,13 +65,13 @@ def test_a_listener_of_redis_py_comes_back_when_its_node_does(tmp_path: Path) ->
 
         client = redis.Redis(port=doomed.port, retry=retry, socket_timeout=SECONDS)
         with contextlib.closing(client), contextlib.closing(client.pubsub()) as listener:
-            listener.subscribe(news=hear)
+            listener.subscribe(news=on_message)
             thread = listener.run_in_thread(sleep_time=0.1)
             try:
-                tell("before")
+                publish("before")
                 doomed.kill()
                 trio.start(doomed)
-                tell("after")
+                publish("after")
             finally:
                 thread.stop()
                 thread.join(SECONDS)

@@ -1,4 +1,4 @@
-"""node-resque and BullMQ, unchanged, on one node and on three whose leader is killed."""
+"""Unmodified node-resque and BullMQ, on one node and on a cluster whose leader is killed."""
 
 from pathlib import Path
 
@@ -14,11 +14,11 @@ JAVASCRIPT = Path(__file__).parent / "javascript"
 RESQUE, BULLMQ = JAVASCRIPT / "node_resque.mjs", JAVASCRIPT / "bullmq.mjs"
 
 
-def test_resque_takes_jobs_by_scripts(server: ServerProcess) -> None:
+def test_resque_pops_jobs_with_scripts(server: ServerProcess) -> None:
     run_script(RESQUE, "Redis", server.port)
 
 
-def test_resque_in_a_cluster_of_one(tmp_path: Path) -> None:
+def test_resque_in_a_single_node_cluster(tmp_path: Path) -> None:
     with Trio(tmp_path, count=1) as cluster:
         run_script(RESQUE, "Cluster", cluster.nodes[0].port)
         assert cluster.faults_logged() == []
@@ -31,7 +31,7 @@ def test_bullmq(server: ServerProcess) -> None:
 @pytest.mark.parametrize(
     ("script", "arguments", "slot"), [(RESQUE, ["Cluster"], b"{resque}"), (BULLMQ, [], b"{bull}")]
 )
-def test_jobs_go_on_when_their_leader_is_killed(
+def test_jobs_continue_when_their_leader_is_killed(
     tmp_path: Path, script: Path, arguments: list[str], slot: bytes
 ) -> None:
     with Trio(tmp_path) as cluster:

@@ -1,8 +1,7 @@
-"""What applications do with each data type through redis-py, on one node and on three.
+"""Typical uses of each data type through redis-py, in every mode.
 
-Keys of one call share a hash tag where the call takes several, as an application for Redis Cluster
-writes them. The blocking calls find their data or run out of time; that they wake up is shown with
-the asyncio client.
+Multi-key commands use a shared hash tag, as in an application for Redis Cluster. The synchronous
+blocking commands either find data or time out; the asyncio tests cover unblocking.
 """
 
 import asyncio
@@ -37,7 +36,7 @@ def test_a_session_store_on_strings_with_expiry(client: Any) -> None:
     assert client.get("session:1") is None
 
 
-def test_counters_and_texts(client: Any) -> None:
+def test_counters_and_strings(client: Any) -> None:
     assert client.incr("visits") == 1
     assert client.incrby("visits", 41) == 42
     assert client.decr("visits", 2) == 40
@@ -57,7 +56,7 @@ def test_counters_and_texts(client: Any) -> None:
     assert client.exists("{car}a") == 0
 
 
-def test_values_of_any_bytes_are_dumped_and_restored(client: Any) -> None:
+def test_binary_values_are_dumped_and_restored(client: Any) -> None:
     raw = bytes(range(256))
     client.hset("{any}hash", mapping={"field": raw})
     with pytest.raises(UnicodeDecodeError):
@@ -71,7 +70,7 @@ def test_values_of_any_bytes_are_dumped_and_restored(client: Any) -> None:
     assert client.restore("{any}copy", 60_000, payload, replace=True) == "OK"
 
 
-def test_a_parcel_kept_as_a_hash(client: Any) -> None:
+def test_a_record_stored_as_a_hash(client: Any) -> None:
     parcel = {"to": "Oslo", "by": "rail", "grams": 1250}
     assert client.hset("parcel:7", mapping=parcel) == 3
     assert client.hget("parcel:7", "to") == "Oslo"
@@ -117,7 +116,7 @@ def test_a_job_queue_on_lists(client: Any) -> None:
     ]  # fmt: skip
 
 
-def test_who_knows_whom_on_sets(client: Any) -> None:
+def test_a_social_graph_on_sets(client: Any) -> None:
     assert client.sadd("{who}anna", "ben", "cleo", "dora") == 3
     assert client.sadd("{who}ben", "cleo", "dora", "emil") == 3
     assert client.sinter("{who}anna", "{who}ben") == {"cleo", "dora"}
@@ -174,7 +173,7 @@ def test_a_leaderboard_on_a_sorted_set(client: Any) -> None:
     assert len(list(client.zscan_iter("words"))) == 4
 
 
-def test_days_seen_on_bitmaps(client: Any) -> None:
+def test_daily_activity_on_bitmaps(client: Any) -> None:
     for user in (1, 5, 9, 1_000):
         assert client.setbit("{seen}monday", user, 1) == 0
     for user in (5, 9, 11):
@@ -190,7 +189,7 @@ def test_days_seen_on_bitmaps(client: Any) -> None:
     assert fields.set("u8", "#0", 250).incrby("u8", "#0", 10).get("u4", 0).execute() == [0, 255, 15]
 
 
-def test_visitors_counted_by_hyperloglog(client: Any) -> None:
+def test_unique_users_counted_by_hyperloglog(client: Any) -> None:
     assert client.pfadd("{visitors}a", *range(1_000)) == 1
     assert client.pfadd("{visitors}b", *range(500, 1_500)) == 1
     assert abs(client.pfcount("{visitors}a") - 1_000) < 30
@@ -280,7 +279,7 @@ def test_a_balance_changed_under_watch(client: Any) -> None:
     def withdraw(pipe: Any) -> int:
         nonlocal meddled
         balance = int(pipe.get("{account}a"))
-        if not meddled:  # somebody else is quicker, once
+        if not meddled:  # a concurrent write, on the first attempt only
             meddled = True
             client.decrby("{account}a", 30)
         pipe.multi()
@@ -340,7 +339,7 @@ async def test_asyncio_consumers_wait_for_their_producers(async_client: Any) -> 
 
 
 async def blocked_clients(client: Any) -> int:
-    """Return how many connections wait, on all nodes."""
+    """Return the number of blocked clients, summed over all nodes."""
     if isinstance(client, AsyncRedisCluster):
         nodes = (await client.info("clients", target_nodes="all")).values()
     else:
@@ -355,8 +354,10 @@ def test_a_lock_and_a_script(client: Any) -> None:
         assert lock.extend(60)
         assert lock.reacquire()
     assert not client.exists("{lock}")
-    text = "redis.call('rpush', KEYS[1], unpack(ARGV)) return redis.call('lrange', KEYS[1], 0, -1)"
-    append = client.register_script(text)
+    source = (
+        "redis.call('rpush', KEYS[1], unpack(ARGV)) return redis.call('lrange', KEYS[1], 0, -1)"
+    )
+    append = client.register_script(source)
     assert append(["{script}list"], ["a", "b"]) == ["a", "b"]
     assert client.evalsha(append.sha, 1, "{script}list", "c") == ["a", "b", "c"]
     assert client.script_exists(append.sha) == [True]

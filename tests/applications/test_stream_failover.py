@@ -1,4 +1,4 @@
-"""Readings in a stream, consumed by a group through redis-py, while the stream's leader is killed."""
+"""A consumer group reads a stream through redis-py while the stream's leader is killed."""
 
 import contextlib
 import threading
@@ -40,7 +40,7 @@ def test_every_acknowledged_reading_is_consumed_when_the_leader_is_killed(tmp_pa
             assert len(sent) == READINGS
             with redis.RedisCluster("127.0.0.1", other.port, decode_responses=True) as client:
                 wait_until(lambda: not is_behind(client), lambda: str(client.xinfo_groups(STREAM)))
-                # One added again after a call of unknown outcome may be there twice; none is missing.
+                # A retry after an unknown outcome may add a duplicate, but no reading is lost.
                 stored = {fields["n"] for _, fields in client.xrange(STREAM)}
         finally:
             stopped.set()
@@ -57,7 +57,7 @@ def is_behind(client: redis.RedisCluster) -> bool:
 
 
 def produce(port: int, sent: set[str], half_sent: threading.Event) -> None:
-    """Add the readings one after the other, each until it is acknowledged."""
+    """Add the readings in order, retrying each until it is acknowledged."""
     with redis.RedisCluster("127.0.0.1", port, decode_responses=True) as client:
         for number in range(READINGS):
             while str(number) not in sent:

@@ -1,4 +1,4 @@
-"""taskiq's brokers on lists and streams and its result backends, unchanged, with a worker process."""
+"""Unmodified taskiq with list and stream brokers, result backends and a worker process."""
 
 import asyncio
 import os
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.ecosystem
 
 @contextmanager
 def worker(kind: str, url: str, tmp_path: Path) -> Iterator[None]:
-    """A worker's process; tasks wait until it has started."""
+    """Run a worker process; tasks stay queued until it has started."""
     with (tmp_path / f"{kind}.log").open("wb") as log:
         process = subprocess.Popen(
             [
@@ -41,7 +41,7 @@ def worker(kind: str, url: str, tmp_path: Path) -> Iterator[None]:
 
 
 async def exercise(broker: AsyncBroker) -> None:
-    """Run the tasks and look at their results."""
+    """Run the tasks and check their results."""
     add, lucky, fails = (broker.find_task(n) for n in ("add", "third_time_lucky", "fails"))
     assert add
     assert lucky
@@ -56,7 +56,7 @@ async def exercise(broker: AsyncBroker) -> None:
 
 
 @pytest.mark.parametrize("kind", ["list", "stream"])
-async def test_tasks_results_and_retries_of_one_server(
+async def test_tasks_results_and_retries_without_cluster_mode(
     server: ServerProcess, tmp_path: Path, kind: str
 ) -> None:
     url = f"redis://127.0.0.1:{server.port}"
@@ -92,7 +92,7 @@ async def test_tasks_of_a_cluster_while_the_leader_of_the_queues_is_killed(tmp_p
 
 
 async def sum_of(broker: AsyncBroker, x: int, y: int) -> None:
-    """Have a task done, sent again when its outcome is unknown."""
+    """Run an `add` task, and resend it if its outcome is unknown."""
     add = broker.find_task("add")
     assert add
     async with asyncio.timeout(2 * PATIENCE_SECONDS):
@@ -100,7 +100,7 @@ async def sum_of(broker: AsyncBroker, x: int, y: int) -> None:
             try:
                 task = await add.kiq(x, y)
                 result = await task.wait_result(0.02, 3)
-            except TaskiqError:  # it wraps what redis-py raises, too
+            except TaskiqError:  # also wraps redis-py's exceptions
                 continue
             assert result.return_value == x + y
             return

@@ -3,20 +3,20 @@
 import json
 
 import respkv
-from bench.report import COMPILED, ETCD, FASTEST, REDIS, VALKEY, Asked, Figure, as_json, table
+from bench.report import COMPILED, ETCD, FASTEST, REDIS, VALKEY, Figure, Goal, as_json, table
 
 
-def figure(unit: str, asked: Asked, **medians: float) -> Figure:
-    made = Figure("what", unit, {COMPILED: [asked]})
+def figure(unit: str, goal: Goal, **medians: float) -> Figure:
+    result = Figure("what", unit, {COMPILED: [goal]})
     names = {"redis": REDIS, "valkey": VALKEY, "etcd": ETCD, "compiled": COMPILED}
     for name, median in medians.items():
-        made.add(names[name], median)
-    return made
+        result.add(names[name], median)
+    return result
 
 
 def test_the_fastest_peer_comes_first_and_is_the_reference() -> None:
-    rate = figure("requests/s", Asked("≥", 1, FASTEST), redis=100, valkey=200, compiled=150)
-    wait = figure("ms", Asked("≤", 2, FASTEST), redis=20, valkey=10, compiled=15)
+    rate = figure("requests/s", Goal("≥", 1, FASTEST), redis=100, valkey=200, compiled=150)
+    wait = figure("ms", Goal("≤", 2, FASTEST), redis=20, valkey=10, compiled=15)
     heads, _, rates, waits = table([rate, wait])
     assert heads.split(" | ")[2:] == [
         VALKEY, REDIS, COMPILED, "of the fastest peer", "asked |"
@@ -26,12 +26,12 @@ def test_the_fastest_peer_comes_first_and_is_the_reference() -> None:
 
 
 def test_a_target_relative_to_one_peer_uses_that_peer() -> None:
-    rate = figure("requests/s", Asked("≥", 3, ETCD), redis=500, etcd=100, compiled=301)
+    rate = figure("requests/s", Goal("≥", 3, ETCD), redis=500, etcd=100, compiled=301)
     assert rate.verdict(COMPILED) == "≥ 3 × etcd yes"
 
 
 def test_a_target_is_not_met_if_its_peer_was_not_measured() -> None:
-    rate = Figure("rate", "requests/s", {COMPILED: [Asked("≥", 3, ETCD)]})
+    rate = Figure("rate", "requests/s", {COMPILED: [Goal("≥", 3, ETCD)]})
     rate.add(COMPILED, 1)
     assert rate.verdict(COMPILED) == "≥ 3 × etcd not compared"
 

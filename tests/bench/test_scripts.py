@@ -1,4 +1,4 @@
-"""`python -m bench --only scripts` measures all that it lists, in a run of seconds."""
+"""`python -m bench --only scripts` produces every figure, in a short run."""
 
 import random
 import shutil
@@ -13,7 +13,7 @@ from bench.harness.bench import Bench
 from bench.harness.processes import Build
 from bench.lua.followers import followers
 from bench.lua.long_read import long_read
-from bench.lua.readers import gets_beside_writes
+from bench.lua.readers import gets_during_writes
 from bench.lua.scenario import call_cpu
 from bench.report import PURE, REDIS, Figure
 
@@ -31,7 +31,7 @@ def bench(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Bench:
 
 
 @pytest.mark.parametrize(
-    "scenario", [call_cpu, followers, partial(long_read, elements=2_000), gets_beside_writes]
+    "scenario", [call_cpu, followers, partial(long_read, elements=2_000), gets_during_writes]
 )
 def test_each_build_is_measured_for_each_figure(
     bench: Bench, scenario: Callable[[Bench], list[Figure]]
@@ -41,10 +41,10 @@ def test_each_build_is_measured_for_each_figure(
             assert len(figure.rounds[build.name]) == 1, figure.name
 
 
-def test_a_script_without_an_answer_counts_as_the_time_limit(
+def test_a_script_that_times_out_counts_as_the_time_limit(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("bench.lua.long_read.LENGTH", b"while true do end")
-    monkeypatch.setattr("bench.lua.long_read.ANSWER_SECONDS", 0.1)
+    monkeypatch.setattr("bench.lua.long_read.TIMEOUT_SECONDS", 0.1)
     [figure] = long_read(bench, 1_000)
     assert all(figure.median(build.name) == 100 for build in bench.builds)

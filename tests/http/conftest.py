@@ -1,4 +1,4 @@
-"""An HTTP process for one node, and one for three."""
+"""HTTP processes in front of a standalone server and of a three-node cluster."""
 
 from collections.abc import Iterator
 
@@ -12,22 +12,22 @@ from tests.harness.wait import wait_until
 
 
 @pytest.fixture(scope="session")
-def http_of_one(shared_server: ServerProcess) -> Iterator[HttpServer]:
+def http_standalone(shared_server: ServerProcess) -> Iterator[HttpServer]:
     with HttpServer(shared_server.port) as process:
         yield process
 
 
 @pytest.fixture(scope="session")
-def http_of_three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[HttpServer]:
+def http_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[HttpServer]:
     directory = tmp_path_factory.mktemp("http-trio")
     with Trio(directory) as trio, HttpServer(trio.nodes[0].port) as process:
         yield process
         assert trio.faults_logged() == []
 
 
-@pytest.fixture(params=["http_of_one", "http_of_three"])
+@pytest.fixture(params=["http_standalone", "http_cluster"])
 def served(request: pytest.FixtureRequest) -> HttpServer:
-    """One node, then three nodes, without keys."""
+    """The HTTP process of an empty standalone server, then of an empty cluster."""
     process: HttpServer = request.getfixturevalue(request.param)
 
     def is_empty() -> bool:
@@ -43,6 +43,6 @@ def served(request: pytest.FixtureRequest) -> HttpServer:
 
 @pytest.fixture
 def http(served: HttpServer) -> Iterator[httpx.Client]:
-    """A client of either."""
+    """An HTTP client of `served`."""
     with served.client() as client:
         yield client

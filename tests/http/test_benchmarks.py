@@ -1,4 +1,4 @@
-"""The benchmarks of HTTP, in a run of a second."""
+"""A one-second smoke test of the HTTP benchmarks."""
 
 import asyncio
 
@@ -11,9 +11,9 @@ from tests.harness.http_server import HttpServer
 pytestmark = pytest.mark.system
 
 
-def test_each_request_of_many_connections_is_answered(http_of_one: HttpServer) -> None:
+def test_every_request_over_many_connections_succeeds(http_standalone: HttpServer) -> None:
     for key in range(100):
-        http_of_one.ask(f"/kv/key:{key}", "PUT", {"value": 1})
-    with open_tabs(http_of_one.port, 2):
-        seconds = asyncio.run(offer(http_of_one.port, 60, 200, 100))
+        http_standalone.ask(f"/kv/key:{key}", "PUT", {"value": 1})
+    with open_tabs(http_standalone.port, 2):
+        seconds = asyncio.run(offer(http_standalone.port, 60, 200, 100))
     assert [len(each) for each in seconds.values()] == [50, 50]

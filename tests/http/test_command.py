@@ -1,4 +1,4 @@
-"""/command and /upstash, on one node and on three."""
+"""/command and /upstash, on a standalone server and on a cluster."""
 
 import json
 import subprocess
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.system
 NODE_CLIENT = Path(__file__).parent.parent / "node_client"
 
 
-def test_commands_run_wherever_their_keys_are(http):
+def test_commands_are_routed_to_their_keys(http):
     def run(*argv):
         answer = http.post("/command", json=argv)
         return answer.json().get("result", answer.json().get("detail"))
@@ -52,16 +52,16 @@ def test_commands_run_wherever_their_keys_are(http):
         (["SET", "a", "\ud800"], "surrogate"),
     ],
 )
-def test_what_is_not_run_is_refused_with_the_reason(http, argv, says):
+def test_unsupported_requests_are_refused_with_a_reason(http, argv, says):
     headers = {"Content-Type": "application/json"}
     refused = http.post("/command", content=json.dumps(argv), headers=headers)
     assert refused.status_code == 400
     assert says in refused.json()["detail"]
 
 
-def test_every_command_that_waits_is_refused():
-    waiting = {name for name, command in TABLE.items() if command.flags & BLOCKING}
-    assert {name.upper() for name in waiting} - _REFUSED.keys() == {b"XREAD", b"XREADGROUP"}
+def test_every_blocking_command_is_refused():
+    blocking = {name for name, command in TABLE.items() if command.flags & BLOCKING}
+    assert {name.upper() for name in blocking} - _REFUSED.keys() == {b"XREAD", b"XREADGROUP"}
 
 
 def test_upstash_for_python_runs_unchanged(http, served):
@@ -99,13 +99,13 @@ def test_upstash_commands_in_the_path(http):
     assert http.get("/upstash/ttl/a%2Fb", headers=token).json()["result"] > 0
     assert http.post("/upstash/set/body", headers=token, content=b"{}").json() == {"result": "OK"}
     assert http.get("/upstash/get/body", headers=token).json() == {"result": "{}"}
-    refused = http.get("/upstash/flushall")  # as a link on a page would ask
+    refused = http.get("/upstash/flushall")  # no token, as when a browser follows a link
     assert refused.status_code == 401
     assert refused.json().keys() == {"error"}
     assert http.get("/upstash/nosuch", headers=token).status_code == 400
 
 
-def test_transactions_keep_what_failed_beside_what_did_not(http):
+def test_a_transaction_returns_errors_alongside_results(http):
     replies = http.post(
         "/upstash/multi-exec", json=[["SET", "a", "x"], ["INCR", "a"], ["GET", "a"]]
     ).json()
@@ -115,7 +115,7 @@ def test_transactions_keep_what_failed_beside_what_did_not(http):
     assert http.get("/kv/a").json() == {"value": "x"}
 
 
-def test_the_password_of_the_node_is_asked_for(tmp_path, server):
+def test_the_nodes_password_is_required(tmp_path, server):
     with redis.Redis(port=server.port) as client:
         client.config_set("requirepass", "secret")
         try:
@@ -123,8 +123,8 @@ def test_the_password_of_the_node_is_asked_for(tmp_path, server):
                 with process.client() as http:
                     assert http.get("/kv/a").status_code == 401
                     assert http.get("/kv/a", auth=("any", "secret")).status_code == 404
-                    told = http.post("/upstash", json=["PING"])
-                    assert (told.status_code, "error" in told.json()) == (401, True)
+                    response = http.post("/upstash", json=["PING"])
+                    assert (response.status_code, "error" in response.json()) == (401, True)
                 with upstash_redis.Redis(f"{process.address}/upstash", "secret") as upstash:
                     assert upstash.ping() == "PONG"
         finally:

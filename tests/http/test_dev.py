@@ -1,4 +1,4 @@
-"""Killing nodes of a dev-cluster over HTTP, beside a writer that loses nothing."""
+"""Killing dev-cluster nodes over HTTP, while its writer loses no acknowledged write."""
 
 import pytest
 
@@ -18,29 +18,29 @@ def test_a_node_is_killed_paused_and_started_and_no_write_is_lost() -> None:
         assert http.get("/overview")["is_dev"]
         figures = [http.get("/dev/writer")]
 
-        def goes_on() -> bool:
-            """Whether more was acknowledged since this was last true."""
+        def makes_progress() -> bool:
+            """Return whether 100 more writes were acknowledged since the last success."""
             now = http.get("/dev/writer")
             if now["acknowledged"] < figures[-1]["acknowledged"] + 100:
                 return False
             figures.append(now)
             return True
 
-        wait_until(goes_on)
+        wait_until(makes_progress)
         status, node = http.ask("/dev/nodes/2/kill", "POST")
         assert (status, node["state"]) == (200, "killed")
         wait_until(lambda: http.get("/overview")["state"] == "degraded")
-        wait_until(goes_on)
+        wait_until(makes_progress)
         status, problem = http.ask("/dev/nodes/2/pause", "POST")
         assert (status, "it can take start" in problem["detail"]) == (409, True)
         assert http.ask("/dev/nodes/2/start", "POST")[0] == 200
         wait_until(lambda: http.get("/overview")["state"] == "ok")
         assert http.ask("/dev/nodes/3/pause", "POST")[1]["state"] == "paused"
         wait_until(lambda: http.get("/overview")["state"] == "degraded")
-        wait_until(goes_on)
+        wait_until(makes_progress)
         assert http.ask("/dev/nodes/3/resume", "POST")[1]["state"] == "running"
         wait_until(lambda: http.get("/overview")["state"] == "ok")
-        wait_until(goes_on)
+        wait_until(makes_progress)
         assert figures[-1]["lost"] == 0
         assert http.ask("/dev/nodes/9/kill", "POST")[0] == 409
         assert http.ask("/dev/nodes/1/explode", "POST")[0] == 400

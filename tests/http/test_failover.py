@@ -1,4 +1,4 @@
-"""What HTTP clients are told while leaders die: nothing acknowledged is lost, and nothing made up."""
+"""HTTP responses during failover: no acknowledged write is lost, and no refused one applied."""
 
 import threading
 import time
@@ -15,19 +15,19 @@ pytestmark = pytest.mark.system
 
 
 class Writer(threading.Thread):
-    """Stores 1, 2, 3 ... under a key, each if the one before is there; says what it was told."""
+    """Writes 1, 2, 3 ... to a key, each after the last is acknowledged; records the statuses."""
 
     def __init__(self, process: HttpServer, key: str) -> None:
         super().__init__()
         self._process = process
         self.key = key
         self.acknowledged = 0
-        self.unknown = 0  # the first number whose outcome nobody knows; then it ends
+        self.unknown = 0  # the first write with an unknown outcome, which stops the thread
         self.statuses: list[int] = []
         self.stopped = threading.Event()
 
     def run(self) -> None:
-        """Write until told to stop."""
+        """Write until `stopped` is set."""
         with self._process.client() as http:
             while not self.stopped.is_set():
                 number = self.acknowledged + 1
@@ -66,15 +66,15 @@ def test_a_leader_is_killed_under_load(tmp_path):
         with process.client() as http:
             for writer in writers:
                 value = value_of(http.get(f"/kv/{writer.key}"))
-                # Only the one with an unknown outcome may be there beyond what was acknowledged.
+                # Only a write with an unknown outcome may be applied without an acknowledgement.
                 assert value in {writer.acknowledged, writer.unknown or writer.acknowledged}
-            # Who has nothing to do with the dead node is not told of it.
+            # Writers of other leaders' keys are unaffected.
             assert not any(writer.unknown for writer in writers if writer.key in other_keys)
             keys = {item["key"] for item in pages(http, limit=3)}
             assert keys == {writer.key for writer in writers}
 
 
-def test_without_a_quorum_the_answer_is_503_and_nothing_is_done(tmp_path):
+def test_without_a_quorum_the_status_is_503_and_nothing_is_written(tmp_path):
     with (
         Trio(tmp_path, default_timeout=True) as trio,  # the survivor has to step down
         HttpServer(trio.nodes[2].port) as process,
@@ -86,7 +86,7 @@ def test_without_a_quorum_the_answer_is_503_and_nothing_is_done(tmp_path):
             node.kill()
 
         def is_refused() -> bool:
-            """A write that met the end of the old leader has an unknown outcome; later ones not."""
+            """A request that reached the old leader has an unknown outcome; later ones get 503."""
             refused = http.get(f"/kv/{key}")
             return refused.status_code == 503 and bool(refused.headers["Retry-After"])
 
@@ -98,7 +98,7 @@ def test_without_a_quorum_the_answer_is_503_and_nothing_is_done(tmp_path):
         assert value_of(http.get(f"/kv/{key}")) == "before"
 
 
-def test_keys_are_listed_whole_while_leaders_move(tmp_path):
+def test_key_listing_is_complete_while_leaders_move(tmp_path):
     with (
         Trio(tmp_path) as trio,
         HttpServer(trio.nodes[0].port) as process,
@@ -114,7 +114,7 @@ def test_keys_are_listed_whole_while_leaders_move(tmp_path):
                 trio.nodes[1].kill()
             if number == 20:
                 assert trio.nodes[2].call("CLUSTER", "FAILOVER") == b"OK"
-            page = ask_again(http, {"limit": "7", **cursor}).json()
+            page = get_page(http, {"limit": "7", **cursor}).json()
             found |= {item["key"] for item in page["items"]}
             if page["cursor"] is None:
                 break
@@ -122,11 +122,11 @@ def test_keys_are_listed_whole_while_leaders_move(tmp_path):
         assert found == set(keys)
 
 
-def ask_again(http: httpx.Client, options: dict[str, str]) -> httpx.Response:
-    """Return a page; 503 says to try again."""
-    ends = time.monotonic() + PATIENCE_SECONDS
+def get_page(http: httpx.Client, options: dict[str, str]) -> httpx.Response:
+    """Return a page, retrying on 503."""
+    deadline = time.monotonic() + PATIENCE_SECONDS
     while True:
         page = http.get("/kv", params=options)
         if page.status_code == 200:
             return page
-        assert (page.status_code, time.monotonic() < ends) == (503, True), page.text
+        assert (page.status_code, time.monotonic() < deadline) == (503, True), page.text

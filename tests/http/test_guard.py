@@ -1,4 +1,4 @@
-"""Without a password, no page of another site gets at the keys through somebody's browser."""
+"""Without a password, cross-site and DNS rebinding requests from browsers are refused."""
 
 import httpx
 import pytest
@@ -16,8 +16,8 @@ def status(server: HttpServer, headers: dict[str, str]) -> int:
 @pytest.mark.parametrize(
     "host", ["127.0.0.1", "10.1.2.3:80", "[::1]", "[::1]:8080", "LocalHost:1", "app.localhost"]
 )
-def test_its_own_pages_are_served_by_an_address_or_as_localhost(http_of_one, host):
-    assert status(http_of_one, {"Host": host, "Origin": f"http://{host}"}) == 200
+def test_same_origin_requests_to_an_ip_address_or_localhost_are_served(http_standalone, host):
+    assert status(http_standalone, {"Host": host, "Origin": f"http://{host}"}) == 200
 
 
 @pytest.mark.parametrize(
@@ -27,13 +27,13 @@ def test_its_own_pages_are_served_by_an_address_or_as_localhost(http_of_one, hos
         *("a{b.example:80", "a`b.example", 'a"b.example', "[::1].example", "localhost:1.example"),
     ],
 )
-def test_a_name_that_may_have_come_to_mean_this_machine_is_refused(http_of_one, host):
-    assert status(http_of_one, {"Host": host, "Origin": f"http://{host}"}) == 403
+def test_a_host_name_that_allows_dns_rebinding_is_refused(http_standalone, host):
+    assert status(http_standalone, {"Host": host, "Origin": f"http://{host}"}) == 403
 
 
 @pytest.mark.parametrize(
     "headers",
     [{"Origin": "http://page.example"}, {"Origin": "null"}, {"Sec-Fetch-Site": "cross-site"}],
 )
-def test_a_page_of_another_site_is_refused(http_of_one, headers):
-    assert status(http_of_one, headers) == 403
+def test_a_cross_site_request_is_refused(http_standalone, headers):
+    assert status(http_standalone, headers) == 403

@@ -1,4 +1,4 @@
-"""/kv as a client sees it, on one node and on three."""
+"""/kv from a client's view, on a standalone server and on a cluster."""
 
 import json
 import threading
@@ -30,11 +30,11 @@ def command(http: httpx.Client, *argv: Any) -> Any:
 
 
 def test_a_key_is_stored_read_replaced_and_removed(http):
-    made = http.put("/kv/users/7", json={"value": {"name": "Ada"}})
-    assert (made.status_code, made.json()) == (201, {"key": "users/7", "created": True})
+    created = http.put("/kv/users/7", json={"value": {"name": "Ada"}})
+    assert (created.status_code, created.json()) == (201, {"key": "users/7", "created": True})
     read = http.get("/kv/users/7")
     assert value_of(read) == {"name": "Ada"}
-    assert read.headers["ETag"] == made.headers["ETag"]
+    assert read.headers["ETag"] == created.headers["ETag"]
     assert http.put("/kv/users/7", json={"value": 1}).status_code == 200
     assert http.head("/kv/users/7").status_code == 200
     assert http.delete("/kv/users/7").status_code == 204
@@ -51,11 +51,11 @@ def test_post_creates_and_never_replaces(http):
     assert value_of(http.get("/kv/a")) == 1
 
 
-def test_a_new_id_is_returned_with_its_place(http):
-    made = http.post("/kv", json={"value": "x"})
-    assert made.status_code == 201
-    assert made.headers["Location"] == f"/kv/{made.json()['key']}"
-    assert value_of(http.get(made.headers["Location"])) == "x"
+def test_a_generated_key_is_returned_with_its_location(http):
+    created = http.post("/kv", json={"value": "x"})
+    assert created.status_code == 201
+    assert created.headers["Location"] == f"/kv/{created.json()['key']}"
+    assert value_of(http.get(created.headers["Location"])) == "x"
 
 
 def test_patch_merges_and_keeps_the_time_to_live(http):
@@ -94,7 +94,7 @@ def test_merging_as_in_the_examples_of_rfc_7396():
         assert merged(json.loads(target), json.loads(patch)) == json.loads(result)
 
 
-def test_a_key_with_a_time_to_live_goes(http):
+def test_a_key_with_a_time_to_live_expires(http):
     assert http.put("/kv/a", params={"ttl": 0.05}, json={"value": 1}).status_code == 201
     wait_until(lambda: http.get("/kv/a").status_code == 404)
     assert http.put("/kv/a", params={"ttl": 100}, json={"value": 1}).status_code == 201
@@ -117,13 +117,13 @@ def test_any_bytes_are_a_key(http, key):
     path = "/kv/" + quote_from_bytes(key, safe="").replace("..", "%2E%2E")
     request = http.build_request("PUT", "/", json={"value": "v"})
     request.url = request.url.copy_with(raw_path=path.encode())
-    made = http.send(request)
-    assert made.status_code == 201, made.text
+    created = http.send(request)
+    assert created.status_code == 201, created.text
     listed = http.get("/kv", params={"values": 1}).json()["items"]
-    assert [(item["key"], item["value"]) for item in listed] == [(made.json()["key"], "v")]
-    batch = http.post("/kv:batch", json=[{"get": made.json()["key"]}]).json()
+    assert [(item["key"], item["value"]) for item in listed] == [(created.json()["key"], "v")]
+    batch = http.post("/kv:batch", json=[{"get": created.json()["key"]}]).json()
     assert batch[0]["value"] == "v"
-    assert http.post("/command", json=["EXISTS", made.json()["key"]]).json() == {"result": 1}
+    assert http.post("/command", json=["EXISTS", created.json()["key"]]).json() == {"result": 1}
 
 
 def test_bytes_are_stored_and_read_as_they_are(http):
@@ -143,7 +143,7 @@ def test_bytes_are_stored_and_read_as_they_are(http):
     assert http.get("/kv/copy", headers=RAW).content == data
 
 
-def test_what_redis_clients_write_is_read_as_they_mean_it(http):
+def test_values_are_compatible_with_redis_clients(http):
     for stored, value in (("hello", "hello"), ("42", 42), ('{"a": 1}', {"a": 1}), ("007", "007")):
         command(http, "SET", "a", stored)
         assert value_of(http.get("/kv/a")) == value
@@ -153,20 +153,20 @@ def test_what_redis_clients_write_is_read_as_they_mean_it(http):
 
 
 @given(ANY_JSON)
-def test_json_comes_back_as_it_was(value):
+def test_json_round_trips(value):
     assert json.loads(b"{%b}" % shown(stored_form(value))) == {"value": value}
 
 
 @settings(max_examples=30, deadline=None, suppress_health_check=list(HealthCheck))
 @given(st.text(), ANY_JSON)
-def test_any_text_holds_any_json(http, key, value):
+def test_any_text_key_holds_any_json(http, key, value):
     try:
         path = f"/kv/k{quote(key, safe='')}"
     except UnicodeEncodeError:
         return
     sent = json.dumps({"value": value}).encode()
-    made = http.put(path, content=sent, headers={"Content-Type": "application/json"})
-    assert made.status_code in (200, 201), made.text
+    created = http.put(path, content=sent, headers={"Content-Type": "application/json"})
+    assert created.status_code in (200, 201), created.text
     assert value_of(http.get(path)) == value
 
 
@@ -224,8 +224,8 @@ def test_conditions_on_a_key(http):
     assert status("DELETE", If_Match=tag) == 204
 
 
-def test_of_writers_that_saw_the_same_value_one_wins(http, served):
-    """Each adds 1 as long as it takes; a lost update would show in the sum."""
+def test_conditional_writes_lose_no_update(http, served):
+    """Each writer retries its increment until it succeeds; a lost update would lower the sum."""
     http.put("/kv/count", json={"value": 0})
     writers, rounds = 4, 10
     refused = []
@@ -253,7 +253,7 @@ def test_of_writers_that_saw_the_same_value_one_wins(http, served):
     assert value_of(http.get("/kv/count")) == writers * rounds
 
 
-def test_patches_at_the_same_time_all_count(http, served):
+def test_concurrent_patches_are_all_applied(http, served):
     http.put("/kv/a", json={"value": {}})
 
     def patch(name: str) -> None:
@@ -293,7 +293,7 @@ def test_patches_at_the_same_time_all_count(http, served):
         (415, "Content-Encoding", {"content": b"x", "headers": {"Content-Encoding": "gzip"}}),
     ],
 )
-def test_mistakes_are_told_with_what_to_do(http, status, says, request_):
+def test_bad_requests_get_an_explanation(http, status, says, request_):
     refused = http.put("/kv/a", **request_)
     assert refused.status_code == status, refused.text
     assert refused.headers["Content-Type"] == "application/problem+json"
@@ -336,7 +336,7 @@ def test_keys_are_listed_in_pages(http):
         assert http.get("/kv", params=wrong).status_code == 400
 
 
-def test_many_things_in_one_request(http):
+def test_a_batch_runs_many_operations(http):
     done = http.post(
         "/kv:batch",
         json=[

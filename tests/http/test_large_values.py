@@ -1,4 +1,4 @@
-"""Large values over HTTP: as right as small ones, and in nobody's way."""
+"""Large values over HTTP behave like small ones, and do not delay other requests."""
 
 import json
 import threading
@@ -27,7 +27,7 @@ def _store(client: "redis.Redis[bytes]") -> None:
 
 
 def _longest_wait(process: HttpServer, key: str, value: Any) -> float:
-    """Return the longest that another request takes while a key is read, as a part of that time."""
+    """Return the longest latency of other requests during a read, as a share of its duration."""
     answers: list[httpx.Response] = []
 
     def read() -> None:
@@ -40,30 +40,30 @@ def _longest_wait(process: HttpServer, key: str, value: Any) -> float:
         began = time.monotonic()
         reader.start()
         while reader.is_alive():
-            asked = time.monotonic()
+            sent = time.monotonic()
             assert http.get("/kv/nothing").status_code == 404
-            longest = max(longest, time.monotonic() - asked)
-        whole = time.monotonic() - began
+            longest = max(longest, time.monotonic() - sent)
+        total = time.monotonic() - began
     assert value_of(answers[0]) == value
-    return longest / whole
+    return longest / total
 
 
 @pytest.mark.parametrize(("key", "value"), [("rows", ROWS), ("fields", FIELDS)])
-def test_others_are_served_while_a_large_value_becomes_json(
-    shared_server: ServerProcess, http_of_one: HttpServer, key: str, value: Any
+def test_other_requests_are_served_while_a_large_value_is_encoded(
+    shared_server: ServerProcess, http_standalone: HttpServer, key: str, value: Any
 ) -> None:
-    """At best of three readings: a busy machine may hold up any one request."""
+    """Best of three attempts, since a busy machine may delay any request."""
     with redis.Redis(port=shared_server.port) as client:
         _store(client)
-    assert any(_longest_wait(http_of_one, key, value) < 1 / 3 for _ in range(3))
+    assert any(_longest_wait(http_standalone, key, value) < 1 / 3 for _ in range(3))
 
 
 def test_large_json_is_stored_changed_and_refused_as_small_json_is(http: httpx.Client) -> None:
     value = {"text": "é" * 1_000_000, "n": 1}
-    made = http.put("/kv/a", json={"value": value})
-    assert made.status_code == 201
+    created = http.put("/kv/a", json={"value": value})
+    assert created.status_code == 201
     read = http.get("/kv/a")
-    assert (value_of(read), read.headers["ETag"]) == (value, made.headers["ETag"])
+    assert (value_of(read), read.headers["ETag"]) == (value, created.headers["ETag"])
     assert value_of(http.patch("/kv/a", json={"value": {"n": 2}})) == {**value, "n": 2}
     for path in ("/command", "/upstash"):
         assert json.loads(http.post(path, json=["GET", "a"]).json()["result"])["n"] == 2

@@ -1,4 +1,4 @@
-"""What is too much at once is answered 429, until there is room again."""
+"""Requests beyond the concurrency limits get 429 until capacity is free again."""
 
 import asyncio
 
@@ -10,15 +10,15 @@ from respkv.http.middleware.limits import Limits
 from respkv.http.problems import Problem
 
 
-async def test_requests_and_bodies_under_way_are_bounded():
-    let_go = asyncio.Event()
+async def test_requests_and_bodies_in_flight_are_bounded():
+    release = asyncio.Event()
     reached: asyncio.Queue[None] = asyncio.Queue()
 
     async def app(scope, receive, send):
         try:
             await Request(scope, receive).body()
             reached.put_nowait(None)
-            await let_go.wait()
+            await release.wait()
             response = Response("done")
         except Problem as problem:
             response = problem.response()
@@ -34,6 +34,6 @@ async def test_requests_and_bodies_under_way_are_bounded():
         waiting.append(asyncio.create_task(http.get("/kv/a")))
         await reached.get()
         assert (await http.get("/kv/a")).status_code == 429
-        let_go.set()
+        release.set()
         assert {(await each).status_code for each in waiting} == {200}
         assert (await http.put("/kv/a", content=b"x" * 40)).status_code == 200

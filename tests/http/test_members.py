@@ -1,4 +1,4 @@
-"""Nodes that are added, emptied and removed over HTTP, while the cluster keeps its keys."""
+"""Adding, draining and removing nodes over HTTP, without losing keys."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -14,9 +14,9 @@ pytestmark = pytest.mark.system
 
 
 @pytest.fixture
-def newcomer(tmp_path: Path, http_of_three: HttpServer):  # type: ignore[no-untyped-def]
-    """A node that waits to join the three."""
-    member = http_of_three.get("/cluster/nodes")["members"][0]
+def joining_node(tmp_path: Path, http_cluster: HttpServer):  # type: ignore[no-untyped-def]
+    """A node that waits to be added to the cluster."""
+    member = http_cluster.get("/cluster/nodes")["members"][0]
     node = TrioProcess(tmp_path / "node", "--cluster-join", member["address"])
     node.launch()
     yield node
@@ -25,7 +25,7 @@ def newcomer(tmp_path: Path, http_of_three: HttpServer):  # type: ignore[no-unty
 
 
 def settled(http: HttpServer, node_id: str = "") -> Any:
-    """Return a member once nothing moves any more, None if it is none."""
+    """Wait until rebalancing has finished; return the member, or None if there is no such node."""
     seen: list[Any] = []
 
     def is_settled() -> bool:
@@ -36,16 +36,16 @@ def settled(http: HttpServer, node_id: str = "") -> Any:
     return next((row for row in seen[-1]["members"] if row["id"] == node_id), None)
 
 
-def test_a_node_is_added_drained_taken_back_and_removed(
-    http_of_three: HttpServer, newcomer: TrioProcess
+def test_a_node_is_added_drained_reactivated_and_removed(
+    http_cluster: HttpServer, joining_node: TrioProcess
 ) -> None:
-    http = http_of_three
+    http = http_cluster
     assert http.ask("/kv/balance", "PUT", {"value": 100})[0] in (200, 201)
     wait_until(lambda: http.get("/cluster/nodes")["waiting"])
     (waiting,) = http.get("/cluster/nodes")["waiting"]
-    assert waiting["address"] == f"127.0.0.1:{newcomer.port}"
+    assert waiting["address"] == f"127.0.0.1:{joining_node.port}"
     node_id = waiting["id"]
-    order = order_to(http, f"/cluster/nodes/{node_id}")
+    admin_request = admin_requester(http, f"/cluster/nodes/{node_id}")
 
     with http.client() as client:
         answer = client.post("/cluster/nodes", json={"id": node_id})
@@ -53,33 +53,34 @@ def test_a_node_is_added_drained_taken_back_and_removed(
         assert answer.json()["moving"] > 0
     assert settled(http, node_id)["copies"] > 0
 
-    order("PATCH", {"duty": "drained"})
+    admin_request("PATCH", {"duty": "drained"})
     member = settled(http, node_id)
     assert (member["duty"], member["copies"]) == ("drained", 0)
-    wait_until(lambda: http.get("/cluster/rebalance") == {"moves": []})  # one node is asked
+    # The answer comes from a single node
+    wait_until(lambda: http.get("/cluster/rebalance") == {"moves": []})
 
-    order("PATCH", {"duty": "holding"})
+    admin_request("PATCH", {"duty": "holding"})
     assert http.ask("/cluster/moves", "DELETE")[0] in (200, 202)
     status, answer = http.ask("/cluster/moves", "POST", {"partition": 0, "to": node_id})
-    # It was on its way, so it may come at once, or have come already.
+    # A replica was already moving there, so the move may finish at once, or be complete.
     assert status in (200, 202) or "has, or will have, a copy" in answer["detail"]
     assert settled(http, node_id)["copies"] > 0
 
-    order("DELETE")
+    admin_request("DELETE")
     assert settled(http, node_id) is None
-    wait_until(lambda: not newcomer.is_running)
-    assert http.ask(f"/cluster/nodes/{node_id}", "DELETE")[0] == 200  # asked again
+    wait_until(lambda: not joining_node.is_running)
+    assert http.ask(f"/cluster/nodes/{node_id}", "DELETE")[0] == 200  # removal is idempotent
     assert http.get("/kv/balance") == {"value": 100}
 
 
-def order_to(http: HttpServer, path: str) -> Callable[..., None]:
-    """Return what gives an order that has to be taken."""
+def admin_requester(http: HttpServer, path: str) -> Callable[..., None]:
+    """Return a function that sends an admin request to `path` and asserts that it is accepted."""
 
-    def order(method: str, body: Any = None) -> None:
+    def admin_request(method: str, body: Any = None) -> None:
         status, answer = http.ask(path, method, body)
         assert status in (200, 202), answer
 
-    return order
+    return admin_request
 
 
 @pytest.mark.parametrize(
@@ -94,7 +95,7 @@ def order_to(http: HttpServer, path: str) -> Callable[..., None]:
     ],
 )
 def test_a_refusal_says_what_to_do(
-    http_of_three: HttpServer, method: str, path: str, body: Any, status: int, reason: str
+    http_cluster: HttpServer, method: str, path: str, body: Any, status: int, reason: str
 ) -> None:
-    found, problem = http_of_three.ask(path, method, body)
+    found, problem = http_cluster.ask(path, method, body)
     assert (found, reason in problem["detail"]) == (status, True), problem

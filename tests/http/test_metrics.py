@@ -1,4 +1,4 @@
-"""`/metrics` as Prometheus reads it, and the dashboard and alerts that are made for it."""
+"""`/metrics` as Prometheus parses it, and the Grafana dashboard and alerts that use it."""
 
 import json
 import re
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.system
 MONITORING = Path(__file__).parents[2] / "docs" / "monitoring"
 SERIES = re.compile(r"\b(?:redis|respkv)_\w+")
 
-# What the dashboard that comes with redis_exporter asks for.
+# The series that redis_exporter's own dashboard queries.
 EXPORTER_DASHBOARD = """
 redis_up redis_uptime_in_seconds redis_connected_clients redis_memory_used_bytes
 redis_memory_max_bytes redis_commands_processed_total redis_keyspace_hits_total
@@ -32,7 +32,7 @@ redis_commands_duration_seconds_total redis_memory_used_rss_bytes
 
 
 def samples_of(http: HttpServer) -> dict[str, list[Sample]]:
-    """Return what a Prometheus parser reads, by name."""
+    """Return the samples that a Prometheus parser finds, by name."""
     found: dict[str, list[Sample]] = {}
     for family in text_string_to_metric_families(http.text("/metrics")):
         for sample in family.samples:
@@ -66,7 +66,7 @@ def test_every_query_of_the_dashboards_and_alerts_finds_its_series(tmp_path: Pat
         assert labels >= set(by), query
 
 
-def test_the_figures_are_those_of_the_node(server: ServerProcess) -> None:
+def test_metrics_match_the_nodes_state(server: ServerProcess) -> None:
     server.ask(b"SET key value")
     server.ask(b"SET other value EX 100")
     with HttpServer(server.port) as http:
@@ -90,7 +90,7 @@ def test_the_figures_are_those_of_the_node(server: ServerProcess) -> None:
 
 
 @pytest.mark.parametrize("name", ['A"B', "A\\", "A\\n", 'A",x="', "Ü{}"])
-def test_names_that_scripts_make_up_stay_labels(server: ServerProcess, name: str) -> None:
+def test_error_names_from_scripts_are_escaped_in_labels(server: ServerProcess, name: str) -> None:
     with redis.Redis(port=server.port) as client, pytest.raises(redis.ResponseError):
         client.eval("return redis.error_reply(ARGV[1])", 0, f"{name} it said")
     with HttpServer(server.port) as http:
@@ -98,7 +98,7 @@ def test_names_that_scripts_make_up_stay_labels(server: ServerProcess, name: str
     assert name in names
 
 
-def test_a_node_that_is_gone_is_told_as_down(tmp_path: Path) -> None:
+def test_a_killed_node_is_reported_as_down(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server, HttpServer(server.port) as http:
         server.kill()
         assert samples_of(http)["redis_up"][0].value == 0

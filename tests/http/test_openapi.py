@@ -1,4 +1,4 @@
-"""The OpenAPI document says what the server does: schemathesis asks by it."""
+"""Checks the server's responses against its OpenAPI document, using schemathesis."""
 
 import os
 
@@ -12,7 +12,7 @@ from tests.harness.http_server import HttpServer
 
 pytestmark = pytest.mark.system
 
-EXAMPLES = int(os.environ.get("RESPKV_OPENAPI_EXAMPLES", "5"))  # of each route
+EXAMPLES = int(os.environ.get("RESPKV_OPENAPI_EXAMPLES", "5"))  # per route
 
 
 document = schemathesis.openapi.from_dict(create_app("127.0.0.1", 6379).openapi())
@@ -20,9 +20,9 @@ document = schemathesis.openapi.from_dict(create_app("127.0.0.1", 6379).openapi(
 
 @document.include(path_regex="^/(kv|command|upstash)").parametrize()
 @settings(max_examples=EXAMPLES, deadline=None, suppress_health_check=list(HealthCheck))
-def test_the_answers_fit_the_document(case: schemathesis.Case, http_of_one: HttpServer) -> None:
+def test_responses_match_the_document(case: schemathesis.Case, http_standalone: HttpServer) -> None:
     case.call_and_validate(
-        base_url=http_of_one.address,
+        base_url=http_standalone.address,
         excluded_checks=[positive_data_acceptance, allow_header_conformance],
     )
 

@@ -1,4 +1,4 @@
-"""What `/overview` and `/events` tell of real nodes, and what is told when one is killed."""
+"""`/overview` and `/events` for real nodes, also when one is killed."""
 
 import contextlib
 import itertools
@@ -22,13 +22,13 @@ pytestmark = pytest.mark.system
 
 @contextlib.contextmanager
 def events_of(http: HttpServer) -> Iterator[Iterator[Any]]:
-    """Listen; each item is one overview."""
+    """Subscribe to `/events`; each item is one overview."""
     with urllib.request.urlopen(http.address + "/events", timeout=PATIENCE_SECONDS) as stream:
         assert stream.headers["Content-Type"].startswith("text/event-stream")
         yield (json.loads(line[5:]) for line in stream if line.startswith(b"data:"))
 
 
-def test_a_single_server_is_one_node_with_one_partition(server: ServerProcess) -> None:
+def test_a_standalone_server_is_one_node_with_one_partition(server: ServerProcess) -> None:
     server.ask(b"SET key value")
     with HttpServer(server.port) as http:
         http.wait_healthy()
@@ -49,14 +49,14 @@ def test_a_single_server_is_one_node_with_one_partition(server: ServerProcess) -
     ]
 
 
-def test_rates_count_what_clients_do_and_not_the_question(server: ServerProcess) -> None:
+def test_rates_count_client_commands_but_not_polling(server: ServerProcess) -> None:
     with HttpServer(server.port) as http, events_of(http) as events:
         first = next(found for found in events if found["state"] == "ok")
         assert (first["writes_per_second"], first["write_ms"], first["read_ms"]) == (0, 0, 0)
         for number in range(50):
             server.ask(b"SET key %d" % number)
             server.ask(b"GET key")
-        ended = time.time()  # a slow sync makes for a second without calls before that
+        ended = time.time()  # a slow fsync can cause an idle second before this time
         busy = [next(events)]
         while (
             busy[-1]["time"] < ended
@@ -71,7 +71,7 @@ def test_rates_count_what_clients_do_and_not_the_question(server: ServerProcess)
         assert busy[-1]["nodes"][0]["calls_per_second"] == 0
 
 
-def test_many_listeners_cost_the_node_one_question_a_second(server: ServerProcess) -> None:
+def test_many_subscribers_share_one_poll_per_second(server: ServerProcess) -> None:
     def calls(command: str) -> int:
         text = server.ask(b"INFO commandstats").decode()
         _, _, counted = text.partition(f"cmdstat_{command}:calls=")
@@ -80,16 +80,16 @@ def test_many_listeners_cost_the_node_one_question_a_second(server: ServerProces
     with HttpServer(server.port) as http, contextlib.ExitStack() as listeners:
         streams = [listeners.enter_context(events_of(http)) for _ in range(10)]
         (first, *_) = [next(stream) for stream in streams]
-        errors, questions = calls("cluster"), calls("info")
+        errors, polls_before = calls("cluster"), calls("info")
         for _ in range(3):
             for stream in streams:
                 next(stream)
-        asked = calls("info") - questions
-        assert asked <= time.time() - first["time"] + 2  # and the one that counts
-        assert calls("cluster") == errors  # a single server answers CLUSTER with an error
+        polls = calls("info") - polls_before
+        assert polls <= time.time() - first["time"] + 2  # plus the test's own INFO
+        assert calls("cluster") == errors  # a standalone server replies to CLUSTER with an error
 
 
-def test_a_server_that_is_gone_is_down_and_comes_back(tmp_path: Path) -> None:
+def test_a_killed_server_is_down_until_it_restarts(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server, HttpServer(server.port) as http:
         http.wait_healthy()
         earlier = len(http.get("/overview")["events"])
@@ -107,12 +107,12 @@ def test_a_server_that_is_gone_is_down_and_comes_back(tmp_path: Path) -> None:
         assert kinds == ["node", "state", "node", "state"]
 
 
-def test_a_killed_leader_is_seen_with_who_came_after_it(tmp_path: Path) -> None:
+def test_a_killed_leader_is_reported_with_its_successor(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         key = b"balance"
         leader = trio.leader_of(key)
-        asked = next(node for node in trio.nodes if node is not leader)
-        with HttpServer(asked.port) as http, events_of(http) as events:
+        survivor = next(node for node in trio.nodes if node is not leader)
+        with HttpServer(survivor.port) as http, events_of(http) as events:
             before = next(
                 found
                 for found in itertools.islice(events, int(PATIENCE_SECONDS))
@@ -126,7 +126,7 @@ def test_a_killed_leader_is_seen_with_who_came_after_it(tmp_path: Path) -> None:
                 assert len(row["followers"]) == 2
                 assert {row["leader"], *(one["id"] for one in row["followers"])} == set(ports)
             leader.kill()
-            # It may be down for a moment, while the others elect.
+            # The state may briefly be "down" during the election.
             after = next(
                 found
                 for found in itertools.islice(events, int(PATIENCE_SECONDS))

@@ -1,4 +1,4 @@
-"""The HTTP process: beside a server it lives as long as that does; how many connections it takes."""
+"""The HTTP process: its lifetime as a server's child, and its connection limit."""
 
 import contextlib
 import http.client
@@ -19,8 +19,8 @@ from tests.harness.wait import wait_until
 pytestmark = pytest.mark.system
 
 
-def answers(port, path="/openapi.json", password=""):
-    """Return the status; 0 when nobody listens."""
+def status_at(port, path="/openapi.json", password=""):
+    """Return the HTTP status; 0 if the connection fails."""
     request = urllib.request.Request(f"http://127.0.0.1:{port}{path}")
     if password:
         request.add_header("Authorization", f"Bearer {password}")
@@ -34,8 +34,8 @@ def answers(port, path="/openapi.json", password=""):
         return 0
 
 
-def test_a_server_without_http_loads_nothing_of_it(tmp_path, monkeypatch):
-    monkeypatch.setenv("PYTHONPROFILEIMPORTTIME", "1")  # it writes the name of each module
+def test_a_server_without_http_imports_no_http_modules(tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTHONPROFILEIMPORTTIME", "1")  # logs the name of each imported module
     with ServerProcess(tmp_path / "data") as server:
         loaded = {line.rpartition("|")[2].strip() for line in server.log.read_text().splitlines()}
     assert "respkv.node.process" in loaded
@@ -43,22 +43,22 @@ def test_a_server_without_http_loads_nothing_of_it(tmp_path, monkeypatch):
     assert not {name for name in loaded if name.startswith(packages)}
 
 
-def test_http_is_served_beside_the_server_and_ends_with_it(tmp_path):
+def test_the_http_process_follows_the_servers_configuration_and_exits_with_it(tmp_path):
     first, second = listening_port(), listening_port()
     with ServerProcess(tmp_path / "data", "--http-port", str(first)) as server:
-        wait_until(lambda: answers(first) == 200, server.log.read_text)
+        wait_until(lambda: status_at(first) == 200, server.log.read_text)
         with redis.Redis(port=server.port) as client:
             client.config_set("http-port", second)
-            wait_until(lambda: answers(second) == 200 and answers(first) == 0)
+            wait_until(lambda: status_at(second) == 200 and status_at(first) == 0)
             client.config_set("requirepass", "secret")
-        wait_until(lambda: answers(second) == 401)
-        wait_until(lambda: answers(second, password="secret") == 200)
+        wait_until(lambda: status_at(second) == 401)
+        wait_until(lambda: status_at(second, password="secret") == 200)
         server.process.kill()
-        wait_until(lambda: answers(second) == 0)
+        wait_until(lambda: status_at(second) == 0)
         assert "secret" not in server.log.read_text()
 
 
-def test_the_server_goes_on_while_its_http_process_cannot_be_started(tmp_path):
+def test_the_server_survives_when_its_http_process_cannot_start(tmp_path):
     port = listening_port()
     with (
         ServerProcess(tmp_path / "data", "--http-port", str(port)) as server,
@@ -67,20 +67,20 @@ def test_the_server_goes_on_while_its_http_process_cannot_be_started(tmp_path):
         client.config_set("requirepass", "no environment takes\0this")
         wait_until(lambda: "cannot be started" in server.log.read_text(), server.log.read_text)
         client.config_set("requirepass", "secret")
-        wait_until(lambda: answers(port, password="secret") == 200, server.log.read_text)
+        wait_until(lambda: status_at(port, password="secret") == 200, server.log.read_text)
 
 
-def test_more_connections_than_the_limit_of_open_files_allows_at_first(server):
+def test_connections_can_exceed_the_initial_open_file_limit(server):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    low = len(os.listdir("/proc/self/fd")) + 100  # this process has to start the other with it
-    with contextlib.ExitStack() as ends:
+    low = len(os.listdir("/proc/self/fd")) + 100  # enough for this process to start the child
+    with contextlib.ExitStack() as stack:
         resource.setrlimit(resource.RLIMIT_NOFILE, (low, hard))
         try:
-            process = ends.enter_context(HttpServer(server.port))
+            process = stack.enter_context(HttpServer(server.port))
         finally:
             resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
         for _ in range(low + 50):
             connection = http.client.HTTPConnection("127.0.0.1", process.port, timeout=60)
-            ends.callback(connection.close)
+            stack.callback(connection.close)
             connection.request("GET", "/health/live")
             assert connection.getresponse().read() == b'{"status":"alive"}'

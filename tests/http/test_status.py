@@ -1,4 +1,4 @@
-"""Health, status, the cluster's members and who owns a key, over HTTP."""
+"""Health, status, cluster membership and key ownership over HTTP."""
 
 from pathlib import Path
 
@@ -15,7 +15,7 @@ from tests.harness.wait import wait_until
 pytestmark = pytest.mark.system
 
 
-def test_health_asks_for_no_password_and_the_rest_does(tmp_path: Path) -> None:
+def test_only_health_checks_need_no_password(tmp_path: Path) -> None:
     with (
         ServerProcess(tmp_path / "data", "--requirepass", "secret") as server,
         HttpServer(server.port, "--password", "secret") as http,
@@ -26,7 +26,7 @@ def test_health_asks_for_no_password_and_the_rest_does(tmp_path: Path) -> None:
             assert http.ask(path)[0] == 401
 
 
-def test_ready_says_that_the_password_is_wrong(tmp_path: Path) -> None:
+def test_readiness_reports_a_wrong_password(tmp_path: Path) -> None:
     with (
         ServerProcess(tmp_path / "data", "--requirepass", "secret") as server,
         HttpServer(server.port, "--password", "other") as http,
@@ -36,7 +36,7 @@ def test_ready_says_that_the_password_is_wrong(tmp_path: Path) -> None:
         assert "password" in problem["detail"]
 
 
-def test_a_single_server_tells_of_itself(server: ServerProcess) -> None:
+def test_a_standalone_server_describes_itself(server: ServerProcess) -> None:
     server.ask(b"SET key value")
     with HttpServer(server.port) as http:
         http.wait_healthy()
@@ -104,9 +104,10 @@ def test_a_lost_node_is_replaced_over_http(tmp_path: Path) -> None:
             assert {status for status, _ in answers} <= {200, 202, 503}
             lost.wait_ready()
             assert answers[-1][1]["new"] == node_id(lost) != old_id
-            # A partition that is just being handed to the newcomer is not counted as done.
+            # A partition whose leadership is being transferred to the new node is not counted as
+            # done.
             wait_until(lambda: http.ask(f"/cluster/nodes/{old_id}", "DELETE") == answers[-1])
             wait_until(lambda: http.get("/status")["state"] == "ok")
-            again = http.get("/cluster/ring")  # who comes in its place has its virtual nodes
-            places = {node["port"]: node["virtual_nodes"] for node in ring["nodes"]}
-            assert {node["port"]: node["virtual_nodes"] for node in again["nodes"]} == places
+            again = http.get("/cluster/ring")  # the replacement inherits the virtual nodes
+            tokens = {node["port"]: node["virtual_nodes"] for node in ring["nodes"]}
+            assert {node["port"]: node["virtual_nodes"] for node in again["nodes"]} == tokens

@@ -1,4 +1,4 @@
-"""The node's own commands, byte for byte against a real redis-server 7.0.15, over sockets."""
+"""Compares the node's own commands byte for byte with redis-server 7.0.15, over sockets."""
 
 import contextlib
 import re
@@ -25,22 +25,23 @@ SCRIPTS = [
 
 @pytest.fixture(scope="module")
 def sockets(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[Sockets]:
-    """The Unix sockets of a reference and of our server."""
+    """The Unix sockets of redis-server and respkv."""
     directory = tmp_path_factory.mktemp("pair")
     reference = Reference(directory)
     with ServerProcess(directory / "data", "--unixsocket", str(directory / "ours.sock")):
         paths = directory / "redis.sock", directory / "ours.sock"
-        for path in 20 * paths:  # else an id may be the number of something else in a reply
+        # Raise the client ids, so that they differ from other numbers in replies
+        for path in 20 * paths:
             RawConnection(path).close()
         yield paths
     reference.close()
 
 
 def play(path: Path, script: str, resp: int) -> list[tuple[str, bytes]]:
-    """Return the reply to each line `connection> command`; others begin with #.
+    """Run each `connection> command` line and return the replies; lines with # are comments.
 
-    PUSHES returns what was pushed to the connection, $ID stands for the first connection's id and
-    $FREE for one that nobody has.
+    PUSHES returns the messages pushed to the connection. $ID is the id of the first connection, and
+    $FREE is an unused id.
     """
     replies: list[tuple[str, bytes]] = []
     with contextlib.ExitStack() as stack:
@@ -92,19 +93,19 @@ def test_scripts(sockets: Sockets, script: str, resp: int) -> None:
 
 CHOSEN = "CLIENT CONFIG COMMAND SAVE BGSAVE LASTSAVE AUTH HELLO PING ECHO SELECT QUIT RESET MULTI \
 EXEC DISCARD WATCH UNWATCH INFO TIME DBSIZE".split()
-OURS_ONLY = re.compile("setinfo|no-touch")  # of later versions, and sent by today's clients
+OURS_ONLY = re.compile("setinfo|no-touch")  # from later Redis versions, but sent by current clients
 
 
 @pytest.mark.parametrize("name", CHOSEN)
-def test_the_declarations_say_what_redis_says(sockets: Sockets, name: str) -> None:
-    told = [_command_info(path, name) for path in sockets]
-    assert told[1] == told[0]
+def test_command_info_matches_redis(sockets: Sockets, name: str) -> None:
+    replies = [_command_info(path, name) for path in sockets]
+    assert replies[1] == replies[0]
 
 
 @pytest.mark.parametrize("name", [*CHOSEN, "SHUTDOWN"])
-def test_the_documentation_has_the_structure_of_redis(sockets: Sockets, name: str) -> None:
-    told = [_command_docs(path, name) for path in sockets]
-    assert told[1] == told[0]
+def test_command_docs_has_the_same_structure_as_in_redis(sockets: Sockets, name: str) -> None:
+    replies = [_command_docs(path, name) for path in sockets]
+    assert replies[1] == replies[0]
 
 
 def _command_docs(path: Path, name: str) -> dict[str, object]:

@@ -1,4 +1,4 @@
-"""A server is restarted on the same machine, whose wall clock has changed meanwhile."""
+"""Restarting a server after the machine's wall clock has changed."""
 
 import time
 
@@ -18,7 +18,7 @@ def test_keys_keep_their_remaining_time_across_a_restart(tmp_path, days):
     with ServerProcess(directory, program=("tests.processes.injection.faulty_server",)) as server:
         assert server.ask(b"SET old value EX 3600") == b"+OK\r\n"
     set_clock(directory, days * DAY * 1000)
-    for _ in range(2):  # the second start has the correction in its snapshot
+    for _ in range(2):  # the second start reads the correction from the snapshot
         with ServerProcess(
             directory, program=("tests.processes.injection.faulty_server",)
         ) as server:

@@ -1,4 +1,4 @@
-"""The file that says who a node is: its formats, and whose directories are refused."""
+"""The file with a node's cluster identity: its formats, and which directories are refused."""
 
 import json
 from pathlib import Path
@@ -12,14 +12,16 @@ from respkv.log.filesystem import RealFileSystem
 from respkv.node.multiraft.cluster_file import Membership, is_member
 from tests.conftest import ServerProcess
 
-GENESIS = Genesis("c", 16, 2, [Member(d * 40, "", 7000, 17000, "", "host") for d in "12"])
+INITIAL_CLUSTER = Genesis("c", 16, 2, [Member(d * 40, "", 7000, 17000, "", "host") for d in "12"])
 
 
-def test_what_was_kept_is_found_again_and_each_start_counts(tmp_path: Path) -> None:
+def test_the_identity_is_persisted_and_each_start_is_counted(tmp_path: Path) -> None:
     fs, directory = RealFileSystem(), str(tmp_path)
     first = Membership(fs, directory)
     assert not is_member(fs, directory)
-    first.join(GENESIS, [Replacement("1" * 40, Member("3" * 40, "", 7002, 17002, "", "host"))])
+    first.join(
+        INITIAL_CLUSTER, [Replacement("1" * 40, Member("3" * 40, "", 7002, 17002, "", "host"))]
+    )
     first.keep_peer("2" * 40, {"port": 7009})
     second = Membership(fs, directory)
     assert (second.node_id, second.is_confirmed) == (first.node_id, True)
@@ -34,7 +36,7 @@ def test_the_first_format_stays_readable(tmp_path: Path) -> None:
     fields = {
         "format": 1,
         "node_id": "1" * 40,
-        "genesis": GENESIS.encode().decode(),
+        "genesis": INITIAL_CLUSTER.encode().decode(),
         "confirmed": True,
     }
     (tmp_path / "cluster").write_text(json.dumps(fields))
@@ -45,22 +47,22 @@ def test_the_first_format_stays_readable(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "[]x", '{"format": 3}', '{"format": 2, "node_id": "1"}'])
-def test_another_format_or_damage_is_refused(tmp_path: Path, text: str) -> None:
+def test_an_unknown_format_or_a_damaged_file_is_refused(tmp_path: Path, text: str) -> None:
     (tmp_path / "cluster").write_text(text)
     with pytest.raises(LogDamaged):
         Membership(RealFileSystem(), str(tmp_path))
 
 
-def test_a_members_directory_is_none_for_a_server_alone_and_the_other_way_round(
+def test_standalone_and_cluster_directories_are_not_interchangeable(
     tmp_path: Path,
 ) -> None:
-    alone = ServerProcess(tmp_path / "alone")
-    with alone:
-        assert alone.ask(b"SET a 1") == b"+OK\r\n"
-    alone.options = ("--cluster-enabled", "yes")
-    alone.launch()
-    assert alone.process.wait(30) == 1
-    assert "holds data, but not of a cluster's node" in alone.log.read_text()
+    standalone = ServerProcess(tmp_path / "alone")
+    with standalone:
+        assert standalone.ask(b"SET a 1") == b"+OK\r\n"
+    standalone.options = ("--cluster-enabled", "yes")
+    standalone.launch()
+    assert standalone.process.wait(30) == 1
+    assert "holds data, but not of a cluster's node" in standalone.log.read_text()
     member = ServerProcess(tmp_path / "member", "--cluster-enabled", "yes")
     with member:
         pass

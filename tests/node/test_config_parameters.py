@@ -1,4 +1,4 @@
-"""CONFIG for every parameter of Redis 7.0: names, ranges and texts against a real redis-server."""
+"""CONFIG for every Redis 7.0 parameter: names, ranges and errors, compared with redis-server."""
 
 import contextlib
 import os
@@ -18,7 +18,7 @@ from tests.conftest import ServerProcess
 
 pytestmark = pytest.mark.system
 
-TEXTS = (
+VALUES = (
     b"x", b"", b"-1", b"0", b"1", b"01", b"-0", b"+1", b"2", b"63", b"100", b"101", b"1000",
     b"1001", b"65535", b"65536", b"2147483647", b"2147483648", b"4294967296", b"-2147483649",
     b"9223372036854775807", b"9223372036854775808", b"99999999999999999999", b"1kb", b"2MB",
@@ -28,14 +28,14 @@ TEXTS = (
     b"KQ", b"0 0", b"0 200 800", b"3000 1 2", b"50 99.9", b"50 101", b"{title}", b"{x}",
 )  # fmt: skip
 
-# What CONFIG SET does there would end the test, or is another thing here by design.
+# Setting these would break the test, or behaves differently in respkv by design.
 NOT_COMPARED = {
     "port", "bind", "unixsocket", "unixsocketperm", "logfile", "requirepass", "maxclients",
     "loglevel", "cluster-announce-ip", "client-output-buffer-limit",
     "activedefrag", "oom-score-adj", "replicaof", "tls-port", "dir", "tracking-table-max-keys",
     "maxmemory-clients", "proc-title-template", "min-replicas-to-write",
 }  # fmt: skip
-# Redis takes these and then fails to apply them, because of a build without TLS files.
+# Redis accepts these, and then fails to apply them because no TLS files are configured.
 TLS = {name for name in OPTIONS if name.startswith("tls-")}
 
 
@@ -44,7 +44,7 @@ Pair = tuple[RawConnection, RawConnection]
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[Pair]:
-    """Connections to a reference and to our server."""
+    """Connections to redis-server and respkv."""
     directory = tmp_path_factory.mktemp("pair")
     reference = Reference(directory)
     with ServerProcess(directory / "data", "--unixsocket", str(directory / "ours.sock")):
@@ -63,8 +63,8 @@ def names_in(reply: bytes) -> set[bytes]:
 
 def test_every_parameter_of_redis_is_known(pair: Pair) -> None:
     theirs, ours = pair
-    asked = [b"CONFIG", b"GET", b"*"]
-    assert names_in(theirs.call(asked)) - names_in(ours.call(asked)) == set()
+    query = [b"CONFIG", b"GET", b"*"]
+    assert names_in(theirs.call(query)) - names_in(ours.call(query)) == set()
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ def test_every_parameter_of_redis_is_known(pair: Pair) -> None:
         b"*[" + b"m" * 30_000, b"h" + b"[" * 30_000, b"*" * 30_000,
     ],
 )  # fmt: skip
-def test_a_pattern_finds_the_parameters_it_finds_in_redis(pair: Pair, pattern: bytes) -> None:
+def test_a_pattern_matches_the_same_parameters_as_in_redis(pair: Pair, pattern: bytes) -> None:
     theirs, ours = (names_in(server.call([b"CONFIG", b"GET", pattern])) for server in pair)
     assert ours & known_to(pair[0]) == theirs
 
@@ -84,14 +84,14 @@ def known_to(server: RawConnection) -> set[bytes]:
     return names_in(server.call([b"CONFIG", b"GET", b"*"]))
 
 
-# Another default, as the log is always on and synced, or set where the server under test is started.
+# These defaults differ because the log is always on and synced, or because the test sets them.
 OTHER_DEFAULTS = {
     b"appendfsync", b"appendonly", b"bind", b"dir", b"enable-debug-command", b"port", b"save",
     b"unixsocket", b"unixsocketperm",
 }  # fmt: skip
 
 
-def test_what_is_not_set_has_the_value_it_has_in_redis(pair: Pair) -> None:
+def test_defaults_match_redis(pair: Pair) -> None:
     theirs, ours = (connection.call([b"CONFIG", b"GET", b"*"]) for connection in pair)
     expected, found = (
         dict(zip(reply.split(b"\r\n")[2::4], reply.split(b"\r\n")[4::4], strict=True))
@@ -101,7 +101,7 @@ def test_what_is_not_set_has_the_value_it_has_in_redis(pair: Pair) -> None:
     assert different - OTHER_DEFAULTS == set()
 
 
-def test_what_can_be_set_in_redis_can_be_set(pair: Pair) -> None:
+def test_the_same_parameters_are_immutable_as_in_redis(pair: Pair) -> None:
     names = names_in(pair[0].call([b"CONFIG", b"GET", b"*"]))
     fixed: list[set[bytes]] = [set(), set()]
     for connection, found in zip(pair, fixed, strict=True):
@@ -113,7 +113,7 @@ def test_what_can_be_set_in_redis_can_be_set(pair: Pair) -> None:
 
 
 @pytest.mark.parametrize("name", sorted({*OPTIONS, *ALIASES}))
-def test_a_parameter_takes_and_refuses_what_it_does_in_redis(pair: Pair, name: str) -> None:
+def test_a_parameter_accepts_and_refuses_the_same_values_as_in_redis(pair: Pair, name: str) -> None:
     theirs, ours = pair
     known = name.encode()
     before = theirs.call([b"CONFIG", b"GET", known])
@@ -123,13 +123,13 @@ def test_a_parameter_takes_and_refuses_what_it_does_in_redis(pair: Pair, name: s
     default = before.split(b"\r\n")[4]
     if OPTIONS[ALIASES.get(name, name)].is_kept and name != "appendonly":
         assert ours.call([b"CONFIG", b"GET", known]) == before
-    for text in TEXTS:
+    for text in VALUES:
         argv = [b"CONFIG", b"SET", known, text]
-        asked = [b"CONFIG", b"GET", known]
+        query = [b"CONFIG", b"GET", known]
         reply = theirs.call(argv)
         assert ours.call(argv) == reply, text
         if reply == b"+OK\r\n":
-            assert ours.call(asked) == theirs.call(asked), text
+            assert ours.call(query) == theirs.call(query), text
     theirs.call([b"CONFIG", b"SET", known, default])
     ours.call([b"CONFIG", b"SET", known, default])
 
@@ -162,11 +162,11 @@ def test_several_parameters_change_together_or_not_at_all(pair: Pair, line: str)
     else:
         assert reply == expected
     for name in (b"hz", b"hash-max-listpack-entries", b"zset-max-listpack-value"):
-        asked = [b"CONFIG", b"GET", name]
-        assert ours.call(asked) == theirs.call(asked)
+        query = [b"CONFIG", b"GET", name]
+        assert ours.call(query) == theirs.call(query)
 
 
-def test_what_is_only_kept_is_said_once_in_the_log(tmp_path: Path) -> None:
+def test_ignored_options_are_logged_once(tmp_path: Path) -> None:
     file = tmp_path / "respkv.conf"
     log = tmp_path / "log"
     file.write_text(f"slave-priority 7\nlogfile {log}\n")
@@ -179,9 +179,9 @@ def test_what_is_only_kept_is_said_once_in_the_log(tmp_path: Path) -> None:
         client.config_set("maxmemory-samples", 6)
         client.config_set("save", "60 1", "appendonly", "no")
         client.execute_command("CONFIG REWRITE")
-    told = "these options have no meaning here: "
-    said = [line.partition(told)[2] for line in log.read_text().splitlines() if told in line]
-    assert said == ["replica-priority", "hz", "save, appendonly"]
+    prefix = "these options have no meaning here: "
+    logged = [line.partition(prefix)[2] for line in log.read_text().splitlines() if prefix in line]
+    assert logged == ["replica-priority", "hz", "save, appendonly"]
     lines = file.read_text().splitlines()
     assert lines[0] == "replica-priority 8"
     assert {"hz 30", "maxmemory-samples 6"} <= set(lines)
@@ -223,14 +223,14 @@ def test_appendfsync_changes_while_the_server_runs(tmp_path: Path) -> None:
         assert client.dbsize() == 60
 
 
-SPECIAL_TEXTS = [
+SPECIAL_VALUES = [
     b"a\nb", b"a\r\nhz 499", b"\n", b"a b", b" a  b ", b"'", b'"', b'a "b" c', b"\\", b"\\n", b"a\\",
     b"#a", b"a\tb", b"\0", b"a\0b", b"\xff\xfe", b"\xc3\xa4", b"a\xc2\x85b", b"\xe2\x80\xa8", b"\x0b\x0c\x1c",
     b"\\x41", b"%s{}$HOME", b"x" * 100_000, bytes(range(256)),
 ]  # fmt: skip
 
 
-def test_a_rewritten_file_gives_back_every_text_that_was_set(tmp_path: Path) -> None:
+def test_every_value_survives_config_rewrite(tmp_path: Path) -> None:
     names = ["masterauth", "masteruser", "bind-source-addr", "replica-announce-ip", "tls-ciphers"]
     file = tmp_path / "respkv.conf"
     comment = "# a comment \u2028 of one line\nhz 20\n"
@@ -238,10 +238,10 @@ def test_a_rewritten_file_gives_back_every_text_that_was_set(tmp_path: Path) -> 
     socket = tmp_path / "ours.sock"
     options = ("--enable-protected-configs", "yes", "--unixsocket", str(socket))
     server = ServerProcess(tmp_path / "data", str(file), *options)
-    for at in range(0, len(SPECIAL_TEXTS), len(names)):
+    for at in range(0, len(SPECIAL_VALUES), len(names)):
         wanted = [
             (name.encode(), text if name == "masterauth" else text.partition(b"\0")[0])
-            for name, text in zip(names, SPECIAL_TEXTS[at:], strict=False)
+            for name, text in zip(names, SPECIAL_VALUES[at:], strict=False)
         ]
         with server:
             client = RawConnection(socket)
@@ -257,14 +257,16 @@ def test_a_rewritten_file_gives_back_every_text_that_was_set(tmp_path: Path) -> 
     assert file.read_text().startswith(comment + "masteruser ")
 
 
-def test_whatever_an_option_takes_can_be_read_again(tmp_path: Path) -> None:
+def test_every_accepted_value_can_be_read_back_from_a_rewritten_file(tmp_path: Path) -> None:
     file = tmp_path / "respkv.conf"
-    for text in (*TEXTS, *SPECIAL_TEXTS, b"normal 1mb 1kb 5", b"10.0.0.1:1 [::1]:2"):
+    for text in (*VALUES, *SPECIAL_VALUES, b"normal 1mb 1kb 5", b"10.0.0.1:1 [::1]:2"):
         config = Config()
-        for name in OPTIONS.keys() - {"requirepass-file", "cluster-secret-file"}:  # they are read
+        # These options open the named file
+        for name in OPTIONS.keys() - {"requirepass-file", "cluster-secret-file"}:
             with contextlib.suppress(ConfigError):
                 config.set(name, to_text(text), "here")
-        config.set("min-replicas-to-write", "0", "here")  # CONFIG SET takes no more than there are
+        # CONFIG SET refuses more replicas than exist
+        config.set("min-replicas-to-write", "0", "here")
         file.write_bytes(rewritten(config, b"# mine\nhz 9\nHZ 10\nsave 7 7"))
         again = read_config(str(file), [])
         assert os.path.abspath(again["dir"]) == os.path.abspath(config["dir"])
@@ -287,7 +289,7 @@ def test_a_password_may_be_any_bytes(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("address", ["a\0b", "a" * 70 + ".example", "a..b", "\xff"])
-def test_an_address_that_can_be_none_leaves_the_server_listening(pair: Pair, address: str) -> None:
+def test_an_invalid_bind_address_leaves_the_server_listening(pair: Pair, address: str) -> None:
     reply = pair[1].call([b"CONFIG", b"SET", b"bind", address.encode("latin-1")])
     assert b"Failed to bind to specified addresses" in reply
     port = int(pair[1].call([b"CONFIG", b"GET", b"port"]).split(b"\r\n")[4])
@@ -295,8 +297,8 @@ def test_an_address_that_can_be_none_leaves_the_server_listening(pair: Pair, add
         assert client.ping()
 
 
-def test_connections_are_taken_whatever_tcp_keepalive_is(pair: Pair) -> None:
-    """Linux knows at most 32,767 seconds; Redis takes more, and so do we."""
+def test_connections_are_accepted_with_any_tcp_keepalive(pair: Pair) -> None:
+    """Linux allows at most 32,767 seconds; Redis and respkv accept larger values."""
     for server in pair:
         port = int(server.call([b"CONFIG", b"GET", b"port"]).split(b"\r\n")[4])
         for seconds in (b"32767", b"32768", b"2147483647", b"0", b"300"):

@@ -1,4 +1,4 @@
-"""DEBUG, as far as test suites use it, against a real redis-server."""
+"""The DEBUG subcommands that test suites use, compared with redis-server."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,7 +17,7 @@ Pair = tuple[Path, Path]
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[Pair]:
-    """The sockets of a reference and of our server."""
+    """The Unix sockets of redis-server and respkv."""
     directory = tmp_path_factory.mktemp("pair")
     reference = Reference(directory)
     options = ("--unixsocket", str(directory / "ours.sock"), "--enable-debug-command", "local")
@@ -129,7 +129,7 @@ DEBUG
 
 
 @pytest.mark.parametrize("resp", [2, 3])
-def test_replies_and_digests_are_those_of_redis(pair: Pair, resp: int) -> None:
+def test_replies_and_digests_match_redis(pair: Pair, resp: int) -> None:
     theirs, ours = (replies_of(path, [*DATA, *LINES], resp) for path in pair)
     assert ours == theirs
 
@@ -139,9 +139,7 @@ def test_replies_and_digests_are_those_of_redis(pair: Pair, resp: int) -> None:
     "kind",
     "string integer double bignum null array set map attrib push verbatim true false".split(),
 )
-def test_each_type_of_the_protocol_is_written_as_redis_does(
-    pair: Pair, kind: str, resp: int
-) -> None:
+def test_each_protocol_type_is_encoded_as_in_redis(pair: Pair, kind: str, resp: int) -> None:
     received = []
     for path in pair:
         connection = RawConnection(path)
@@ -157,7 +155,7 @@ def test_each_type_of_the_protocol_is_written_as_redis_does(
     assert received[0] == received[1]
 
 
-def test_sleep_keeps_only_its_own_client_waiting(pair: Pair) -> None:
+def test_sleep_blocks_only_its_own_client(pair: Pair) -> None:
     sleeping, awake = RawConnection(pair[1]), RawConnection(pair[1])
     sleeping.send([b"DEBUG", b"SLEEP", b"1000"])
     assert awake.call([b"SET", b"k", b"v"]) == b"+OK\r\n"
@@ -166,7 +164,7 @@ def test_sleep_keeps_only_its_own_client_waiting(pair: Pair) -> None:
     awake.close()
 
 
-def test_object_tells_the_encoding(pair: Pair) -> None:
+def test_object_reports_the_encoding(pair: Pair) -> None:
     for path in pair:
         replies = replies_of(path, ["FLUSHALL", "RPUSH l a", "DEBUG OBJECT l", "DEBUG STRUCTSIZE"])
         assert replies[2][1].startswith(b"+Value at:0x")
@@ -174,7 +172,7 @@ def test_object_tells_the_encoding(pair: Pair) -> None:
         assert b"bits:64 robj:" in replies[3][1]
 
 
-def test_reload_keeps_every_value_deadline_and_waiting_call(pair: Pair) -> None:
+def test_reload_preserves_values_deadlines_and_blocked_calls(pair: Pair) -> None:
     with redis.Redis(unix_socket_path=str(pair[1])) as client:
         client.flushall()
         client.set("s", "v", ex=1000)
@@ -208,7 +206,7 @@ def test_expired_keys_stay_while_active_expiry_is_off(pair: Pair) -> None:
         wait_until(lambda: not client.dbsize())
 
 
-def test_who_may_use_it_is_the_choice_of_the_configuration(tmp_path: Path) -> None:
+def test_enable_debug_command_controls_access(tmp_path: Path) -> None:
     refusal = "DEBUG command not allowed"
     with ServerProcess(tmp_path / "no") as server, redis.Redis(port=server.port) as client:
         with pytest.raises(redis.ResponseError, match=refusal):

@@ -1,4 +1,4 @@
-"""Functions on a real server: they outlive crashes and snapshots."""
+"""Function libraries survive crashes and snapshots of a server process."""
 
 from pathlib import Path
 
@@ -12,7 +12,7 @@ from tests.harness.wait import wait_until
 pytestmark = pytest.mark.system
 
 
-def test_libraries_outlive_crashes_and_snapshots(tmp_path: Path) -> None:
+def test_libraries_survive_crashes_and_snapshots(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
         with redis.Redis(port=server.port) as client:
             assert client.function_load(COUNTER) == b"counters"

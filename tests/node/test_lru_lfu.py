@@ -1,4 +1,4 @@
-"""Which commands count as a use of their key, for LRU and OBJECT IDLETIME: as in redis-server."""
+"""The same commands as in redis-server count as a key access, for LRU and OBJECT IDLETIME."""
 
 from collections.abc import Iterator
 
@@ -10,7 +10,7 @@ from tests.conftest import ServerProcess
 pytestmark = pytest.mark.system
 
 Pair = tuple[RawConnection, RawConnection]
-OF_A_KEY = {
+COMMANDS_BY_SETUP = {
     "SET k 10": (
         "GET k", "STRLEN k", "TYPE k", "EXISTS k", "TTL k", "EXPIRETIME k", "OBJECT ENCODING k",
         "OBJECT REFCOUNT k", "DUMP k", "SCAN 0", "SCAN 0 TYPE string", "KEYS *", "MEMORY USAGE k",
@@ -29,7 +29,7 @@ OF_A_KEY = {
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[Pair]:
-    """Connections to a reference and to our server."""
+    """Connections to redis-server and respkv."""
     directory = tmp_path_factory.mktemp("pair")
     policy = ("--maxmemory-policy", "allkeys-lru")
     reference = Reference(directory, *policy)
@@ -42,8 +42,8 @@ def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iter
     reference.close()
 
 
-def is_used(connection: RawConnection, made_by: str, command: str) -> bool:
-    """Return whether a key idle for 5,000 s is no more so after the command."""
+def resets_idle_time(connection: RawConnection, made_by: str, command: str) -> bool:
+    """Return whether `command` resets the idle time of a key that was idle for 5,000 s."""
     for words in ("FLUSHALL", "RPUSH other a", made_by):
         connection.call(words.encode().split())
     payload = connection.call([b"DUMP", b"k"]).partition(b"\r\n")[2][:-2]
@@ -54,10 +54,9 @@ def is_used(connection: RawConnection, made_by: str, command: str) -> bool:
 
 
 @pytest.mark.parametrize(
-    ("made_by", "command"), [(made_by, call) for made_by in OF_A_KEY for call in OF_A_KEY[made_by]]
+    ("made_by", "command"),
+    [(made_by, call) for made_by in COMMANDS_BY_SETUP for call in COMMANDS_BY_SETUP[made_by]],
 )
-def test_a_command_counts_as_a_use_where_it_does_in_redis(
-    pair: Pair, made_by: str, command: str
-) -> None:
+def test_a_command_counts_as_an_access_as_in_redis(pair: Pair, made_by: str, command: str) -> None:
     theirs, ours = pair
-    assert is_used(ours, made_by, command) == is_used(theirs, made_by, command)
+    assert resets_idle_time(ours, made_by, command) == resets_idle_time(theirs, made_by, command)

@@ -1,4 +1,4 @@
-"""maxmemory: what is refused, what is evicted, and that nothing else is."""
+"""maxmemory: which commands are refused, and which keys are evicted."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.system
 
 VALUE = b"x" * 1_000
 KEYS = 2_000
-LIMIT_BYTES = 1_500_000  # for about 1,100 of them
+LIMIT_BYTES = 1_500_000  # fits about 1,100 of the keys
 
 Client = redis.Redis
 
@@ -42,7 +42,7 @@ def used(client: Client) -> int:
 
 
 def fill(client: Client, names: list[str], **options: int) -> None:
-    """Set keys one after the other, as a client does that waits for each reply."""
+    """Set keys one at a time, waiting for each reply."""
     for name in names:
         client.set(name, VALUE, **options)
 
@@ -94,7 +94,7 @@ SCRIPT = """
 
 
 @pytest.mark.reference
-def test_what_is_refused_beyond_the_limit_is_what_redis_refuses(tmp_path: Path) -> None:
+def test_the_same_commands_are_refused_over_the_limit_as_in_redis(tmp_path: Path) -> None:
     replies = []
     reference = Reference(tmp_path)
     with ServerProcess(tmp_path / "data", "--unixsocket", str(tmp_path / "ours.sock")):
@@ -116,11 +116,11 @@ def test_without_eviction_the_data_stays_and_freed_memory_can_be_used(client: Cl
     client.config_set("maxmemory", used(client) + 100_000)
     with pytest.raises(redis.exceptions.OutOfMemoryError):
         fill(client, [f"k{number}" for number in range(1_000)])
-    kept = client.dbsize()
-    assert 70 <= kept <= 100
+    remaining = client.dbsize()
+    assert 70 <= remaining <= 100
     with pytest.raises(redis.exceptions.OutOfMemoryError):
         client.lpush("list", "x")
-    assert all(client.get(f"k{number}") for number in range(kept))
+    assert all(client.get(f"k{number}") for number in range(remaining))
     client.delete("k0", "k1", "k2")
     client.set("small", "x")
     assert client.info("stats")["evicted_keys"] == 0
@@ -132,15 +132,15 @@ def test_allkeys_policies_evict_until_the_data_fits(client: Client, policy: str)
     client.config_set("maxmemory", LIMIT_BYTES)
     fill(client, [f"k{number}" for number in range(KEYS)])
     wait_until_below(client, LIMIT_BYTES)
-    kept = client.dbsize()
-    assert 900 < kept < 1_200
-    assert client.info("stats")["evicted_keys"] == KEYS - kept
+    remaining = client.dbsize()
+    assert 900 < remaining < 1_200
+    assert client.info("stats")["evicted_keys"] == KEYS - remaining
     assert client.info("memory")["maxmemory_policy"] == policy
 
 
 @pytest.mark.parametrize("policy", ["lru", "lfu", "random", "ttl"])
 @pytest.mark.parametrize("number_volatile", [KEYS, 20])
-def test_volatile_policies_take_only_keys_with_a_deadline(
+def test_volatile_policies_evict_only_keys_with_a_deadline(
     client: Client, policy: str, number_volatile: int
 ) -> None:
     fill(client, [f"keep{number}" for number in range(500)])
@@ -148,7 +148,7 @@ def test_volatile_policies_take_only_keys_with_a_deadline(
     client.config_set("maxmemory-policy", f"volatile-{policy}")
     limit = used(client) * 2 // 3 if number_volatile == KEYS else 400_000
     client.config_set("maxmemory", limit)
-    if number_volatile == 20:  # all of them are not enough
+    if number_volatile == 20:  # evicting all of them does not free enough
         wait_until(lambda: client.dbsize() <= 500)
         with pytest.raises(redis.exceptions.OutOfMemoryError):
             client.set("more", "x", ex=100)
@@ -158,20 +158,20 @@ def test_volatile_policies_take_only_keys_with_a_deadline(
     assert client.exists(*[f"keep{number}" for number in range(500)]) == 500
 
 
-def test_volatile_ttl_takes_those_that_expire_first(client: Client) -> None:
+def test_volatile_ttl_evicts_the_keys_that_expire_first(client: Client) -> None:
     for number in range(1_000):
         client.set(f"k{number}", VALUE, ex=10_000 + 10 * (number * 7 % 1_000))
     limit = used(client) // 2
     client.config_set("maxmemory-policy", "volatile-ttl")
     client.config_set("maxmemory", limit)
     wait_until_below(client, limit)
-    kept = [int(name[1:]) * 7 % 1_000 for name in client.keys("*")]
-    gone = set(range(1_000)) - set(kept)
+    remaining = [int(name[1:]) * 7 % 1_000 for name in client.keys("*")]
+    gone = set(range(1_000)) - set(remaining)
     assert gone == set(range(len(gone)))
     assert 400 < len(gone) < 600
 
 
-def test_keys_used_lately_or_often_survive(client: Client) -> None:
+def test_recently_or_frequently_used_keys_survive(client: Client) -> None:
     for policy in ("allkeys-lru", "allkeys-lfu"):
         client.flushall()
         client.config_set("maxmemory-policy", policy)
@@ -184,14 +184,14 @@ def test_keys_used_lately_or_often_survive(client: Client) -> None:
         client.config_set("maxmemory", limit)
         wait_until_below(client, limit)
         client.config_set("maxmemory", 0)
-        kept = [int(name[1:]) for name in client.keys("*")]
-        used_keys = sum(number % 2 == 0 for number in kept)
+        remaining = [int(name[1:]) for name in client.keys("*")]
+        used_keys = sum(number % 2 == 0 for number in remaining)
         assert used_keys > 450, policy
-        assert len(kept) - used_keys < 200, policy
+        assert len(remaining) - used_keys < 200, policy
 
 
-def test_idle_times_and_frequencies_are_told_as_redis_does(client: Client) -> None:
-    # Time stands still in a transaction: no key grows idle, and no new minute lowers a frequency.
+def test_idle_times_and_frequencies_are_reported_as_in_redis(client: Client) -> None:
+    # Time is frozen in a transaction: no key becomes idle, and no frequency decays.
     assert client.pipeline().set("k", "v").object("idletime", "k").execute() == [True, 0]
     assert client.object("idletime", "nosuch") is None
     with pytest.raises(redis.ResponseError, match="An LFU maxmemory policy is not selected"):
@@ -206,7 +206,7 @@ def test_idle_times_and_frequencies_are_told_as_redis_does(client: Client) -> No
         client.object("idletime", "k")
 
 
-def test_an_evicted_state_is_the_same_after_a_restart(tmp_path: Path) -> None:
+def test_evictions_survive_a_restart(tmp_path: Path) -> None:
     data = tmp_path / "data"
     options = ("--maxmemory", str(LIMIT_BYTES), "--maxmemory-policy", "allkeys-random")
     with ServerProcess(data, *options) as server, Client(port=server.port) as client:
@@ -222,7 +222,7 @@ def test_an_evicted_state_is_the_same_after_a_restart(tmp_path: Path) -> None:
         assert sorted(client.keys()) == before
 
 
-def test_evictions_are_no_commands_of_clients(client: Client) -> None:
+def test_clients_cannot_send_the_eviction_command(client: Client) -> None:
     assert b"RESPKV.EVICT" in TABLE
     with pytest.raises(redis.ResponseError, match="unknown command"):
         client.execute_command("RESPKV.EVICT", 0, "k", 0)

@@ -1,4 +1,4 @@
-"""MIGRATE between two servers of ours, and to and from redis-server, over TCP."""
+"""MIGRATE over TCP, between respkv servers and to and from redis-server."""
 
 import contextlib
 import socket
@@ -58,7 +58,7 @@ def port(server: redis.Redis) -> int:
 
 
 def migrate(source: redis.Redis, to: int | redis.Redis, rest: str, host: str = "127.0.0.1") -> Any:
-    """Return the reply, an error as its text."""
+    """Return MIGRATE's reply, or the message of its error."""
     argv = ["MIGRATE", host, port(to) if isinstance(to, redis.Redis) else to, *split(rest)]
     try:
         return source.execute_command(*argv)
@@ -87,7 +87,7 @@ def fill(server: redis.Redis) -> None:
         server.execute_command(*split(line))
 
 
-def assert_holds_what_was_filled(server: redis.Redis) -> None:
+def assert_filled(server: redis.Redis) -> None:
     assert server.get("s") == b"text"
     assert server.lrange("l", 0, -1) == [b"a", b"b", b"3"]
     assert server.hgetall("h") == {b"a": b"1", b"b": b"2"}
@@ -105,25 +105,27 @@ def test_a_key_of_each_type_moves(source: redis.Redis, reference: redis.Redis) -
     for key in KEYS:
         assert migrate(source, reference, f"{key.decode()} 0 5000") == b"OK"
         assert not source.exists(key)
-    assert_holds_what_was_filled(reference)
+    assert_filled(reference)
 
 
-def test_redis_migrates_to_us(source: redis.Redis, reference: redis.Redis) -> None:
+def test_redis_migrates_to_respkv(source: redis.Redis, reference: redis.Redis) -> None:
     fill(reference)
     everything = "'' 0 5000 COPY {} KEYS " + b" ".join(KEYS).decode()
     assert migrate(reference, source, everything.format("")) == b"OK"
-    assert_holds_what_was_filled(source)
+    assert_filled(source)
     busy = migrate(reference, source, everything.format(""))
     assert busy == "Target instance replied with error: BUSYKEY Target key name already exists."
     source.set("l", "another type")
     assert migrate(reference, source, everything.format("REPLACE")) == b"OK"
-    assert_holds_what_was_filled(source)
+    assert_filled(source)
     assert reference.dbsize() == len(KEYS)
     assert migrate(reference, source, everything.replace("COPY", "REPLACE").format("")) == b"OK"
     assert reference.dbsize() == 0
 
 
-def test_redis_migrates_to_us_with_a_password(target: redis.Redis, reference: redis.Redis) -> None:
+def test_redis_migrates_to_respkv_with_a_password(
+    target: redis.Redis, reference: redis.Redis
+) -> None:
     reference.set("s", "v")
     refused = "Target instance replied with error: "
     assert str(migrate(reference, target, "s 0 5000")).startswith(refused + "NOAUTH")
@@ -134,7 +136,7 @@ def test_redis_migrates_to_us_with_a_password(target: redis.Redis, reference: re
     assert not reference.exists("s")
 
 
-def test_deadlines_go_along(source: redis.Redis, reference: redis.Redis) -> None:
+def test_deadlines_are_migrated(source: redis.Redis, reference: redis.Redis) -> None:
     source.set("s", "v", px=100_000)
     source.set("forever", "v")
     assert migrate(source, reference, "'' 0 5000 KEYS s forever") == b"OK"
@@ -183,7 +185,7 @@ def test_passwords(source: redis.Redis, target: redis.Redis) -> None:
     ["none 0 1000", "'' 0 1000 KEYS none nope", "k x 1000", "k 0 x", "k x y", "k 0 1000 NOSUCH", "k 0 1000 AUTH",
      "k 0 1000 AUTH2 a", "k 0 1000 KEYS a", "'' 0 1000 KEYS"],
 )  # fmt: skip
-def test_wrong_calls_as_redis_answers_them(
+def test_invalid_calls_are_answered_as_in_redis(
     rest: str, source: redis.Redis, reference: redis.Redis
 ) -> None:
     source.set("k", "v")
@@ -191,7 +193,7 @@ def test_wrong_calls_as_redis_answers_them(
     assert migrate(source, 1, rest) == migrate(reference, 1, rest)
 
 
-def test_a_target_that_is_not_there(source: redis.Redis, reference: redis.Redis) -> None:
+def test_an_unreachable_target_gives_ioerr(source: redis.Redis, reference: redis.Redis) -> None:
     source.set("k", "v")
     reference.set("k", "v")
     closed = listening_port()
@@ -203,15 +205,15 @@ def test_a_target_that_is_not_there(source: redis.Redis, reference: redis.Redis)
 
 
 @pytest.mark.parametrize("wrapped", [65_536, -65_536])
-def test_a_port_that_there_is_not_is_no_other_one(source: redis.Redis, wrapped: int) -> None:
-    """Sockets take ports modulo 65,536, and so does Redis with those that are too high."""
+def test_an_out_of_range_port_does_not_wrap_around(source: redis.Redis, wrapped: int) -> None:
+    """Sockets use ports modulo 65,536, and so does Redis for ports that are too high."""
     source.set("k", "v")
     refusal = "IOERR error or timeout connecting to the client"
     assert migrate(source, port(source) + wrapped, "k 0 1000") == refusal
 
 
-class Deaf:
-    """A target under the test's hand: it answers each request only when told what."""
+class FakeTarget:
+    """A fake MIGRATE target that sends only the replies which the test writes."""
 
     def __init__(self) -> None:
         self._listener = socket.create_server(("127.0.0.1", 0))
@@ -220,7 +222,7 @@ class Deaf:
         self.connection = socket.socket()
 
     def accept(self) -> bytes:
-        """Return the first bytes of a migration, once its last RESTORE has come."""
+        """Accept a connection, and return the bytes received up to a RESTORE."""
         self.connection, _ = self._listener.accept()
         self.connection.settimeout(30)
         received = b""
@@ -234,14 +236,14 @@ class Deaf:
 
 
 @pytest.fixture
-def deaf() -> Iterator[Deaf]:
-    target = Deaf()
+def fake_target() -> Iterator[FakeTarget]:
+    target = FakeTarget()
     yield target
     target.close()
 
 
 class Call(threading.Thread):
-    """A MIGRATE of another client, under way."""
+    """A MIGRATE in flight, on a separate client."""
 
     def __init__(self, source: redis.Redis, to: int, rest: str) -> None:
         super().__init__()
@@ -257,40 +259,44 @@ class Call(threading.Thread):
         return self.reply
 
 
-def test_others_are_served_and_a_changed_key_stays(source: redis.Redis, deaf: Deaf) -> None:
+def test_other_clients_are_served_and_a_changed_key_is_not_deleted(
+    source: redis.Redis, fake_target: FakeTarget
+) -> None:
     source.mset({"a": 1, "b": 2})
-    call = Call(source, deaf.port, "'' 0 30000 KEYS a b")
-    deaf.accept()
+    call = Call(source, fake_target.port, "'' 0 30000 KEYS a b")
+    fake_target.accept()
     assert source.incr("a") == 2
-    deaf.connection.sendall(b"+OK\r\n+OK\r\n+OK\r\n")
+    fake_target.connection.sendall(b"+OK\r\n+OK\r\n+OK\r\n")
     assert call.result() == ("1 of the keys changed while they were migrated and were not deleted")
     assert source.mget("a", "b") == [b"2", None]
 
 
-def test_a_key_that_came_back_the_same_counts_as_changed(source: redis.Redis, deaf: Deaf) -> None:
+def test_a_key_changed_and_changed_back_counts_as_changed(
+    source: redis.Redis, fake_target: FakeTarget
+) -> None:
     source.set("a", 1)
-    call = Call(source, deaf.port, "a 0 30000")
-    deaf.accept()
+    call = Call(source, fake_target.port, "a 0 30000")
+    fake_target.accept()
     source.set("a", 2)
     source.set("a", 1)
-    deaf.connection.sendall(b"+OK\r\n+OK\r\n")
+    fake_target.connection.sendall(b"+OK\r\n+OK\r\n")
     assert "changed" in call.result()
     assert source.get("a") == b"1"
 
 
-def test_only_what_was_acknowledged_is_deleted(source: redis.Redis, deaf: Deaf) -> None:
+def test_only_acknowledged_keys_are_deleted(source: redis.Redis, fake_target: FakeTarget) -> None:
     source.mset({"a": 1, "b": 2})
-    call = Call(source, deaf.port, "'' 0 30000 KEYS a b")
-    deaf.accept()
-    deaf.connection.sendall(b"+OK\r\n+OK\r\n")
-    deaf.connection.close()
+    call = Call(source, fake_target.port, "'' 0 30000 KEYS a b")
+    fake_target.accept()
+    fake_target.connection.sendall(b"+OK\r\n+OK\r\n")
+    fake_target.connection.close()
     assert call.result() == "IOERR error or timeout reading from target instance"
     assert source.mget("a", "b") == [None, b"2"]
 
 
-def test_a_target_that_says_nothing(source: redis.Redis, deaf: Deaf) -> None:
+def test_a_silent_target_times_out(source: redis.Redis, fake_target: FakeTarget) -> None:
     source.set("a", 1)
-    assert migrate(source, deaf.port, "a 0 200") == (
+    assert migrate(source, fake_target.port, "a 0 200") == (
         "IOERR error or timeout reading from target instance"
     )
     assert source.get("a") == b"1"
@@ -301,31 +307,33 @@ def test_a_target_that_says_nothing(source: redis.Redis, deaf: Deaf) -> None:
     [b"\0" * 300_000, b"*3\r\n" * 3, b"$-1\r\n$-1\r\n", b"-\r\n" * 3, b"HTTP/1.1 400 Bad Request\r\n\r\n",
      b"$2\r\nno\r\n" * 2, b"+OK\r\n:1\r\n", b"+OK\r\n*1000000000\r\n", b"+OK\r\n%1\r\n*0\r\n:1\r\n"],
 )  # fmt: skip
-def test_a_target_that_speaks_something_else(noise: bytes, source: redis.Redis, deaf: Deaf) -> None:
+def test_a_target_with_invalid_replies_gives_an_error(
+    noise: bytes, source: redis.Redis, fake_target: FakeTarget
+) -> None:
     source.set("a", 1)
-    call = Call(source, deaf.port, "a 0 2000")
-    deaf.accept()
-    with contextlib.suppress(ConnectionError):  # the server may hang up before the end
-        deaf.connection.sendall(noise)
-    deaf.connection.close()
+    call = Call(source, fake_target.port, "a 0 2000")
+    fake_target.accept()
+    with contextlib.suppress(ConnectionError):  # the server may close the connection early
+        fake_target.connection.sendall(noise)
+    fake_target.connection.close()
     assert isinstance(call.result(), str)
     assert source.get("a") == b"1"
 
 
 @pytest.mark.parametrize("endless", [b"+" + b"x" * 200_000, b"*99999\r\n" + b"+x\r\n" * 50_000])
-def test_a_reply_without_an_end_is_not_waited_for(
-    endless: bytes, source: redis.Redis, deaf: Deaf
+def test_an_endless_reply_is_not_waited_for(
+    endless: bytes, source: redis.Redis, fake_target: FakeTarget
 ) -> None:
     source.set("a", 1)
-    call = Call(source, deaf.port, "a 0 60000")
-    deaf.accept()
-    with contextlib.suppress(ConnectionError):  # the server may hang up before the end
-        deaf.connection.sendall(b"+OK\r\n" + endless)
+    call = Call(source, fake_target.port, "a 0 60000")
+    fake_target.accept()
+    with contextlib.suppress(ConnectionError):  # the server may close the connection early
+        fake_target.connection.sendall(b"+OK\r\n" + endless)
     assert call.result() == "IOERR error or timeout reading from target instance"
     assert source.get("a") == b"1"
 
 
-def test_the_client_s_own_commands_keep_their_order(
+def test_the_clients_own_commands_stay_in_order(
     source: redis.Redis, reference: redis.Redis
 ) -> None:
     pipeline = source.pipeline(transaction=False)
@@ -337,7 +345,7 @@ def test_the_client_s_own_commands_keep_their_order(
     assert reference.get("a") == b"1"
 
 
-def test_not_inside_multi(source: redis.Redis) -> None:
+def test_migrate_is_refused_inside_multi(source: redis.Redis) -> None:
     pipeline = source.pipeline(transaction=True)
     pipeline.execute_command("MIGRATE", "127.0.0.1", 1, "a", 0, 5000)
     with pytest.raises(redis.ResponseError, match="not allowed inside a transaction"):
@@ -349,7 +357,7 @@ def test_not_inside_multi(source: redis.Redis) -> None:
     ["MIGRATE h 1 k 0 5", "MIGRATE h 1 '' 0 5 KEYS a b", "MIGRATE h 1 '' 0 5 AUTH keys KEYS a",
      "MIGRATE h 1 '' 0 5 AUTH2 a KEYS COPY KEYS a b", "MIGRATE h 1 k 0 5 KEYS a"],
 )  # fmt: skip
-def test_where_its_keys_are(line: str, redis_server: Reference) -> None:
+def test_getkeys_matches_redis(line: str, redis_server: Reference) -> None:
     argv = split(line)
     try:
         reply: Any = describe.getkeys_reply(argv)
@@ -358,7 +366,7 @@ def test_where_its_keys_are(line: str, redis_server: Reference) -> None:
     assert encode(reply, 2) == redis_server.call([b"COMMAND", b"GETKEYS", *argv])
 
 
-def test_its_description(redis_server: Reference) -> None:
+def test_command_info_and_docs_match_redis(redis_server: Reference) -> None:
     for subcommand, reply in (
         (b"INFO", describe.info_reply([b"migrate"])),
         (b"DOCS", describe.docs_reply([b"migrate"])),

@@ -1,4 +1,4 @@
-"""SLOWLOG, MONITOR and LATENCY show the same of the same commands as redis-server 7.0.15."""
+"""SLOWLOG, MONITOR and LATENCY report commands as redis-server 7.0.15 does."""
 
 import re
 from collections.abc import Iterator
@@ -52,7 +52,7 @@ UNSUBSCRIBE channel
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[list[Path]]:
-    """The sockets of redis-server and of ours."""
+    """The Unix sockets of redis-server and respkv."""
     directory = tmp_path_factory.mktemp("pair")
     reference = Reference(directory)
     with ServerProcess(directory / "data", "--unixsocket", str(directory / "ours.sock")):
@@ -84,7 +84,7 @@ def monitored(path: Path) -> list[bytes]:
     return lines
 
 
-def test_monitor_shows_what_redis_shows(pair: list[Path]) -> None:
+def test_monitor_matches_redis(pair: list[Path]) -> None:
     reference, ours = map(monitored, pair)
     assert ours == reference
 
@@ -99,9 +99,9 @@ def slow(path: Path) -> list[object]:
     return [(entry[3], entry[5]) for entry in found]
 
 
-def test_the_slow_log_has_what_redis_has(pair: list[Path]) -> None:
+def test_the_slow_log_matches_redis(pair: list[Path]) -> None:
     reference, ours = map(slow, pair)
-    called_by_script = ([b"$INCR", b"$key"], b"$")  # its time is in that of the script
+    called_by_script = ([b"$INCR", b"$key"], b"$")  # its time counts towards the script's
     assert ours == [entry for entry in reference if entry != called_by_script]
 
 
@@ -136,15 +136,15 @@ def test_the_one_slow_call_in_a_pipeline_is_named(server: ServerProcess) -> None
                 pipeline.execute()
             return [entry["command"] for entry in client.slowlog_get()]
 
-        # Any call is slow during which the server loses its core: the best of three rounds counts.
+        # Any call is slow if the server is descheduled during it, so take the best of three.
         assert [b"SUNIONSTORE copy:large large"] in (named() for _ in range(3))
         client.config_set("slowlog-log-slower-than", 10_000)
 
 
-def test_latency_counts_calls_and_keeps_what_was_slow(server: ServerProcess) -> None:
+def test_latency_counts_calls_and_records_slow_ones(server: ServerProcess) -> None:
     with redis.Redis(port=server.port, decode_responses=True) as client:
         client.config_resetstat()
-        # Even a GET takes a millisecond if the server loses its core meanwhile.
+        # Even a GET takes a millisecond if the server is descheduled during it.
         client.config_set("latency-monitor-threshold", 60_000)
         client.execute_command("LATENCY", "RESET")
         for _ in range(3):
@@ -168,7 +168,7 @@ def test_latency_counts_calls_and_keeps_what_was_slow(server: ServerProcess) -> 
         assert set(found["latency_percentiles_usec_get"]) == {"p50", "p99", "p99.9"}
 
 
-def test_a_monitor_that_has_left_costs_nothing(server: ServerProcess) -> None:
+def test_a_disconnected_monitor_is_removed(server: ServerProcess) -> None:
     with redis.Redis(port=server.port) as client, redis.Redis(port=server.port) as watcher:
         with watcher.monitor() as monitor:
             client.set("key", 1)

@@ -1,4 +1,4 @@
-"""What redis_exporter, Datadog's check and RedisInsight ask is answered, and none of it refused."""
+"""The commands that redis_exporter, Datadog's check and RedisInsight send all succeed."""
 
 from pathlib import Path
 
@@ -25,10 +25,10 @@ HELLO; INFO; COMMAND INFO get; MODULE LIST; DBSIZE; CLIENT LIST; CONFIG GET data
 ACL CAT dangerous; SLOWLOG GET; SCAN 0 COUNT 500; TYPE k; TTL k; MEMORY USAGE k SAMPLES 0; HSCAN k 0;
 SSCAN k 0; ZSCAN k 0; MONITOR
 """
-OF_CLUSTERS = "CLUSTER INFO; CLUSTER NODES; CLUSTER SHARDS"
+CLUSTER_COMMANDS = "CLUSTER INFO; CLUSTER NODES; CLUSTER SHARDS"
 
 
-def ask_all(server: ServerProcess, *lists: str) -> None:
+def run_all(server: ServerProcess, *lists: str) -> None:
     for commands in (EXPORTER, DATADOG, INSIGHT, *lists):
         with Talk(server) as talk:
             for line in commands.split(";"):
@@ -39,11 +39,11 @@ def ask_all(server: ServerProcess, *lists: str) -> None:
     assert {"calls", "usec", "usec_per_call"} <= info["cmdstat_info"].keys()
 
 
-def test_a_single_server_answers(server: ServerProcess) -> None:
-    ask_all(server)
+def test_a_standalone_server_answers(server: ServerProcess) -> None:
+    run_all(server)
 
 
 @pytest.mark.parametrize("kind", [Trio, OneServer])
 def test_a_node_answers(tmp_path: Path, kind: type[Trio]) -> None:
     with kind(tmp_path, "--cluster-replication-factor", "1", count=1) as nodes:
-        ask_all(nodes.nodes[0], *[OF_CLUSTERS] * (kind is Trio))
+        run_all(nodes.nodes[0], *[CLUSTER_COMMANDS] * (kind is Trio))

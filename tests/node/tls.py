@@ -1,4 +1,4 @@
-"""Servers with TLS for tests, and what a client of them sees."""
+"""A TLS server for tests, with helpers that connect to it."""
 
 import contextlib
 import socket
@@ -20,7 +20,7 @@ AT_ONCE = Retry(NoBackoff(), 0)  # redis-py's own retries would take seconds
 
 
 class TlsServer(ServerProcess):
-    """A server that is reached by TLS alone, and wants a certificate of its clients."""
+    """A server that accepts only TLS connections, and requires client certificates."""
 
     def __init__(self, directory: Path, *options: str, authority: Authority, own: Issued) -> None:
         self.tls_port = listening_port()
@@ -41,7 +41,7 @@ class TlsServer(ServerProcess):
         )
 
     def ask(self, line: bytes, seconds: float = 2) -> bytes:
-        """Send one inline command by TLS; empty when nobody answers."""
+        """Send an inline command over TLS; return empty bytes if there is no reply."""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         context.load_cert_chain(self.client.cert, self.client.key)
@@ -55,7 +55,7 @@ class TlsServer(ServerProcess):
         return b""
 
     def connect(self, **options: Any) -> "redis.Redis[Any]":
-        """Return redis-py, which knows the authority and has a certificate."""
+        """Return a redis-py client that trusts the CA and has a client certificate."""
         return redis.Redis(
             **{
                 "port": self.tls_port,
@@ -71,7 +71,7 @@ class TlsServer(ServerProcess):
         )
 
     def cli(self, *arguments: str) -> str:
-        """Return what redis-cli prints, also of an error."""
+        """Run redis-cli and return its output, including errors."""
         files = ("--cacert", self.authority.cert, "--cert", self.client.cert)
         done = subprocess.run(
             [

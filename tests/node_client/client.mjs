@@ -1,4 +1,4 @@
-// What an application written for Redis does, through node-redis: node client.mjs PORT RESP
+// Typical commands of a Redis application, through node-redis: node client.mjs PORT RESP
 import assert from "node:assert/strict";
 import { createClient, WatchError } from "redis";
 

@@ -1,4 +1,4 @@
-// What an application written for Redis Cluster does, through node-redis: node cluster.mjs PORT RESP
+// Typical commands of a Redis Cluster application, through node-redis: node cluster.mjs PORT RESP
 import assert from "node:assert/strict";
 import { createCluster } from "redis";
 

@@ -1,6 +1,6 @@
 // Waits for the items of lists and prints them: node consumers.mjs CLIENT PORT KEY...
 //
-// Each list has a client of its own, as a call that waits holds up the others of its connection.
+// Each list has its own client, because a blocking command holds up its connection.
 import { Cluster } from "ioredis";
 import { createCluster } from "redis";
 
@@ -9,7 +9,7 @@ const [name, port, ...keys] = process.argv.slice(2);
 async function connect() {
   if (name === "ioredis") {
     const client = new Cluster([{ host: "127.0.0.1", port: Number(port) }]);
-    client.on("error", () => {}); // of connections to a node that is being restarted
+    client.on("error", () => {}); // connections to a restarting node fail
     return async (key) => (await client.blpop(key, 0))[1];
   }
   const client = createCluster({ rootNodes: [{ socket: { host: "127.0.0.1", port } }] });

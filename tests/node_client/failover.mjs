@@ -1,22 +1,22 @@
 // A leader is killed while keys of all nodes are written: node failover.mjs CLIENT PORT PID
 //
-// The client follows redirections (leaders were moved after it had looked at the cluster) and goes
-// on after the kill; what was acknowledged is there. ioredis looks at the cluster again by itself;
-// node-redis does so only when a node redirects it, so its application lets it fail with the
-// connection and connects anew.
+// The client follows redirects (leaders move after it has read the slot map) and continues after the
+// kill; no acknowledged write is lost. ioredis refreshes its slot map automatically. node-redis does
+// so only after a redirect, so the application lets it fail with the connection and then creates a
+// new client.
 import assert from "node:assert/strict";
 import { Cluster } from "ioredis";
 import { createCluster } from "redis";
 
 const [name, port, pid] = process.argv.slice(2);
-// node-redis looks at the cluster in the background, and nobody catches that the killed node is still named.
+// node-redis refreshes its slot map in the background, and does not catch errors from the killed node.
 process.on("unhandledRejection", (error) => assert.equal(error.constructor.name, "RootNodesUnavailableError"));
 const numbers = Array.from({ length: 200 }, (_, index) => index);
 
 async function connect() {
   if (name === "ioredis") {
     const client = new Cluster([{ host: "127.0.0.1", port: Number(port) }]);
-    client.on("error", () => {}); // of connections to the killed node
+    client.on("error", () => {}); // connections to the killed node fail
     await new Promise((ready) => client.once("ready", ready));
     return (...argv) => client.call(...argv);
   }
@@ -48,7 +48,7 @@ function tooLate() {
 
 let call = await connect();
 assert.deepEqual(await writeAll(call, "before"), []);
-process.stdout.write("written\n"); // the test moves leaders, then says so
+process.stdout.write("written\n"); // the test moves leaders, then replies
 await new Promise((resume) => process.stdin.once("data", resume));
 assert.deepEqual(await writeAll(call, "redirected"), []);
 process.kill(Number(pid), "SIGKILL");
@@ -59,7 +59,7 @@ while (!values) {
     call ??= await Promise.race([connect(), tooLate()]);
     values = await Promise.race([writeAndRead(), tooLate()]);
   } catch (error) {
-    assert.ok(Date.now() < until, error); // a node that is gone is still named as a leader
+    assert.ok(Date.now() < until, error); // the killed node is still listed as a leader
     if (name === "node-redis") call = undefined;
   }
 }

@@ -1,4 +1,4 @@
-// What an application written for Redis Cluster does, through ioredis: node ioredis_cluster.mjs PORT
+// Typical commands of a Redis Cluster application, through ioredis: node ioredis_cluster.mjs PORT
 import assert from "node:assert/strict";
 import { Cluster } from "ioredis";
 
@@ -11,7 +11,7 @@ client.on("error", (error) => {
 await new Promise((ready) => client.once("ready", ready));
 assert.equal(client.nodes("master").length, 3);
 
-// Automatic pipelining: what is called in one turn goes to each node in one piece.
+// Automatic pipelining: the commands of one turn are sent to each node together.
 const numbers = Array.from({ length: 500 }, (_, index) => index);
 await Promise.all(numbers.map((number) => client.set(`key:${number}`, number)));
 assert.deepEqual(

@@ -1,4 +1,4 @@
-// Messages through ioredis, one server or a cluster: node ioredis_pubsub.mjs server|cluster PORT
+// Pub/sub through ioredis, standalone or in a cluster: node ioredis_pubsub.mjs server|cluster PORT
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Cluster, Redis } from "ioredis";

@@ -1,4 +1,4 @@
-// ioredis by TLS, as a user with some keys: node ioredis_tls.mjs PORT AUTHORITY CERTIFICATE KEY
+// ioredis over TLS, as a restricted ACL user: node ioredis_tls.mjs PORT CA CERTIFICATE KEY
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { Redis } from "ioredis";

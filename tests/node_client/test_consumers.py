@@ -1,4 +1,4 @@
-"""Who waits for work in a cluster hears nothing of a rolling restart, through any of three clients."""
+"""Blocked consumers see no errors during a rolling restart, with each of three client libraries."""
 
 import contextlib
 import queue
@@ -21,7 +21,7 @@ Lines = queue.Queue[str]
 
 @contextlib.contextmanager
 def node_consumers(client: str, port: int, keys: list[str], lines: Lines) -> Iterator[None]:
-    """Have a script of node wait for the items of all keys."""
+    """Run a Node.js script that blocks on all keys, and forward its output to `lines`."""
     command = ["node", str(HERE / "consumers.mjs"), client, str(port), *keys]
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
@@ -41,7 +41,7 @@ def node_consumers(client: str, port: int, keys: list[str], lines: Lines) -> Ite
 
 
 def consume(port: int, key: str, lines: Lines) -> None:
-    """Wait with redis-py until the item `end` comes."""
+    """Pop items with redis-py until the item `end` arrives."""
     with redis.RedisCluster(host="127.0.0.1", port=port, decode_responses=True) as client:
         item = ""
         while item != "end":
@@ -53,7 +53,7 @@ def consume(port: int, key: str, lines: Lines) -> None:
             lines.put(f"{key} {item}")
 
 
-def test_a_rolling_restart_shows_no_error_to_who_waits(tmp_path: Path) -> None:
+def test_blocked_consumers_see_no_error_during_a_rolling_restart(tmp_path: Path) -> None:
     lines: Lines = queue.Queue()
     with Trio(tmp_path, "--cluster-partitions", "8") as trio, contextlib.ExitStack() as consumers:
         port = trio.nodes[0].port
@@ -69,21 +69,21 @@ def test_a_rolling_restart_shows_no_error_to_who_waits(tmp_path: Path) -> None:
         for thread in threads:
             thread.start()
 
-        def everybody_gets(item: str) -> None:
+        def deliver_to_all(item: str) -> None:
             expected = {f"{key} {item}" for each in keys.values() for key in each}
             for line in sorted(expected):
                 assert isinstance(trio.at_leader("RPUSH", line.split()[0].encode(), item), int)
-            heard = {lines.get(timeout=PATIENCE_SECONDS) for _ in expected}
-            assert heard == expected
+            received = {lines.get(timeout=PATIENCE_SECONDS) for _ in expected}
+            assert received == expected
 
-        everybody_gets("first")
+        deliver_to_all("first")
         for number, node in enumerate(trio.nodes):
             assert node.stop() == 0
             trio.wait_ready()
-            everybody_gets(f"without-{number}")
+            deliver_to_all(f"without-{number}")
             trio.start(node)
-            everybody_gets(f"with-{number}")
-        everybody_gets("end")
+            deliver_to_all(f"with-{number}")
+        deliver_to_all("end")
         for thread in threads:
             thread.join()
         assert trio.faults_logged() == []

@@ -1,4 +1,4 @@
-"""node-redis and ioredis, unchanged, against a server."""
+"""Unmodified node-redis and ioredis, against a standalone server and a cluster."""
 
 import subprocess
 from pathlib import Path
@@ -17,24 +17,24 @@ HERE = Path(__file__).parent
 
 
 @pytest.mark.parametrize("resp", [2, 3])
-def test_what_an_application_does_through_node_redis(server: ServerProcess, resp: int) -> None:
+def test_typical_commands_through_node_redis(server: ServerProcess, resp: int) -> None:
     run_client("client.mjs", server.port, resp)
 
 
 @pytest.mark.parametrize("resp", [2, 3])
-def test_what_an_application_does_through_its_cluster_client(tmp_path: Path, resp: int) -> None:
+def test_typical_commands_through_node_redis_cluster(tmp_path: Path, resp: int) -> None:
     with Trio(tmp_path) as trio:
         run_client("cluster.mjs", trio.nodes[0].port, resp)
         assert trio.faults_logged() == []
 
 
-def test_what_an_application_does_through_ioredis_cluster(tmp_path: Path) -> None:
+def test_typical_commands_through_ioredis_cluster(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         run_client("ioredis_cluster.mjs", trio.nodes[0].port)
         assert trio.faults_logged() == []
 
 
-def test_ioredis_comes_in_by_tls_as_a_user(tmp_path: Path) -> None:
+def test_ioredis_connects_over_tls_as_an_acl_user(tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     own, user = authority.issue("server"), ("--user", "app on >pw ~app:* +@all")
     with TlsServer(tmp_path / "data", *user, authority=authority, own=own) as server:
@@ -52,7 +52,7 @@ def test_messages_through_ioredis_cluster(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("client", ["ioredis", "node-redis"])
-def test_cluster_clients_follow_leaders_that_move_and_outlive_one(
+def test_cluster_clients_follow_leadership_transfers_and_survive_a_failover(
     tmp_path: Path, client: str
 ) -> None:
     with Trio(tmp_path) as trio:

@@ -17,7 +17,7 @@ assert.deepEqual(await redis.hgetall("hash"), { a: 1, b: "ü" });
 assert.equal(await redis.zadd("scores", { score: 1.5, member: "ada" }), 1);
 assert.deepEqual(await redis.zrange("scores", 0, -1, { withScores: true }), ["ada", 1.5]);
 
-// What is asked at the same time leaves in one pipeline.
+// Concurrent commands are sent in one pipeline.
 const counts = await Promise.all(Array.from({ length: 50 }, () => redis.incr("count")));
 assert.deepEqual(counts, Array.from({ length: 50 }, (_, n) => n + 1));
 

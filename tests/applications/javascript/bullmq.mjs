@@ -1,6 +1,6 @@
 // BullMQ's queue, workers, flow and events, all of whose steps are Lua scripts: node bullmq.mjs PORT [PID]
 //
-// With a PID, over ioredis' Cluster, while the node of that process, which leads its keys, is killed.
+// With a PID, the script uses ioredis' Cluster and kills that process, the leader of its keys.
 // "{bull}" keeps them in one slot, which its scripts need.
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
@@ -18,14 +18,14 @@ function connect() {
   const client = pid
     ? new Cluster([{ host: "127.0.0.1", port }], { redisOptions: options })
     : new Redis(port, "127.0.0.1", options);
-  client.on("error", () => {}); // of connections to the killed node
+  client.on("error", () => {}); // connections to the killed node fail
   return client;
 }
 
 const made = [];
 function make(Kind, ...rest) {
   const part = new Kind(...rest, { connection: connect(), prefix: "{bull}" });
-  part.on("error", () => {}); // a call that was under way when the node was killed
+  part.on("error", () => {}); // a call that was in flight when the node was killed
   made.push(part);
   return part;
 }

@@ -1,6 +1,6 @@
-// BullMQ with keys as it names them by itself: node bullmq_jobs.mjs URL work | node bullmq_jobs.mjs URL TEXT...
+// BullMQ with its default key names: node bullmq_jobs.mjs URL work | node bullmq_jobs.mjs URL TEXT...
 //
-// The worker leaves word of each job; "kill 123" ends that process first.
+// The worker records each job; for "kill PID", it kills that process first.
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 

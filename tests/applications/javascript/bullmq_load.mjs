@@ -1,7 +1,7 @@
-// A load of our own for BullMQ, which publishes no tests: node bullmq_load.mjs PORT JOBS
+// Our own workload for BullMQ, which publishes no tests: node bullmq_load.mjs PORT JOBS
 //
-// Each part does what a chapter of its guide is about, checks the outcome, and is timed. Parts wait for
-// the server, not for the clock, but for a few tens of milliseconds of delays, rates and locks. Prints
+// Each part exercises one chapter of BullMQ's guide, checks the outcome, and is timed. Apart from a few
+// tens of milliseconds for delays, rate limits and locks, parts wait only for the server. Prints
 // {part: seconds}.
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
@@ -18,7 +18,7 @@ const range = (count) => Array.from({ length: count }, (_, number) => number);
 const bulk = (count, opts = () => ({})) =>
   range(count).map((number) => ({ name: "job", data: { number }, opts: opts(number) }));
 
-// Run a worker until so many jobs have completed.
+// Run a worker until the given number of jobs have completed.
 async function work(name, count, perform = async () => {}, options = {}) {
   const worker = new Worker(name, perform, { connection, concurrency: 20, ...options });
   let left = count;

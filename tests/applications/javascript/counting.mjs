@@ -1,4 +1,4 @@
-// Count in the key "counter", one call after the other: node counting.mjs ioredis|node-redis PORT TIMES
+// Increments the key "counter" sequentially: node counting.mjs ioredis|node-redis PORT TIMES
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 

@@ -1,7 +1,7 @@
 // A queue, a worker with retries and a scheduler of delayed jobs, by node-resque over ioredis' Redis or
 // Cluster, while the node that leads them is killed: node node_resque.mjs Redis|Cluster PORT [PID]
 //
-// With a Redis node-resque takes jobs by a Lua script, with a Cluster by LPOP and SET instead.
+// With Redis, node-resque pops jobs with a Lua script; with Cluster, it uses LPOP and SET.
 // "{resque}" keeps its keys in one slot, which its transactions need.
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 const client = fileURLToPath(new URL("../../node_client/", import.meta.url));
 const resque = createRequire(client).resolve("node-resque");
 const { Plugins, Queue, Scheduler, Worker } = createRequire(client)(resque);
-const { Cluster, Redis } = createRequire(resque)("ioredis"); // the one that it compares with
+const { Cluster, Redis } = createRequire(resque)("ioredis"); // node-resque's own instance
 
 const [port, pid] = process.argv.slice(3).map(Number);
 const until = Date.now() + 50_000;
@@ -20,7 +20,7 @@ function connect() {
     process.argv[2] === "Cluster"
       ? new Cluster([{ host: "127.0.0.1", port }])
       : new Redis(port, "127.0.0.1");
-  redis.on("error", () => {}); // of connections to the killed node
+  redis.on("error", () => {}); // connections to the killed node fail
   return { redis, namespace: "{resque}" };
 }
 const connection = connect();
@@ -53,7 +53,7 @@ const failures = [];
 worker.on("success", (_, job, result) => results.set(`${job.class}(${job.args})`, result));
 worker.on("failure", (_, job, error) => failures.push(`${job.class}: ${error.message}`));
 for (const part of [queue, worker, scheduler]) {
-  part.on("error", () => {}); // a call that was under way when the node was killed
+  part.on("error", () => {}); // a call that was in flight when the node was killed
   await part.connect();
 }
 await worker.start();

@@ -1,5 +1,5 @@
-// Numbers are put into the set "numbers" by ioredis, which asks Sentinel for the master, and the
-// master is killed half-way: node sentinel_writes.mjs SENTINEL_PORTS PID COUNT
+// ioredis finds the master through Sentinel and adds numbers to the set "numbers". The master is
+// killed halfway: node sentinel_writes.mjs SENTINEL_PORTS PID COUNT
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 
@@ -9,7 +9,7 @@ const { Redis } = require("ioredis");
 const [ports, pid, count] = process.argv.slice(2);
 const sentinels = ports.split(",").map((port) => ({ host: "127.0.0.1", port: Number(port) }));
 const client = new Redis({ sentinels, name: "mymaster", maxRetriesPerRequest: null });
-client.on("error", () => {}); // of connections to the killed node
+client.on("error", () => {}); // connections to the killed node fail
 for (let number = 0; number < Number(count); number += 1) {
   if (number === Number(count) / 2) process.kill(Number(pid), "SIGKILL");
   await client.sadd("numbers", number);

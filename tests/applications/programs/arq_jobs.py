@@ -1,6 +1,8 @@
-"""An ARQ application whose jobs leave word: python -m tests.applications.programs.arq_jobs URL TEXT... puts them.
+"""An ARQ application whose jobs record their completion.
 
-ARQ asks for an older redis-py than the other programs, so it runs with packages of its own.
+To enqueue jobs: python -m tests.applications.programs.arq_jobs URL TEXT...
+
+ARQ requires an older redis-py than the other programs, so it runs with separate packages.
 """
 
 import asyncio
@@ -13,12 +15,12 @@ from tests.applications.programs import notes
 
 
 async def note(_: dict[str, object], text: str) -> None:
-    """Leave word."""
+    """Record that the job has run."""
     notes.note(text)
 
 
 class WorkerSettings:
-    """What `arq tests.applications.programs.arq_jobs.WorkerSettings` runs."""
+    """The settings for `arq tests.applications.programs.arq_jobs.WorkerSettings`."""
 
     functions = (note,)
     redis_settings = RedisSettings.from_dsn(notes.URL)

@@ -1,4 +1,4 @@
-"""A Celery application whose worker may be killed: what it had taken is soon visible again."""
+"""A Celery application with a configurable visibility timeout, for tests that kill its worker."""
 
 import os
 from collections.abc import Iterable
@@ -14,7 +14,7 @@ app.conf.update(
         "visibility_timeout": float(os.environ.get("RESPKV_TEST_VISIBLE_AFTER", 3600)),
         "unacked_restore_interval": 0.1,
         "unacked_restore_throttle": 1,
-        "unacked_mutex_expire": 1,  # seconds: a worker that is killed may hold it
+        "unacked_mutex_expire": 1,  # seconds; a killed worker may still hold the mutex
     },
     task_ignore_result=True,
     worker_prefetch_multiplier=1,
@@ -22,8 +22,8 @@ app.conf.update(
 
 
 @signals.worker_ready.connect
-def say_ready(**_: object) -> None:
-    """Tell the test that the worker takes tasks."""
+def report_ready(**_: object) -> None:
+    """Notify the test that the worker accepts tasks."""
     store.rpush("ready", os.getpid())
 
 
@@ -47,7 +47,7 @@ def third_time_lucky(self: Task) -> None:
 
 @app.task(acks_late=True)
 def outlives_its_worker() -> None:
-    """Be under way until the worker is killed; leave word when it is delivered again."""
+    """Block until the worker is killed; on redelivery, record completion."""
     if store.incr("deliveries") == 1:
         store.rpush("started", os.getpid())
         store.blpop(["never"])

@@ -13,8 +13,8 @@ app.conf.broker_connection_retry_on_startup = True
 
 
 @signals.worker_ready.connect
-def say_ready(**_: object) -> None:
-    """Tell the test that the worker takes tasks."""
+def report_ready(**_: object) -> None:
+    """Notify the test that the worker accepts tasks."""
     store.rpush("ready", os.getpid())
 
 
@@ -26,7 +26,7 @@ def add(x: int, y: int) -> int:
 
 @app.task
 def total(numbers: list[int]) -> int:
-    """Return the sum of all, as the body of a chord."""
+    """Return the sum of the numbers; used as the body of a chord."""
     return sum(numbers)
 
 
@@ -40,5 +40,5 @@ def third_time_lucky(self: Task) -> int:
 
 @app.task
 def fails() -> None:
-    """Raise."""
+    """Raise a ValueError."""
     raise ValueError("this task fails")

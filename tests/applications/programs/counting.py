@@ -1,7 +1,9 @@
-"""Count in the key "counter", with a lock: python -m tests.applications.programs.counting redis-py|django PORT TIMES
+"""Increments the key "counter" under a lock.
 
-By reading and writing, so that each count is only right if the lock keeps this program apart from
-others that do the same.
+    python -m tests.applications.programs.counting redis-py|django PORT TIMES
+
+Each increment is a read followed by a write, so the total is correct only if the lock excludes the
+other instances of this program.
 """
 
 import contextlib
@@ -16,14 +18,14 @@ LOCK = {"timeout": 20, "sleep": 0.001}  # seconds; far more than an election tak
 
 
 def plain_key(key: str, *_: object) -> str:
-    """Return a key of Django's cache as it is, without its usual prefix."""
+    """Return a Django cache key unchanged, without the usual prefix."""
     return key
 
 
 def count(client: Any, times: int) -> None:
-    """Count by redis-py's client, or by Django's cache: both have `lock`, `get` and `set`."""
+    """Increment with a redis-py client or Django's cache; both have `lock`, `get` and `set`."""
     for _ in range(times):
-        # The leader may be lost while it runs the script that unlocks: the lock then runs out.
+        # The leader may fail during the unlock script; the lock then expires.
         with contextlib.suppress(redis.exceptions.TryAgainError), client.lock("lock", **LOCK):
             client.set("counter", int(client.get("counter") or 0) + 1)
 

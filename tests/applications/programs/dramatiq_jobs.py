@@ -1,4 +1,4 @@
-"""A dramatiq application whose messages leave word."""
+"""A dramatiq application whose actor records each message."""
 
 from collections.abc import Iterable
 

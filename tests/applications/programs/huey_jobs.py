@@ -1,4 +1,4 @@
-"""A huey application whose tasks leave word."""
+"""A huey application whose tasks record their completion."""
 
 from collections.abc import Iterable
 

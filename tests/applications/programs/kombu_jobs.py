@@ -1,4 +1,4 @@
-"""Messages in a queue of kombu's, and who takes them: python -m tests.applications.programs.kombu_jobs"""
+"""A kombu producer and consumer: python -m tests.applications.programs.kombu_jobs consumes."""
 
 from collections.abc import Iterable
 
@@ -15,7 +15,7 @@ def put(url: str, texts: Iterable[str]) -> None:
 
 
 def work() -> None:
-    """Take messages for ever."""
+    """Consume messages forever."""
     with kombu.Connection(URL) as connection, connection.SimpleQueue("jobs") as queue:
         while True:
             message = queue.get()

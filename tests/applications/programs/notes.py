@@ -1,4 +1,4 @@
-"""What the jobs of every queue do in these tests: they leave word that they were done."""
+"""The job that every queue runs in these tests: it records its completion in a list."""
 
 import os
 import signal
@@ -10,7 +10,7 @@ store = redis.Redis.from_url(URL, socket_timeout=None, decode_responses=True)
 
 
 def note(text: str) -> None:
-    """Leave word; "kill 123" ends that process first."""
+    """Append `text` to the list "notes"; for "kill PID", kill that process first."""
     if text.startswith("kill "):
         os.kill(int(text.removeprefix("kill ")), signal.SIGKILL)
     store.rpush("notes", text)

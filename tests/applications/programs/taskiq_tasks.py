@@ -1,4 +1,4 @@
-"""A taskiq application: its broker on a list or a stream, of one server or of a cluster."""
+"""A taskiq application with a list or stream broker, for a standalone server or a cluster."""
 
 import os
 from typing import Any
@@ -13,22 +13,22 @@ from taskiq_redis import (
     RedisStreamClusterBroker,
 )
 
-# redis-py's 5 s are shorter than the brokers' blocking calls.
-PATIENT: dict[str, Any] = {"socket_timeout": None}
+# redis-py's default timeout of 5 s is shorter than the brokers' blocking calls.
+NO_TIMEOUT: dict[str, Any] = {"socket_timeout": None}
 
 
 def broker_of(kind: str, url: str) -> AsyncBroker:
     """Return a broker of that kind with its result backend and the application's tasks."""
     broker: Any
     if kind in ("list", "stream"):
-        broker = {"list": ListQueueBroker, "stream": RedisStreamBroker}[kind](url, **PATIENT)
+        broker = {"list": ListQueueBroker, "stream": RedisStreamBroker}[kind](url, **NO_TIMEOUT)
         broker = broker.with_result_backend(RedisAsyncResultBackend(url))
     else:
-        of_kind = {
+        classes = {
             "cluster list": ListQueueClusterBroker,
             "cluster stream": RedisStreamClusterBroker,
         }
-        broker = of_kind[kind](url, f"{{taskiq}} {kind}", **PATIENT).with_result_backend(
+        broker = classes[kind](url, f"{{taskiq}} {kind}", **NO_TIMEOUT).with_result_backend(
             RedisAsyncClusterResultBackend(url)
         )
     broker.add_middlewares(SimpleRetryMiddleware(default_retry_count=5))
@@ -56,7 +56,7 @@ def third_time_lucky() -> int:
 
 
 def fails() -> None:
-    """Raise."""
+    """Raise a ValueError."""
     raise ValueError("this task fails")
 
 

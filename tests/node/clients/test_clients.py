@@ -1,4 +1,4 @@
-"""What real clients see of a real server process."""
+"""Basic behaviour of a server process, through real clients."""
 
 import asyncio
 import subprocess
@@ -21,7 +21,7 @@ def client(server: ServerProcess, request: pytest.FixtureRequest) -> redis.Redis
 
 
 def test_set_options_as_redis_py_sends_them(client: redis.Redis) -> None:
-    with client.pipeline() as pipeline:  # time stands still in a transaction
+    with client.pipeline() as pipeline:  # time is frozen within a transaction
         pipeline.set("k", "1", ex=100).ttl("k")
         pipeline.set("k", "2", nx=True)
         pipeline.set("k", "3", get=True, keepttl=True).ttl("k")
@@ -42,13 +42,13 @@ def test_counters_expiry_and_flush(client: redis.Redis) -> None:
     assert client.dbsize() == 0
 
 
-def test_a_key_is_gone_once_its_time_has_come_and_the_sweep_frees_it(client: redis.Redis) -> None:
+def test_an_expired_key_is_invisible_and_active_expiry_frees_it(client: redis.Redis) -> None:
     client.set("short", "1", px=30)
     wait_until(lambda: client.get("short") is None)
     wait_until(lambda: not client.dbsize())
 
 
-def test_a_pipeline_keeps_the_order_of_its_replies(client: redis.Redis) -> None:
+def test_a_pipeline_preserves_reply_order(client: redis.Redis) -> None:
     with client.pipeline(transaction=False) as pipeline:
         for number in range(500):
             pipeline.set("k", number).get("k").ping().incr("n")
@@ -58,7 +58,7 @@ def test_a_pipeline_keeps_the_order_of_its_replies(client: redis.Redis) -> None:
     assert replies[2::4] == [True] * 500
 
 
-def test_transactions_run_whole_and_watch_stops_them(client: redis.Redis) -> None:
+def test_transactions_are_atomic_and_watch_aborts_them(client: redis.Redis) -> None:
     with client.pipeline() as pipeline:
         assert pipeline.set("a", 1).incr("a").get("a").execute() == [True, 2, b"2"]
         pipeline.watch("a")
@@ -112,7 +112,7 @@ def test_unknown_commands_are_answered_as_redis_does(client: redis.Redis) -> Non
     assert str(caught.value) == ("unknown command 'NOSUCH', with args beginning with: 'a' 'b' ")
 
 
-def test_what_only_the_log_may_hold_is_unknown_to_clients(client: redis.Redis) -> None:
+def test_log_only_commands_are_unknown_to_clients(client: redis.Redis) -> None:
     with pytest.raises(redis.ResponseError, match="unknown command 'RESPKV\\.SWEEP'"):
         client.execute_command("RESPKV.SWEEP", 1)
 
@@ -181,7 +181,7 @@ def test_acknowledged_writes_survive_kills_under_load(tmp_path: Path) -> None:
             client.close()
 
 
-def test_a_snapshot_and_a_clean_stop_keep_everything(tmp_path: Path) -> None:
+def test_a_snapshot_and_a_clean_stop_lose_nothing(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
         client = redis.Redis(port=server.port)
         client.mset({f"k{number}": number for number in range(1000)})
@@ -208,7 +208,7 @@ def test_a_second_server_on_a_directory_is_refused(tmp_path: Path) -> None:
         assert server.ask(b"PING") == b"+PONG\r\n"
 
 
-def test_a_password_is_asked_for(tmp_path: Path) -> None:
+def test_a_password_is_required(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data", "--requirepass", "secret") as server:
         assert server.ask(b"GET k") == b"-NOAUTH Authentication required.\r\n"
         with redis.Redis(port=server.port, password="secret") as client:
@@ -220,7 +220,7 @@ def test_a_password_is_asked_for(tmp_path: Path) -> None:
             client.ping()
 
 
-def test_protocol_errors_are_named_and_end_the_connection(server: ServerProcess) -> None:
+def test_protocol_errors_are_reported_and_close_the_connection(server: ServerProcess) -> None:
     assert server.ask(b"*1\r\n+PING") == b"-ERR Protocol error: expected '$', got '+'\r\n"
     assert server.ask(b"*99999999999") == b"-ERR Protocol error: invalid multibulk length\r\n"
     assert server.ask(b'SET k "open') == b"-ERR Protocol error: unbalanced quotes in request\r\n"

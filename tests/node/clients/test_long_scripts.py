@@ -1,4 +1,4 @@
-"""Scripts that take long: what others are told meanwhile, and who can end them; beside redis-server."""
+"""Long-running scripts: BUSY replies and how to kill them, on respkv and redis-server."""
 
 import re
 from collections.abc import Iterator
@@ -20,7 +20,7 @@ BUSY = (
 
 @pytest.fixture(params=[pytest.param("redis-server", marks=pytest.mark.reference), "respkv"])
 def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Server]:
-    """Both pass the same tests."""
+    """redis-server or respkv: both must pass the same tests."""
     kind = Reference if request.param == "redis-server" else Served
     server = kind(tmp_path, "--busy-reply-threshold", "100")
     yield server
@@ -31,7 +31,7 @@ BUSY_FUNCTION = BUSY.replace(b"SCRIPT", b"FUNCTION")
 
 
 def begin(server: Server, script: bytes) -> RawConnection:
-    """Send a script that does not end, and return once others hear of it."""
+    """Start an endless script, and return once other clients get BUSY."""
     connection = server.connect()
     connection.send([b"EVAL", script, b"0"])
     wait_until(lambda: server.call([b"GET", b"key"]) == BUSY)
@@ -39,7 +39,7 @@ def begin(server: Server, script: bytes) -> RawConnection:
 
 
 def begin_function(server: Server, body: bytes) -> RawConnection:
-    """Do the same with a function."""
+    """Start an endless function, and return once other clients get BUSY."""
     code = b"#!lua name=lib\nredis.register_function('f', function(keys) %b end)" % body
     assert server.call([b"FUNCTION", b"LOAD", code]) == b"$3\r\nlib\r\n"
     connection = server.connect()
@@ -48,7 +48,7 @@ def begin_function(server: Server, body: bytes) -> RawConnection:
     return connection
 
 
-def test_others_are_told_that_it_is_busy_and_can_end_the_script(server: Server) -> None:
+def test_other_clients_get_busy_and_can_kill_the_script(server: Server) -> None:
     assert server.call([b"SCRIPT", b"KILL"]) == b"-NOTBUSY No scripts in execution right now.\r\n"
     server.call([b"SET", b"key", b"value"])
     script = begin(server, b"pcall(function() %b end) %b" % (FOR_EVER, FOR_EVER))
@@ -61,17 +61,17 @@ def test_others_are_told_that_it_is_busy_and_can_end_the_script(server: Server) 
     assert server.call([b"SET", b"key", b"other"]) == b"+OK\r\n"
 
 
-def test_a_script_that_has_written_is_not_ended(server: Server) -> None:
+def test_a_script_that_has_written_cannot_be_killed(server: Server) -> None:
     script = begin(server, b"redis.call('SET', 'key', 'half') " + FOR_EVER)
     assert server.call([b"SCRIPT", b"KILL"]).startswith(b"-UNKILLABLE Sorry the script already")
     assert server.call([b"GET", b"key"]) == BUSY
     connection = server.connect()
     connection.send([b"SHUTDOWN", b"NOSAVE"])
-    assert script.reply() == b""  # its outcome is nobody's to tell
+    assert script.reply() == b""  # no reply: the outcome is unknown
     connection.close()
 
 
-def test_functions_are_shown_and_ended_by_commands_of_their_own(server: Server) -> None:
+def test_functions_have_their_own_stats_and_kill_commands(server: Server) -> None:
     assert server.call([b"FUNCTION", b"KILL"]) == b"-NOTBUSY No scripts in execution right now.\r\n"
     idle = server.call([b"FUNCTION", b"STATS"], resp=3)
     assert idle == (
@@ -108,7 +108,7 @@ def test_functions_are_shown_and_ended_by_commands_of_their_own(server: Server) 
     script.close()
 
 
-def test_a_function_that_has_written_is_not_ended(server: Server) -> None:
+def test_a_function_that_has_written_cannot_be_killed(server: Server) -> None:
     function = begin_function(server, b"redis.call('SET', keys[1], 'half') " + FOR_EVER)
     for command in (b"SCRIPT", b"FUNCTION"):
         assert server.call([command, b"KILL"]).startswith(b"-UNKILLABLE Sorry the script already")

@@ -1,7 +1,7 @@
-"""Replies of very many items, which leave in slices: as redis-server's, and others go on meanwhile.
+"""Long replies are streamed incrementally, match redis-server's, and do not block other clients.
 
-A client that does not read keeps its reply under way for as long as a test wants: it is larger than
-what a Unix socket and the server's transport hold.
+A test holds a reply in flight by not reading it: the reply is larger than the buffers of a Unix
+socket and the server's transport.
 """
 
 import socket
@@ -123,7 +123,7 @@ def both(
 
 
 @pytest.mark.parametrize("resp", [2, 3])
-def test_long_replies_are_those_of_redis(both: tuple[Served, Reference], resp: int) -> None:
+def test_long_replies_match_redis(both: tuple[Served, Reference], resp: int) -> None:
     ours, theirs = both
     for argv in COMMANDS:
         mine, other = ours.call(argv, resp), theirs.call(argv, resp)
@@ -131,7 +131,7 @@ def test_long_replies_are_those_of_redis(both: tuple[Served, Reference], resp: i
             assert comparable(argv, mine, resp) == comparable(argv, other, resp), argv
 
 
-def test_long_replies_inside_a_transaction_are_those_of_redis(
+def test_long_replies_inside_a_transaction_match_redis(
     both: tuple[Served, Reference],
 ) -> None:
     ours, theirs = both
@@ -142,7 +142,7 @@ def test_long_replies_inside_a_transaction_are_those_of_redis(
             assert ours.call(line.split()) == theirs.call(line.split())
 
 
-def test_replies_keep_the_order_of_a_pipeline(both: tuple[Served, Reference]) -> None:
+def test_long_replies_preserve_pipeline_order(both: tuple[Served, Reference]) -> None:
     pipeline: list[Argv] = [
         [b"ECHO", b"a"], [b"LRANGE", b"l", b"0", b"-1"], [b"LRANGE", b"l", b"0", b"-1"],
         [b"HELLO", b"3"], [b"SORT", b"l"], [b"ECHO", b"b"], [b"HGETALL", b"h"], [b"HELLO", b"2"],
@@ -153,8 +153,8 @@ def test_replies_keep_the_order_of_a_pipeline(both: tuple[Served, Reference]) ->
         connection = server.connect()
         replies.append(connection.call_all(pipeline) + [connection.reply()])
         connection.close()
-    for place in (3, 7):  # HELLO tells who answers
-        replies[0][place] = replies[1][place] = b""
+    for index in (3, 7):  # HELLO replies identify the server
+        replies[0][index] = replies[1][index] = b""
     assert comparable([b"HGETALL"], replies[0].pop(6), 3) == comparable(
         [b"HGETALL"], replies[1].pop(6), 3
     )
@@ -162,7 +162,7 @@ def test_replies_keep_the_order_of_a_pipeline(both: tuple[Served, Reference]) ->
 
 
 def begin(server: Served, argv: Argv) -> RawConnection:
-    """Return a connection whose long reply has begun, and stays under way until it is read."""
+    """Return a connection whose long reply has started, and stays in flight until it is read."""
     connection = server.connect()
     connection.send(argv)
     while not connection.has_reply():
@@ -171,7 +171,7 @@ def begin(server: Served, argv: Argv) -> RawConnection:
 
 
 @pytest.mark.parametrize("command", [b"LRANGE copy 0 -1", b"SORT copy", b"SORT copy BY w*"])
-def test_others_are_served_meanwhile_and_what_they_write_is_not_in_it(
+def test_concurrent_writes_are_served_and_do_not_change_the_reply(
     both: tuple[Served, Reference], command: bytes
 ) -> None:
     served, reference = both
@@ -189,7 +189,9 @@ def connected(server: Served) -> int:
     return int(info.partition(b"connected_clients:")[2].split(b"\r\n")[0])
 
 
-def test_a_client_that_leaves_or_is_killed_ends_its_reply(both: tuple[Served, Reference]) -> None:
+def test_a_reply_is_abandoned_when_its_client_disconnects_or_is_killed(
+    both: tuple[Served, Reference],
+) -> None:
     served, _ = both
     before = connected(served)
     begin(served, [b"SORT", b"l"]).close()
@@ -204,7 +206,7 @@ def test_a_client_that_leaves_or_is_killed_ends_its_reply(both: tuple[Served, Re
     killed.close()
 
 
-def test_a_client_that_does_not_read_it_is_closed_at_the_output_limit(tmp_path: Path) -> None:
+def test_a_client_that_does_not_read_is_closed_at_the_output_limit(tmp_path: Path) -> None:
     limited = Served(tmp_path, "--client-output-buffer-limit", "normal 100kb 0 0")
     try:
         limited.call([b"RPUSH", b"l", *ITEMS])
@@ -217,7 +219,7 @@ def test_a_client_that_does_not_read_it_is_closed_at_the_output_limit(tmp_path: 
         limited.close()
 
 
-def test_a_leader_that_hands_over_finishes_what_it_has_begun(tmp_path: Path) -> None:
+def test_a_reply_completes_after_a_leadership_transfer(tmp_path: Path) -> None:
     items = [b"%0300d" % number for number in range(COUNT)]
     with Trio(tmp_path, "--cluster-partitions", "2") as trio:
         leader = trio.leader_of(b"l")
@@ -240,9 +242,7 @@ def test_a_leader_that_hands_over_finishes_what_it_has_begun(tmp_path: Path) -> 
 
 @pytest.mark.parametrize("pop", [b"LPOP", b"RPOP"])
 @pytest.mark.parametrize("count", [b"20001", b"100000"])
-def test_long_pops_are_those_of_redis(
-    both: tuple[Served, Reference], pop: bytes, count: bytes
-) -> None:
+def test_long_pops_match_redis(both: tuple[Served, Reference], pop: bytes, count: bytes) -> None:
     popping = [pop, b"queue", count]
     script = [b"EVAL", b"return redis.call(ARGV[1], KEYS[1], ARGV[2])", b"1", b"queue", pop, count]
     calls: list[Argv] = []

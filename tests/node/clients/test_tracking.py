@@ -1,4 +1,4 @@
-"""CLIENT TRACKING beyond what a script against the reference can show."""
+"""CLIENT TRACKING cases that the command scripts compared with redis-server cannot cover."""
 
 import contextlib
 import itertools
@@ -33,14 +33,14 @@ def pushes(connection: RawConnection) -> bytes:
 
 
 def wait_for_pushes(connection: RawConnection, count: int) -> bytes:
-    """Return once so many invalidations have come."""
+    """Wait for `count` invalidations, and return everything that was pushed."""
     pushed = bytearray()
 
-    def have_come() -> bool:
+    def have_arrived() -> bool:
         pushed.extend(pushes(connection))
         return pushed.count(b"invalidate") >= count
 
-    wait_until(have_come)
+    wait_until(have_arrived)
     return bytes(pushed)
 
 
@@ -56,14 +56,14 @@ def test_a_key_that_expires_is_invalidated(both: Sockets) -> None:
     for path in both:
         with connect(path) as reader:
             reader.call([b"CLIENT", b"TRACKING", b"ON"])
-            reader.call([b"MULTI"])  # it is read before its time has come, however slow we are
+            reader.call([b"MULTI"])  # so that the key is read before it expires, on any machine
             reader.call([b"SET", b"short", b"1", b"PX", b"20"])
             reader.call([b"GET", b"short"])
             assert reader.call([b"EXEC"]) == b"*2\r\n+OK\r\n$1\r\n1\r\n"
             assert wait_for_pushes(reader, 1) == b">2\r\n$10\r\ninvalidate\r\n*1\r\n$5\r\nshort\r\n"
 
 
-def test_a_full_table_forgets_keys_and_says_so(both: Sockets) -> None:
+def test_a_full_table_evicts_keys_and_invalidates_them(both: Sockets) -> None:
     for path in both:
         with connect(path) as reader:
             reader.call([b"CONFIG", b"SET", b"tracking-table-max-keys", b"10"])
@@ -74,7 +74,7 @@ def test_a_full_table_forgets_keys_and_says_so(both: Sockets) -> None:
             reader.call([b"CONFIG", b"SET", b"tracking-table-max-keys", b"1000000"])
 
 
-def test_a_lower_limit_has_keys_forgotten_at_once(both: Sockets) -> None:
+def test_lowering_the_limit_evicts_keys_immediately(both: Sockets) -> None:
     for path in both:
         with connect(path) as reader:
             reader.call([b"CLIENT", b"TRACKING", b"ON"])
@@ -86,7 +86,7 @@ def test_a_lower_limit_has_keys_forgotten_at_once(both: Sockets) -> None:
             reader.call([b"CONFIG", b"SET", b"tracking-table-max-keys", b"1000000"])
 
 
-def test_who_changes_a_key_hears_of_it_behind_the_reply(both: Sockets) -> None:
+def test_a_writer_receives_the_invalidation_after_its_reply(both: Sockets) -> None:
     push = b">2\r\n$10\r\ninvalidate\r\n*1\r\n$2\r\nto\r\n"
     script = b"return redis.call('RPUSH', KEYS[1], 'x')"
     for path in both:
@@ -104,15 +104,15 @@ def test_who_changes_a_key_hears_of_it_behind_the_reply(both: Sockets) -> None:
                 assert [reader.reply(), reader.reply()] == [reply, push]
 
 
-def test_a_reader_never_keeps_a_value_that_changed_unseen(tmp_path: Path) -> None:
-    """A cache kept by replies and pushes in the order they come equals the truth in the end.
+def test_a_client_cache_never_holds_a_stale_value(tmp_path: Path) -> None:
+    """A cache that applies replies and pushes in arrival order ends up matching the server.
 
-    Some reads are a script's, or ride in the batch of a write, and so may some writes.
+    Some reads and writes come from scripts, and some reads share a batch with a write.
     """
     path = tmp_path / "s"
     get, put = b"return redis.call('GET', KEYS[1])", b"return redis.call('SET', KEYS[1], ARGV[1])"
     names = [b"k%d" % number for number in range(7)]
-    chance = random.Random(1)
+    rng = random.Random(1)
     with (
         ServerProcess(tmp_path / "data", "--unixsocket", str(path)),
         connect(path) as reader,
@@ -121,18 +121,16 @@ def test_a_reader_never_keeps_a_value_that_changed_unseen(tmp_path: Path) -> Non
         reader.call([b"CLIENT", b"TRACKING", b"ON"])
         cached: dict[bytes, bytes] = {}
         for turn in range(300):
-            asked: list[bytes] = []
-            for name in chance.choices(names, k=5):
+            pending: list[bytes] = []
+            for name in rng.choices(names, k=5):
                 value = b"%d" % turn
-                writer.send(
-                    chance.choice([[b"SET", name, value], [b"EVAL", put, b"1", name, value]])
-                )
-                if chance.random() < 0.5:
+                writer.send(rng.choice([[b"SET", name, value], [b"EVAL", put, b"1", name, value]]))
+                if rng.random() < 0.5:
                     reader.send([b"SET", b"own", value])
-                    asked.append(b"own")
-                name = chance.choice(names)
-                reader.send(chance.choice([[b"GET", name], [b"EVAL", get, b"1", name]]))
-                asked.append(name)
+                    pending.append(b"own")
+                name = rng.choice(names)
+                reader.send(rng.choice([[b"GET", name], [b"EVAL", get, b"1", name]]))
+                pending.append(name)
             for _ in range(5):
                 writer.reply()
             reader.send([b"PING"])
@@ -140,13 +138,13 @@ def test_a_reader_never_keeps_a_value_that_changed_unseen(tmp_path: Path) -> Non
                 if answer.startswith(b">"):
                     cached.pop(answer.split(b"\r\n")[-2], None)
                 else:
-                    cached[asked.pop(0)] = answer
+                    cached[pending.pop(0)] = answer
             cached.pop(b"own", None)
             for name, reply in cached.items():
                 assert writer.call([b"GET", name]) == reply
 
 
-def test_what_the_table_holds_is_counted(both: Sockets) -> None:
+def test_tracking_table_statistics_match_redis(both: Sockets) -> None:
     shown = []
     for path in both:
         with connect(path) as one, connect(path) as two:
@@ -165,16 +163,15 @@ def test_what_the_table_holds_is_counted(both: Sockets) -> None:
     assert shown[:3] == shown[3:]
 
 
-def test_which_prefixes_overlap_is_said_as_in_redis(both: Sockets) -> None:
-    """Two at once: where the second and the third overlap, Redis answers twice."""
-    chance = random.Random(1)
+def test_prefix_overlap_errors_match_redis(both: Sockets) -> None:
+    """At most two prefixes per call: Redis replies twice if a second and a third overlap."""
+    rng = random.Random(1)
     scripts: list[list[list[bytes]]] = []
     for _ in range(300):
         calls = [[b"CLIENT", b"TRACKING", b"OFF"]]
         for _ in range(3):
             texts = [
-                bytes(chance.choices(b"ab", k=chance.randint(0, 4)))
-                for _ in range(chance.randint(0, 2))
+                bytes(rng.choices(b"ab", k=rng.randint(0, 4))) for _ in range(rng.randint(0, 2))
             ]
             prefixes = [word for text in texts for word in (b"PREFIX", text)]
             calls += [[b"CLIENT", b"TRACKING", b"ON", b"BCAST", *prefixes]]
@@ -185,7 +182,7 @@ def test_which_prefixes_overlap_is_said_as_in_redis(both: Sockets) -> None:
 
 
 def seconds(connection: RawConnection, *calls: list[bytes]) -> float:
-    """Return how long the last of some calls takes, at best of three rounds."""
+    """Return the duration of the last call, best of three rounds."""
     best = float("inf")
     for _ in range(3):
         for argv in calls:
@@ -196,19 +193,19 @@ def seconds(connection: RawConnection, *calls: list[bytes]) -> float:
     return best
 
 
-def test_prefixes_take_time_as_they_are_many(both: Sockets) -> None:
-    """Ten times as many would take a hundred times as long if each were compared with each."""
+def test_prefix_registration_scales_linearly(both: Sockets) -> None:
+    """With pairwise comparison, ten times the prefixes would take a hundred times as long."""
 
-    def asking(count: int) -> list[bytes]:
+    def tracking_on(count: int) -> list[bytes]:
         texts = [word for number in range(count) for word in (b"PREFIX", b"%06d" % number)]
         return [b"CLIENT", b"TRACKING", b"ON", b"BCAST", *texts]
 
     off = [b"CLIENT", b"TRACKING", b"OFF"]
     with connect(both[1]) as ours:
-        assert seconds(ours, off, asking(30_000)) < 40 * seconds(ours, off, asking(3_000))
+        assert seconds(ours, off, tracking_on(30_000)) < 40 * seconds(ours, off, tracking_on(3_000))
 
 
-def test_a_full_table_takes_keys_as_quickly_whatever_its_size(tmp_path: Path) -> None:
+def test_insertion_into_a_full_table_is_independent_of_its_size(tmp_path: Path) -> None:
     path = tmp_path / "s"
     fresh = itertools.count()
     times = []
@@ -223,5 +220,5 @@ def test_a_full_table_takes_keys_as_quickly_whatever_its_size(tmp_path: Path) ->
                 while not reader.reply().startswith(b"*"):
                     pass
                 took.append(time.perf_counter() - began)
-            times.append(min(took[-3:]))  # either process may stand still during one
+            times.append(min(took[-3:]))  # either process may stall during a round
     assert times[1] < 10 * times[0]

@@ -1,4 +1,4 @@
-"""CLIENT UNBLOCK and CLIENT PAUSE: what other clients are told, as redis-server tells it."""
+"""CLIENT UNBLOCK and CLIENT PAUSE behave as in redis-server."""
 
 import re
 from contextlib import ExitStack, closing
@@ -19,7 +19,7 @@ UNBLOCKED = b"-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"
 
 
 class Pair:
-    """A client that waits, and one that looks after it."""
+    """A client that blocks, and an admin client that controls it."""
 
     def __init__(self, path: Path, stack: ExitStack) -> None:
         self.waiting = stack.enter_context(closing(RawConnection(path)))
@@ -28,56 +28,56 @@ class Pair:
         self.id = self.waiting.call([b"CLIENT", b"ID"])[1:-2].decode()
 
     def wait(self, line: str) -> None:
-        """Have one send a call, and return once CLIENT LIST shows that it waits."""
+        """Send a command from the blocking client, and wait until CLIENT LIST shows it blocked."""
         name = line.split()[0].lower()
         self.waiting.send(split(line))
         wait_until(lambda: self.is_blocked_in(name))
 
     def is_blocked_in(self, name: str) -> bool:
-        """Return whether CLIENT LIST shows that it waits in that command."""
+        """Return whether CLIENT LIST shows the client as blocked in that command."""
         shown = self.admin.call([b"CLIENT", b"LIST", b"ID", self.id.encode()]).decode()
         return re.search(rf"flags=\w*b.* cmd={name} ", shown) is not None
 
-    def together(self, *lines: str) -> list[bytes]:
-        """Send commands at once and return their replies."""
+    def pipeline(self, *lines: str) -> list[bytes]:
+        """Send a pipeline from the admin client and return the replies."""
         return self.admin.call_all([split(line.replace("$ID", self.id)) for line in lines])
 
 
 @pytest.mark.parametrize("line", ["BLPOP k 0", "XREAD BLOCK 0 STREAMS k $", "WAIT 1 0"])
-def test_who_is_shown_as_blocked_can_be_unblocked(sockets: Sockets, line: str) -> None:
+def test_a_client_listed_as_blocked_can_be_unblocked(sockets: Sockets, line: str) -> None:
     for path in sockets:
         with ExitStack() as stack:
             pair = Pair(path, stack)
             for _ in range(20):
                 pair.wait(line)
-                assert pair.together("CLIENT UNBLOCK $ID") == [b":1\r\n"]
+                assert pair.pipeline("CLIENT UNBLOCK $ID") == [b":1\r\n"]
                 assert pair.waiting.reply() in (NULL, b":0\r\n")
                 pair.wait(line)
-                assert pair.together("CLIENT UNBLOCK $ID ERROR") == [b":1\r\n"]
+                assert pair.pipeline("CLIENT UNBLOCK $ID ERROR") == [b":1\r\n"]
                 assert pair.waiting.reply() == UNBLOCKED
 
 
-def test_it_tells_who_was_first(sockets: Sockets) -> None:
+def test_unblock_and_push_take_effect_in_pipeline_order(sockets: Sockets) -> None:
     for path in sockets:
         with ExitStack() as stack:
             pair = Pair(path, stack)
             for _ in range(20):
                 pair.wait("BLPOP k 0")
-                replies = pair.together("RPUSH k v", "CLIENT UNBLOCK $ID", "LLEN k")
+                replies = pair.pipeline("RPUSH k v", "CLIENT UNBLOCK $ID", "LLEN k")
                 assert replies == [b":1\r\n", b":0\r\n", b":0\r\n"]
                 assert pair.waiting.reply() == b"*2\r\n$1\r\nk\r\n$1\r\nv\r\n"
                 pair.wait("BLPOP k 0")
-                replies = pair.together("CLIENT UNBLOCK $ID", "RPUSH k v", "LPOP k")
+                replies = pair.pipeline("CLIENT UNBLOCK $ID", "RPUSH k v", "LPOP k")
                 assert replies == [b":1\r\n", b":1\r\n", b"$1\r\nv\r\n"]
                 assert pair.waiting.reply() == NULL
 
 
-def test_it_does_so_in_a_transaction(sockets: Sockets) -> None:
+def test_unblock_works_in_a_transaction(sockets: Sockets) -> None:
     for path in sockets:
         with ExitStack() as stack:
             pair = Pair(path, stack)
             pair.wait("BLPOP k 0")
-            replies = pair.together("MULTI", "CLIENT UNBLOCK $ID", "PING", "EXEC")
+            replies = pair.pipeline("MULTI", "CLIENT UNBLOCK $ID", "PING", "EXEC")
             assert replies[-1] == b"*2\r\n:1\r\n+PONG\r\n"
             assert pair.waiting.reply() == NULL
 
@@ -86,22 +86,22 @@ def test_a_paused_client_counts_as_blocked(sockets: Sockets) -> None:
     for path in sockets:
         with ExitStack() as stack:
             pair = Pair(path, stack)
-            pair.together("CLIENT PAUSE 60000 WRITE")
+            pair.pipeline("CLIENT PAUSE 60000 WRITE")
             pair.wait("SET k v")
-            assert b"blocked_clients:1\r\n" in pair.together("INFO clients")[0]
-            pair.together("CLIENT UNPAUSE")
+            assert b"blocked_clients:1\r\n" in pair.pipeline("INFO clients")[0]
+            pair.pipeline("CLIENT UNPAUSE")
             assert pair.waiting.reply() == b"+OK\r\n"
-            assert b"blocked_clients:0\r\n" in pair.together("INFO clients")[0]
+            assert b"blocked_clients:0\r\n" in pair.pipeline("INFO clients")[0]
 
 
 def test_unblocking_leaves_a_paused_client_alone(sockets: Sockets) -> None:
-    """redis-server 7.0.15 ends with an assertion there; later versions answer 0."""
+    """redis-server 7.0.15 crashes on an assertion here; later versions reply 0."""
     with ExitStack() as stack:
         pair = Pair(sockets[1], stack)
-        pair.together("CLIENT PAUSE 60000 WRITE")
+        pair.pipeline("CLIENT PAUSE 60000 WRITE")
         pair.wait("BLPOP k 0")
-        assert pair.together("CLIENT UNBLOCK $ID", "CLIENT UNPAUSE") == [b":0\r\n", b"+OK\r\n"]
-        pair.together("RPUSH k v")
+        assert pair.pipeline("CLIENT UNBLOCK $ID", "CLIENT UNPAUSE") == [b":0\r\n", b"+OK\r\n"]
+        pair.pipeline("RPUSH k v")
         assert pair.waiting.reply() == b"*2\r\n$1\r\nk\r\n$1\r\nv\r\n"
 
 
@@ -114,7 +114,7 @@ SCRIPTS = [
 
 
 @pytest.mark.parametrize(("text", "runs"), SCRIPTS)
-def test_a_pause_of_writes_holds_the_scripts_that_may_write(
+def test_a_write_pause_blocks_scripts_that_may_write(
     sockets: Sockets, text: str, runs: bool
 ) -> None:
     for path in sockets:
@@ -122,12 +122,12 @@ def test_a_pause_of_writes_holds_the_scripts_that_may_write(
             pair = Pair(path, stack)
             sha = pair.admin.call([b"SCRIPT", b"LOAD", text.encode()]).split(b"\r\n")[1]
             calls = [[b"EVAL", text.encode(), b"0"], [b"EVALSHA", sha, b"0"]]
-            pair.together("CLIENT PAUSE 60000 WRITE")
+            pair.pipeline("CLIENT PAUSE 60000 WRITE")
             for call in calls:
                 pair.waiting.send(call)
             if not runs:
                 wait_until(lambda pair=pair: pair.is_blocked_in("eval"))
                 assert not pair.waiting.has_reply()
-                pair.together("CLIENT UNPAUSE")
+                pair.pipeline("CLIENT UNPAUSE")
             assert [pair.waiting.reply() for _ in calls] == [b":1\r\n"] * 2
-            pair.together("CLIENT UNPAUSE")
+            pair.pipeline("CLIENT UNPAUSE")

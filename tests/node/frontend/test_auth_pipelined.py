@@ -1,4 +1,4 @@
-"""AUTH and what comes behind it in one chunk, as pipelining clients send it."""
+"""AUTH pipelined with further commands in a single chunk."""
 
 import socket
 from pathlib import Path
@@ -12,7 +12,7 @@ from tests.conftest import ServerProcess
 pytestmark = pytest.mark.system
 
 
-def test_a_command_behind_auth_is_read_by_the_limits_of_who_is_authenticated(
+def test_a_command_after_auth_is_parsed_with_the_authenticated_limits(
     tmp_path: Path,
 ) -> None:
     keys = [b"key:%d" % number for number in range(20)]

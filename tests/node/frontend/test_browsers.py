@@ -1,4 +1,4 @@
-"""Any web page can have a browser POST a text to a port of its own machine: none of it is run."""
+"""Cross-protocol scripting: commands in an HTTP request from a browser are never run."""
 
 import socket
 from pathlib import Path
@@ -18,7 +18,7 @@ REQUEST = b"POST / HTTP/1.1|Host: 127.0.0.1|Content-Type: text/plain||SET k page
 
 
 def answer_until_closed(path: Path, request: bytes) -> bytes:
-    """Return all that is answered until the server hangs up."""
+    """Send a request, and return everything received until the server closes the connection."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(PATIENCE_SECONDS)
         connection.connect(str(path))
@@ -44,9 +44,7 @@ def answer_until_closed(path: Path, request: bytes) -> bytes:
         b"CLIENT PAUSE 20|PING|POST /|SET k page|",
     ],
 )
-def test_what_stands_behind_the_head_of_an_http_request_is_not_run(
-    sockets: Sockets, request_sent: bytes
-) -> None:
+def test_commands_after_an_http_header_are_not_run(sockets: Sockets, request_sent: bytes) -> None:
     for path in sockets:
         with redis.Redis(unix_socket_path=str(path)) as client:
             client.set("k", "mine")
@@ -60,7 +58,7 @@ def test_a_command_that_is_only_similar_is_unknown(sockets: Sockets) -> None:
         assert answer.count(b"-ERR unknown command") == 2
 
 
-def test_the_log_tells_of_browsers_once_in_a_while(tmp_path: Path) -> None:
+def test_the_warning_about_http_requests_is_rate_limited(tmp_path: Path) -> None:
     path = tmp_path / "s"
     options = ("--unixsocket", str(path), "--requirepass", "secret")
     with ServerProcess(tmp_path / "data", *options) as server:

@@ -1,4 +1,4 @@
-"""Connections against a real redis-server: pipelines, muting, slow readers, what INFO counts."""
+"""Connections compared with redis-server: pipelines, CLIENT REPLY, slow readers and INFO."""
 
 import contextlib
 import socket
@@ -18,7 +18,7 @@ __all__ = ["sockets"]
 
 
 def stream(path: Path, pipeline: bytes) -> bytes:
-    """Return all that is answered to a pipeline that ends in QUIT."""
+    """Send a pipeline followed by QUIT, and return all replies."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.connect(str(path))
         connection.settimeout(PATIENCE_SECONDS)
@@ -108,7 +108,7 @@ def test_info_counts_hits_misses_expired_keys_and_errors(sockets: Sockets) -> No
     assert counted[1] == counted[0]
 
 
-def test_info_counts_what_is_called_by_clients_transactions_and_scripts(sockets: Sockets) -> None:
+def test_info_counts_calls_from_clients_transactions_and_scripts(sockets: Sockets) -> None:
     counted = []
     for path in sockets:
         with redis.Redis(unix_socket_path=str(path), single_connection_client=True) as client:
@@ -132,7 +132,8 @@ def test_info_counts_what_is_called_by_clients_transactions_and_scripts(sockets:
                     client.execute_command(*command)
             stats = client.info("commandstats")
             assert min(stats["cmdstat_set"]["usec"], stats["cmdstat_set"]["usec_per_call"]) > 0
-            for name in ("cmdstat_info", "cmdstat_config|resetstat"):  # Redis counts what has ended
+            # Redis counts a command once it has finished
+            for name in ("cmdstat_info", "cmdstat_config|resetstat"):
                 stats.pop(name, None)
             for times in stats.values():
                 del times["usec"], times["usec_per_call"]
@@ -171,10 +172,10 @@ def test_a_client_that_does_not_read_is_closed_at_its_limit(tmp_path: Path, limi
             slow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
             slow.sendall(b"GET big\r\n" * 20)
             wait_until(lambda: client.info("clients")["connected_clients"] == 1)
-        assert client.strlen("big") == 1_000_000  # others are not concerned
+        assert client.strlen("big") == 1_000_000  # other clients are unaffected
 
 
-def test_config_rewrite_keeps_comments_and_what_it_wrote_is_read_again(tmp_path: Path) -> None:
+def test_config_rewrite_preserves_comments_and_its_output_is_readable(tmp_path: Path) -> None:
     file = tmp_path / "respkv.conf"
     file.write_text("# mine\ntimeout 5\n\nmaxclients 50 \nhz 10\ntimeout 6\n# end\n")
     options = (str(file), "--tcp-keepalive", "77")
@@ -211,13 +212,13 @@ def test_save_waits_for_the_snapshot_while_others_are_served(sockets: Sockets) -
 
 
 @pytest.mark.reference
-def test_the_reference_is_the_one_we_follow(tmp_path: Path) -> None:
+def test_the_reference_server_has_the_expected_version(tmp_path: Path) -> None:
     reference = Reference(tmp_path)
     assert b"redis_version:7.0.15" in reference.call([b"INFO", b"server"])
     reference.close()
 
 
-def test_clients_that_leave_while_paused_are_freed(server: ServerProcess) -> None:
+def test_clients_that_disconnect_while_paused_are_freed(server: ServerProcess) -> None:
     with redis.Redis(port=server.port) as admin:
         admin.execute_command("CLIENT PAUSE", 60_000, "WRITE")
         paused = [socket.create_connection(("127.0.0.1", server.port)) for _ in range(5)]
@@ -226,7 +227,7 @@ def test_clients_that_leave_while_paused_are_freed(server: ServerProcess) -> Non
             connection.sendall(b"SET paused v\r\n")
 
         def are_waiting() -> bool:
-            """Other tests' clients may still be on their way out of this server."""
+            """Check by address, since clients of other tests may still be disconnecting."""
             clients = admin.client_list()
             return addresses <= {each["addr"] for each in clients if "b" in each["flags"]}
 
@@ -239,7 +240,7 @@ def test_clients_that_leave_while_paused_are_freed(server: ServerProcess) -> Non
 
 
 @pytest.mark.parametrize("line", ["BLPOP k 9223372036854775", "WAIT 1 9223372036854775807"])
-def test_the_longest_wait_does_not_end_by_itself(server: ServerProcess, line: str) -> None:
+def test_the_maximum_timeout_does_not_expire_early(server: ServerProcess, line: str) -> None:
     with (
         redis.Redis(port=server.port, protocol=3) as admin,
         socket.create_connection(("127.0.0.1", server.port)) as waiting,
@@ -260,10 +261,10 @@ ECHO: bytes = b"*2\r\n$4\r\nECHO\r\n$1000\r\n" + b"x" * 1_000 + b"\r\n"
     "first",
     [b"PING", b"CLIENT PAUSE 50|SET a 1", b"BLPOP nosuch 0.05", b"LRANGE long 0 -1", b"HELLO 3|SAVE"],
 )  # fmt: skip
-def test_a_pipeline_can_be_sent_whole_before_a_reply_is_read(
+def test_an_entire_pipeline_can_be_sent_before_any_reply_is_read(
     sockets: Sockets, first: bytes
 ) -> None:
-    """It is longer than all that the sockets hold in both directions."""
+    """The pipeline is larger than the socket buffers of both directions together."""
     count = 10_000
     for path in sockets:
         with redis.Redis(unix_socket_path=str(path)) as client:
@@ -275,7 +276,7 @@ def test_a_pipeline_can_be_sent_whole_before_a_reply_is_read(
         )
 
 
-def test_what_waits_to_be_run_is_bounded(tmp_path: Path) -> None:
+def test_the_query_buffer_of_a_blocked_client_is_bounded(tmp_path: Path) -> None:
     """As in Redis: beyond client-query-buffer-limit the client is closed."""
     path = tmp_path / "s"
     options = ("--unixsocket", str(path), "--client-query-buffer-limit", "2mb")
@@ -293,7 +294,7 @@ def test_what_waits_to_be_run_is_bounded(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("first", [b"CLIENT PAUSE 50|SET a 1", b"LRANGE long 0 -1"])
-def test_who_finishes_sending_behind_a_wait_still_gets_every_reply(
+def test_a_client_that_half_closes_while_waiting_gets_every_reply(
     server: ServerProcess, first: bytes
 ) -> None:
     with (

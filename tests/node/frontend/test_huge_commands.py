@@ -1,4 +1,4 @@
-"""`refuse-huge-commands`: what would keep others waiting is refused, and has changed nothing."""
+"""`refuse-huge-commands`: a command that would block other clients is refused without effect."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -72,7 +72,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Served]:
 
 
 @pytest.mark.parametrize(("huge", "small"), HUGE_AND_SMALL)
-def test_a_huge_write_is_refused_also_in_a_script_and_a_small_one_is_taken(
+def test_a_huge_write_is_refused_also_in_a_script_and_a_small_one_is_accepted(
     server: Served, huge: str, small: str
 ) -> None:
     server.call([b"DEL", b"made"])
@@ -92,27 +92,27 @@ def test_very_many_arguments_are_refused(server: Served, head: str) -> None:
     assert server.call([b"EXISTS", b"many"]) == b":0\r\n"
 
 
-def test_others_of_a_pipeline_are_taken_in_their_order(server: Served) -> None:
+def test_the_other_commands_of_a_pipeline_run_in_order(server: Served) -> None:
     pops = [[b"RPOP", b"three", count] for count in (b"1", b"20001", b"1")]
     _, first, huge, second = server.call_all([[b"RPUSH", b"three", b"a", b"b", b"c"], *pops])
     assert (first, second) == (b"*1\r\n$1\r\nc\r\n", b"*1\r\n$1\r\nb\r\n")
     assert REFUSED in huge
 
 
-def test_a_transaction_counts_as_a_whole(server: Served) -> None:
+def test_the_limit_applies_to_the_sum_of_a_transaction(server: Served) -> None:
     half = [b"RPUSH", b"halves", *ITEMS[: COUNT // 2]]
     *_, reply = server.call_all([[b"MULTI"], half, half, [b"EXEC"]])
     assert reply.startswith(b"-EXECABORT Transaction discarded because of: " + REFUSED)
     assert server.call_all([[b"MULTI"], half, [b"EXEC"]])[-1] == b"*1\r\n:%d\r\n" % (COUNT // 2)
 
 
-def test_a_long_read_is_served_in_steps_but_not_to_a_script(server: Served) -> None:
+def test_a_long_read_is_served_incrementally_but_refused_in_a_script(server: Served) -> None:
     read = [b"LRANGE", b"list", b"0", b"20499"]
     assert server.call(read).startswith(b"*20500\r\n")
     assert REFUSED in server.call([*CALL, *read])
 
 
-def test_a_payload_is_judged_by_its_elements(server: Served) -> None:
+def test_a_restore_payload_is_judged_by_its_element_count(server: Served) -> None:
     def restored(key: bytes) -> bytes:
         payload = server.call([b"DUMP", key]).partition(b"\r\n")[2][:-2]
         return server.call([b"RESTORE", b"made", b"0", payload, b"REPLACE"])
@@ -121,7 +121,7 @@ def test_a_payload_is_judged_by_its_elements(server: Served) -> None:
     assert restored(b"few") == restored(b"bits") == b"+OK\r\n"
 
 
-def test_nodes_that_refuse_huge_commands_apply_those_that_another_has_taken(tmp_path: Path) -> None:
+def test_nodes_that_refuse_huge_commands_still_apply_committed_ones(tmp_path: Path) -> None:
     with Trio(tmp_path, "--refuse-huge-commands", "yes") as trio:
         assert REFUSED.decode() in str(trio.at_leader(b"SADD", b"set", *ITEMS))
         leader = trio.leader_of(b"set")

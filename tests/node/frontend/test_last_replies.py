@@ -1,4 +1,4 @@
-"""Replies wait until all clients of a turn have been read; a client's end does not lose them."""
+"""Replies are deferred to the end of a turn; a client that half-closes still receives them."""
 
 import os
 import signal
@@ -16,29 +16,29 @@ from tests.harness.wait import PATIENCE_SECONDS
 pytestmark = pytest.mark.system
 
 
-def test_clients_whose_request_and_end_come_together_are_answered(tmp_path):
+def test_a_request_that_arrives_together_with_eof_is_answered(tmp_path):
     authority, port = Authority(tmp_path), listening_port()
     own = authority.issue("server")
     context = ssl.create_default_context(cafile=authority.cert)
     context.check_hostname = False
     tls = ("--tls-port", str(port), "--tls-auth-clients", "no")
     files = ("--tls-cert-file", own.cert, "--tls-key-file", own.key)
-    with ServerProcess(tmp_path / "data", *tls, *files) as server, ExitStack() as ending:
+    with ServerProcess(tmp_path / "data", *tls, *files) as server, ExitStack() as stack:
         clients = []
         for _ in range(3):
             plain = socket.create_connection(("127.0.0.1", port), PATIENCE_SECONDS)
-            clients.append(ending.enter_context(context.wrap_socket(plain)))
+            clients.append(stack.enter_context(context.wrap_socket(plain)))
             clients[-1].sendall(b"PING\r\n")
             assert clients[-1].recv(100) == b"+PONG\r\n"
         server.process.send_signal(signal.SIGSTOP)
         os.waitpid(server.process.pid, os.WUNTRACED)
-        ending.callback(server.process.send_signal, signal.SIGCONT)
+        stack.callback(server.process.send_signal, signal.SIGCONT)
         for client in clients:
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             client.sendall(b"GET key\r\n")
             client.setblocking(False)
             with suppress(ssl.SSLWantReadError):
-                client.unwrap()  # says that nothing more comes
+                client.unwrap()  # sends close_notify
             client.settimeout(PATIENCE_SECONDS)
         server.process.send_signal(signal.SIGCONT)
         assert [client.recv(100) for client in clients] == [b"$-1\r\n"] * 3

@@ -1,4 +1,4 @@
-"""What a server process does at its limits: connections, time, memory, disk, and its end."""
+"""A server process at its limits: connections, timeouts, buffers, disk space and shutdown."""
 
 import contextlib
 import itertools
@@ -22,20 +22,20 @@ MEGABYTE = b"x" * (1 << 20)
 
 @contextlib.contextmanager
 def connected(server: ServerProcess, source: str = "127.0.0.1") -> Iterator[socket.socket]:
-    """A raw connection, from an address of this machine."""
+    """Open a raw connection from a local source address."""
     with socket.create_connection(
         ("127.0.0.1", server.port), PATIENCE_SECONDS, source_address=(source, 0)
     ) as connection:
         yield connection
 
 
-def patient_client(server: ServerProcess) -> redis.Redis:
-    """A client that sends nothing twice, and outwaits a slow disk or snapshot."""
+def client_without_retries(server: ServerProcess) -> redis.Redis:
+    """Return a client without retries, whose timeout allows for a slow disk or snapshot."""
     return redis.Redis(port=server.port, retry=None, socket_timeout=PATIENCE_SECONDS)
 
 
 def ask(connection: socket.socket, line: bytes) -> bytes:
-    """Send one inline command and return what comes first; empty when the server hangs up."""
+    """Send an inline command and return the first bytes received; empty if the server closes."""
     try:
         connection.sendall(line + b"\r\n")
         return connection.recv(65536)
@@ -43,7 +43,7 @@ def ask(connection: socket.socket, line: bytes) -> bytes:
         return b""
 
 
-def test_one_client_too_many_is_turned_away_until_another_leaves(tmp_path: Path) -> None:
+def test_a_client_beyond_maxclients_is_refused_until_another_disconnects(tmp_path: Path) -> None:
     refusal = b"-ERR max number of clients reached\r\n"
     with (
         ServerProcess(tmp_path / "data", "--maxclients", "2") as server,
@@ -95,7 +95,7 @@ def test_a_slow_reader_within_the_limit_gets_every_reply(server: ServerProcess) 
         other.set("large", MEGABYTE)
         for _ in range(replies):
             slow.sendall(b"GET large\r\n")
-            other.ping()  # somebody else is served meanwhile
+            other.ping()  # another client is served meanwhile
         expected = replies * len(b"$1048576\r\n" + MEGABYTE + b"\r\n")
         received = 0
         while received < expected:
@@ -104,7 +104,7 @@ def test_a_slow_reader_within_the_limit_gets_every_reply(server: ServerProcess) 
         assert ask(slow, b"PING") == b"+PONG\r\n"
 
 
-def test_a_client_that_has_finished_sending_still_gets_its_replies(server: ServerProcess) -> None:
+def test_a_client_that_half_closes_still_gets_its_replies(server: ServerProcess) -> None:
     with connected(server) as client:
         client.sendall(b"SET k 1\r\nINCR k\r\nGET k\r\n")
         client.shutdown(socket.SHUT_WR)
@@ -114,10 +114,10 @@ def test_a_client_that_has_finished_sending_still_gets_its_replies(server: Serve
     assert received == b"+OK\r\n:2\r\n$1\r\n2\r\n"
 
 
-def test_a_unix_socket_serves_as_well(tmp_path: Path) -> None:
+def test_a_unix_socket_serves_clients(tmp_path: Path) -> None:
     path = tmp_path / "respkv.sock"
     options = ("--unixsocket", str(path), "--unixsocketperm", "770")
-    for _ in range(2):  # the second start finds the path in use by nobody
+    for _ in range(2):  # the second start finds a stale socket file
         with ServerProcess(tmp_path / "data", *options) as server:
             assert stat.S_IMODE(os.stat(path).st_mode) == 0o770
             with redis.Redis(unix_socket_path=str(path)) as client:
@@ -128,23 +128,23 @@ def test_a_unix_socket_serves_as_well(tmp_path: Path) -> None:
 
 
 def test_protected_mode_refuses_other_machines_unless_there_is_a_password(tmp_path: Path) -> None:
-    elsewhere = "127.0.0.5"  # redis-server, too, takes only 127.0.0.1 for itself
+    elsewhere = "127.0.0.5"  # redis-server also treats only 127.0.0.1 as local
     with ServerProcess(tmp_path / "data") as server:
-        with connected(server, elsewhere) as stranger:
-            assert stranger.recv(65536).startswith(b"-DENIED Redis is running in protected mode")
-            assert stranger.recv(100) == b""
+        with connected(server, elsewhere) as remote:
+            assert remote.recv(65536).startswith(b"-DENIED Redis is running in protected mode")
+            assert remote.recv(100) == b""
         assert server.ask(b"CONFIG SET requirepass secret") == b"+OK\r\n"
-        with connected(server, elsewhere) as stranger:
-            assert ask(stranger, b"AUTH secret") == b"+OK\r\n"
-            assert ask(stranger, b"CONFIG SET requirepass ''") == b"+OK\r\n"
-            assert ask(stranger, b"CONFIG SET protected-mode no") == b"+OK\r\n"
-        with connected(server, elsewhere) as stranger:
-            assert ask(stranger, b"PING") == b"+PONG\r\n"
+        with connected(server, elsewhere) as remote:
+            assert ask(remote, b"AUTH secret") == b"+OK\r\n"
+            assert ask(remote, b"CONFIG SET requirepass ''") == b"+OK\r\n"
+            assert ask(remote, b"CONFIG SET protected-mode no") == b"+OK\r\n"
+        with connected(server, elsewhere) as remote:
+            assert ask(remote, b"PING") == b"+PONG\r\n"
 
 
-def test_sigterm_under_load_keeps_what_was_acknowledged_and_exits_0(tmp_path: Path) -> None:
+def test_sigterm_under_load_loses_no_acknowledged_write_and_exits_0(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
-        with patient_client(server) as client:
+        with client_without_retries(server) as client:
             acknowledged = 0
             server.process.terminate()
             with contextlib.suppress(redis.ConnectionError):
@@ -158,7 +158,7 @@ def test_sigterm_under_load_keeps_what_was_acknowledged_and_exits_0(tmp_path: Pa
 
 @pytest.fixture
 def small_disk(tmp_path: Path) -> Iterator[Path]:
-    """A file system of its own with room for a few log segments."""
+    """A separate file system with space for a few log segments."""
     directory = tmp_path / "disk"
     directory.mkdir()
     mounted = subprocess.run(
@@ -175,7 +175,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 
 
 def fill(client: redis.Redis, refusal: str) -> int:
-    """Write a megabyte a key until writes are refused so; return how many keys were written."""
+    """Write 1 MiB values until the error `refusal` occurs; return the number of keys written."""
     for written in itertools.count():
         try:
             client.set(f"k{written}", MEGABYTE)
@@ -185,42 +185,42 @@ def fill(client: redis.Redis, refusal: str) -> int:
     return written
 
 
-def write_once_taken(client: redis.Redis) -> None:
-    """Write one more key as soon as the server takes writes again."""
+def write_once_accepted(client: redis.Redis) -> None:
+    """Write one more key as soon as the server accepts writes again."""
 
-    def is_taken() -> bool:
+    def is_accepted() -> bool:
         with contextlib.suppress(redis.ResponseError):
             return bool(client.set("more", "1"))
         return False
 
-    wait_until(is_taken)
+    wait_until(is_accepted)
 
 
 def test_a_log_without_snapshots_is_bounded(tmp_path: Path) -> None:
-    """DESIGN: growth is slowed, then refused, and goes on once a snapshot covers the log."""
+    """Writes are throttled, then refused, and resume once a snapshot covers the log."""
     limits = ("--log-bytes-max", "24mb", "--snapshot-log-bytes", "1gb")
     with (
         ServerProcess(tmp_path / "data", *limits) as server,
-        patient_client(server) as client,
+        client_without_retries(server) as client,
     ):
         acknowledged = fill(client, "MISCONF The log has grown")
         assert acknowledged >= 20
         assert client.get("k0") == MEGABYTE
-        assert client.delete("k0") == 1  # what frees room is taken
+        assert client.delete("k0") == 1  # commands that free space are accepted
         with pytest.raises(redis.ResponseError, match="MISCONF"):
             client.set("k0", "1")
         client.save()
-        write_once_taken(client)
+        write_once_accepted(client)
         assert client.dbsize() == acknowledged
         fill(client, "MISCONF The log has grown")
         assert client.flushall()
 
 
-def test_what_frees_room_is_refused_once_the_room_kept_for_it_is_used(tmp_path: Path) -> None:
+def test_deletes_are_refused_once_their_reserved_space_is_used(tmp_path: Path) -> None:
     limits = ("--log-bytes-max", "24mb", "--snapshot-log-bytes", "1gb")
     with (
         ServerProcess(tmp_path / "data", *limits) as server,
-        patient_client(server) as client,
+        client_without_retries(server) as client,
     ):
         fill(client, "MISCONF The log has grown")
 
@@ -235,8 +235,8 @@ def test_what_frees_room_is_refused_once_the_room_kept_for_it_is_used(tmp_path: 
         assert client.get("k0") == MEGABYTE
 
 
-def is_taken(client: redis.Redis) -> bool:
-    """Write a megabyte; False while there is no room for it."""
+def is_accepted(client: redis.Redis) -> bool:
+    """Write 1 MiB; return False if there is no disk space for it."""
     try:
         return bool(client.set("key", MEGABYTE))
     except redis.ResponseError as error:
@@ -244,20 +244,20 @@ def is_taken(client: redis.Redis) -> bool:
         return False
 
 
-def test_a_log_that_fills_a_small_disk_makes_room_by_itself(small_disk: Path) -> None:
+def test_a_log_on_a_small_disk_is_compacted_automatically(small_disk: Path) -> None:
     """The usual growth between snapshots, 128 MiB, would not fit."""
     subprocess.run(["mount", "-o", "remount,size=144m", str(small_disk)], check=True)
     with (
         ServerProcess(small_disk / "data") as server,
-        patient_client(server) as client,
+        client_without_retries(server) as client,
     ):
         for _ in range(160):  # megabytes
-            wait_until(lambda: is_taken(client))  # a client may be quicker than a snapshot
+            wait_until(lambda: is_accepted(client))  # a client can outrun the snapshot
 
 
-def test_a_full_disk_refuses_writes_loses_none_and_takes_them_again(small_disk: Path) -> None:
+def test_a_full_disk_refuses_writes_loses_none_and_recovers(small_disk: Path) -> None:
     with ServerProcess(small_disk / "data") as server:
-        client = patient_client(server)
+        client = client_without_retries(server)
         acknowledged = fill(client, "MISCONF No room is left for the log")
         assert acknowledged > 10
         with pytest.raises(redis.ResponseError, match="MISCONF"):
@@ -267,7 +267,7 @@ def test_a_full_disk_refuses_writes_loses_none_and_takes_them_again(small_disk: 
         assert client.delete("k0") == 1
         remount = ["mount", "-o", "remount,size=300m", str(small_disk)]
         subprocess.run(remount, check=True)
-        write_once_taken(client)
+        write_once_accepted(client)
         client.close()
         assert server.stop() == 0
         server.start()

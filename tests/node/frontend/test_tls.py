@@ -1,4 +1,4 @@
-"""Clients that come in by TLS, with the directives of redis.conf."""
+"""TLS client connections, configured with the directives of redis.conf."""
 
 import signal
 import socket
@@ -47,7 +47,7 @@ def handshake(server: TlsServer, **wanted: Any) -> tuple[str, str]:
 
 
 @pytest.mark.reference
-def test_redis_cli_and_redis_py_come_in_by_tls(shared: TlsServer) -> None:
+def test_redis_cli_and_redis_py_connect_over_tls(shared: TlsServer) -> None:
     assert shared.cli("SET", "greeting", "hello") == "OK"
     with shared.connect() as client:
         assert client.get("greeting") == "hello"
@@ -87,11 +87,11 @@ def test_subscribers_and_blocked_clients_are_served(shared: TlsServer) -> None:
         assert other.blpop(["queue"], 5) == ("queue", "first")
 
 
-def test_a_client_needs_a_certificate_of_the_authority(shared: TlsServer, tmp_path: Path) -> None:
-    stranger = Authority(tmp_path, "other").issue("client")
+def test_a_client_needs_a_certificate_signed_by_the_ca(shared: TlsServer, tmp_path: Path) -> None:
+    untrusted = Authority(tmp_path, "other").issue("client")
     for wrong in (
         {"ssl_certfile": None, "ssl_keyfile": None},
-        {"ssl_certfile": stranger.cert, "ssl_keyfile": stranger.key},
+        {"ssl_certfile": untrusted.cert, "ssl_keyfile": untrusted.key},
     ):
         with shared.connect(**wrong) as client, pytest.raises(redis.ConnectionError):
             client.ping()
@@ -99,12 +99,12 @@ def test_a_client_needs_a_certificate_of_the_authority(shared: TlsServer, tmp_pa
     wait_until(lambda: "of no authority in tls-ca-cert-file" in shared.log.read_text())
 
 
-def test_clients_may_have_no_certificate_but_not_a_wrong_one(
+def test_tls_auth_clients_decides_which_certificates_are_accepted(
     shared: TlsServer, tmp_path: Path
 ) -> None:
-    stranger = Authority(tmp_path, "other").issue("client")
+    untrusted = Authority(tmp_path, "other").issue("client")
     without = {"ssl_certfile": None, "ssl_keyfile": None}
-    wrong = {"ssl_certfile": stranger.cert, "ssl_keyfile": stranger.key}
+    wrong = {"ssl_certfile": untrusted.cert, "ssl_keyfile": untrusted.key}
     with shared.connect() as admin:
         admin.config_set("tls-auth-clients", "optional")
         with shared.connect(**without) as client:
@@ -119,7 +119,7 @@ def test_clients_may_have_no_certificate_but_not_a_wrong_one(
             client.ping()
 
 
-def test_protocols_and_ciphers_are_those_of_the_options(shared: TlsServer) -> None:
+def test_protocols_and_ciphers_follow_the_options(shared: TlsServer) -> None:
     with shared.connect() as admin:
         assert handshake(shared)[0] == "TLSv1.3"
         admin.config_set("tls-protocols", "tlsv1.2")
@@ -142,7 +142,7 @@ def test_protocols_and_ciphers_are_those_of_the_options(shared: TlsServer) -> No
         ("tls-cert-file", "/nowhere/a.crt"), ("tls-key-file", ""), ("tls-ca-cert-file", ""),
     ],
 )  # fmt: skip
-def test_what_cannot_be_obeyed_is_refused_and_changes_nothing(
+def test_an_invalid_tls_setting_is_refused_and_changes_nothing(
     shared: TlsServer, name: str, text: str
 ) -> None:
     with shared.connect() as admin:
@@ -171,23 +171,23 @@ def test_a_key_may_have_a_password(authority: Authority, tmp_path: Path) -> None
     assert "barley" not in log
 
 
-def test_a_password_that_is_set_during_a_handshake_is_asked_for(
+def test_a_password_set_during_a_handshake_is_required(
     authority: Authority, tmp_path: Path
 ) -> None:
-    """Protected mode lets another machine in once there is a password."""
+    """Protected mode admits remote clients once there is a password."""
     context = ssl.create_default_context(cafile=authority.cert)
     with TlsServer(tmp_path / "data", authority=authority, own=authority.issue("server")) as server:
         context.load_cert_chain(server.client.cert, server.client.key)
         address = ("127.0.0.1", server.tls_port)
         with socket.create_connection(address, PATIENCE_SECONDS, ("127.0.0.5", 0)) as early:
             assert server.ask(b"CONFIG SET requirepass secret", PATIENCE_SECONDS) == b"+OK\r\n"
-            with context.wrap_socket(early, server_hostname="localhost") as stranger:
-                stranger.sendall(b"SET k v\r\n")
-                assert stranger.recv(100).startswith(b"-NOAUTH")
+            with context.wrap_socket(early, server_hostname="localhost") as remote:
+                remote.sendall(b"SET k v\r\n")
+                assert remote.recv(100).startswith(b"-NOAUTH")
 
 
 @pytest.mark.reference
-def test_a_directory_of_authorities(authority: Authority, tmp_path: Path) -> None:
+def test_a_ca_directory_is_supported(authority: Authority, tmp_path: Path) -> None:
     (tmp_path / "ca").mkdir()
     (tmp_path / "ca" / "ca.pem").write_text(Path(authority.cert).read_text())
     openssl("rehash", tmp_path / "ca")
@@ -247,7 +247,7 @@ def test_tls_port_can_be_opened_and_closed_while_the_server_runs(
         assert server.cli("PING") == "PONG"
 
 
-def test_clients_of_sentinel_are_sent_on_to_the_port_that_replication_uses(
+def test_sentinel_advertises_the_port_that_replication_uses(
     authority: Authority, tmp_path: Path
 ) -> None:
     own, port = authority.issue("server"), listening_port()
@@ -256,11 +256,11 @@ def test_clients_of_sentinel_are_sent_on_to_the_port_that_replication_uses(
         TlsServer(tmp_path / "data", *options, authority=authority, own=own) as server,
         server.connect() as admin,
     ):
-        for wanted, told in (("no", options[1]), ("yes", str(server.tls_port))):
+        for wanted, advertised in (("no", options[1]), ("yes", str(server.tls_port))):
             admin.config_set("tls-replication", wanted)
             with redis.Redis(port=port) as sentinel:
                 found = sentinel.execute_command("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
-            assert int(found[1]) == int(told)
+            assert int(found[1]) == int(advertised)
 
 
 def test_config_set_changes_the_certificate(authority: Authority, tmp_path: Path) -> None:
@@ -269,18 +269,18 @@ def test_config_set_changes_the_certificate(authority: Authority, tmp_path: Path
     with TlsServer(tmp_path / "data", authority=authority, own=own) as server:
         context.load_cert_chain(server.client.cert, server.client.key)
 
-        def shown() -> str:
+        def served_certificate() -> str:
             with (
                 socket.create_connection(("127.0.0.1", server.tls_port), 30) as plain,
                 context.wrap_socket(plain, server_hostname="localhost") as connection,
             ):
                 return str(connection.getpeercert())
 
-        assert "first" in shown()
+        assert "first" in served_certificate()
         with server.connect() as admin:
             change = ("tls-cert-file", new.cert, "tls-key-file", new.key)
             assert admin.execute_command("CONFIG", "SET", *change) == "OK"
-        assert "second" in shown()
+        assert "second" in served_certificate()
 
 
 @pytest.mark.reference
@@ -300,19 +300,19 @@ def test_new_certificates_are_used_after_sighup(authority: Authority, tmp_path: 
         server.process.send_signal(signal.SIGHUP)
         wait_until(lambda: "have been read again" in server.log.read_text())
         assert "certificate verify failed" in server.cli("PING")
-        assert before.get("kept") == "yes"  # an open connection stays
+        assert before.get("kept") == "yes"  # an open connection survives
 
 
-@pytest.mark.parametrize(("days", "said"), [(20, "expires on"), (-1, "it expired on")])
-def test_a_certificate_that_ends_soon_is_in_the_log(
-    authority: Authority, tmp_path: Path, days: int, said: str
+@pytest.mark.parametrize(("days", "fragment"), [(20, "expires on"), (-1, "it expired on")])
+def test_an_expiring_certificate_is_logged(
+    authority: Authority, tmp_path: Path, days: int, fragment: str
 ) -> None:
     own = authority.issue("ending", days=days)
     with TlsServer(tmp_path / "data", authority=authority, own=own) as server:
-        lines = [line for line in server.log.read_text().splitlines() if said in line]
+        lines = [line for line in server.log.read_text().splitlines() if fragment in line]
         with server.connect(ssl_cert_reqs="none", ssl_check_hostname=False) as client:
-            told = client.info("tls")["tls_server_cert_expires_in_seconds"]
-    assert 0 <= days * 86_400 - told < 600
+            remaining = client.info("tls")["tls_server_cert_expires_in_seconds"]
+    assert 0 <= days * 86_400 - remaining < 600
     assert len(lines) == 1
     assert own.cert in lines[0]
     assert "SIGHUP" in lines[0]

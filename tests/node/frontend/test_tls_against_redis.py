@@ -1,4 +1,4 @@
-"""TLS beside a real redis-server: what CONFIG SET answers, and what a handshake then agrees on."""
+"""TLS compared with redis-server: CONFIG SET replies, and what handshakes then negotiate."""
 
 import contextlib
 import socket
@@ -42,7 +42,7 @@ CLIENTS = [
 
 
 class RedisWithTls(TlsServer):
-    """The reference, with the same options."""
+    """redis-server, started with the same options."""
 
     def launch(self) -> None:
         self.directory.mkdir()
@@ -63,7 +63,7 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[TlsServer, 
         yield theirs, ours, other
 
 
-def agreed(server: TlsServer, ciphers: str, wanted: dict[str, ssl.TLSVersion]) -> str:
+def negotiated(server: TlsServer, ciphers: str, wanted: dict[str, ssl.TLSVersion]) -> str:
     """Return protocol and cipher of a connection, or the error that its client sees."""
     context = ssl.create_default_context(cafile=server.authority.cert)
     context.load_cert_chain(server.client.cert, server.client.key)
@@ -91,27 +91,27 @@ def answer(client: "redis.Redis[str]", *argv: str) -> str:
         return str(error)
 
 
-def test_each_step_is_answered_alike_and_leads_to_the_same_handshakes(
+def test_each_setting_gives_the_same_reply_and_handshakes_as_in_redis(
     pair: tuple[TlsServer, TlsServer, Issued],
 ) -> None:
     ours, theirs, other = pair[1], pair[0], pair[2]
-    with (  # some steps would shut new ones out
+    with (  # connect first: some steps would refuse new connections
         ours.connect(single_connection_client=True) as our_admin,
         theirs.connect(single_connection_client=True) as their_admin,
     ):
         for step in STEPS:
             words = [{"OTHER.crt": other.cert, "OTHER.key": other.key}.get(w, w) for w in step]
-            said = [answer(admin, "CONFIG", "SET", *words) for admin in (our_admin, their_admin)]
-            assert said[0] == said[1], step
+            replies = [answer(admin, "CONFIG", "SET", *words) for admin in (our_admin, their_admin)]
+            assert replies[0] == replies[1], step
             for client in CLIENTS:
-                assert agreed(ours, *client) == agreed(theirs, *client), (step, client)
+                assert negotiated(ours, *client) == negotiated(theirs, *client), (step, client)
             assert our_admin.config_get("tls-*file*") == their_admin.config_get("tls-*file*")
 
 
-def test_a_client_that_shows_no_certificate_is_told_the_same(
+def test_a_client_without_a_certificate_gets_the_same_alert(
     pair: tuple[TlsServer, TlsServer, Issued],
 ) -> None:
-    said = []
+    alerts = []
     for server in pair[:2]:
         context = ssl.create_default_context(cafile=server.authority.cert)
         with (
@@ -120,29 +120,29 @@ def test_a_client_that_shows_no_certificate_is_told_the_same(
             pytest.raises(ssl.SSLError) as error,
         ):
             connection.recv(1)
-        said.append(error.value.reason)
-    assert said == ["TLSV13_ALERT_CERTIFICATE_REQUIRED"] * 2
+        alerts.append(error.value.reason)
+    assert alerts == ["TLSV13_ALERT_CERTIFICATE_REQUIRED"] * 2
 
 
 def test_migrate_reaches_a_server_with_tls(pair: tuple[TlsServer, TlsServer, Issued]) -> None:
-    """With tls-cluster, as in Redis; without, it comes without TLS, and is not understood."""
+    """As in Redis, MIGRATE uses TLS only with tls-cluster; in plaintext it fails here."""
     theirs, ours = pair[:2]
-    with ours.connect() as here, theirs.connect() as there:
-        here.set("traveller", "x" * 100_000)
+    with ours.connect() as source, theirs.connect() as target:
+        source.set("traveller", "x" * 100_000)
         move = ("MIGRATE", "127.0.0.1", theirs.tls_port, "traveller", 0, 5000)
         with pytest.raises(redis.ResponseError, match="IOERR"):
-            here.execute_command(*move)
-        here.config_set("tls-cluster", "yes")
-        assert here.execute_command(*move) == "OK"
-        assert here.get("traveller") is None
-        assert there.get("traveller") == "x" * 100_000
-        here.config_set("tls-cluster", "no")
+            source.execute_command(*move)
+        source.config_set("tls-cluster", "yes")
+        assert source.execute_command(*move) == "OK"
+        assert source.get("traveller") is None
+        assert target.get("traveller") == "x" * 100_000
+        source.config_set("tls-cluster", "no")
 
 
-def test_a_client_that_has_finished_sending_still_gets_its_replies(
+def test_a_client_that_half_closes_still_gets_its_replies(
     pair: tuple[TlsServer, TlsServer, Issued],
 ) -> None:
-    """Redis may close before it has answered, so this is ours alone."""
+    """Tests respkv only, because Redis may close the connection before replying."""
     server = pair[1]
     context = ssl.create_default_context(cafile=server.authority.cert)
     context.load_cert_chain(server.client.cert, server.client.key)

@@ -1,4 +1,4 @@
-"""What terminals, logrotate and service managers expect of a server that nobody looks at."""
+"""Running unattended: log rotation, systemd notification, the pid file and signals."""
 
 import contextlib
 import os
@@ -21,19 +21,20 @@ def log(tmp_path: Path) -> Path:
     return tmp_path / "logs" / "respkv.log"
 
 
-def test_a_rotated_log_goes_on_in_a_new_file(tmp_path: Path, log: Path) -> None:
+def test_logging_continues_in_a_new_file_after_rotation(tmp_path: Path, log: Path) -> None:
     with ServerProcess(tmp_path / "data", "--logfile", str(log)) as server:
         first = log.rename(log.with_suffix(".1"))
         server.process.send_signal(signal.SIGHUP)
         wait_until(log.exists)
         log.rename(log.with_suffix(".2"))
         assert server.ask(b"PING") == b"+PONG\r\n"
-        assert server.stop() == 0  # logrotate of Debian sends no signal: the next line is enough
+        # Debian's logrotate sends no signal: the next log line reopens the file
+        assert server.stop() == 0
     assert "stopped: everything is synced" in log.read_text()
     assert first.read_text().endswith("recovered index 0\n")
 
 
-def test_a_server_outlives_the_place_of_its_log(tmp_path: Path, log: Path) -> None:
+def test_a_server_survives_the_removal_of_its_log_directory(tmp_path: Path, log: Path) -> None:
     with ServerProcess(tmp_path / "data", "--logfile", str(log)) as server:
         shutil.rmtree(log.parent)
         server.process.send_signal(signal.SIGHUP)
@@ -43,7 +44,7 @@ def test_a_server_outlives_the_place_of_its_log(tmp_path: Path, log: Path) -> No
     assert "stopped: everything is synced" in log.read_text()
 
 
-def test_config_set_loglevel_decides_what_is_said(tmp_path: Path) -> None:
+def test_config_set_loglevel_filters_the_log(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
         assert server.ask(b"CONFIG SET loglevel warning") == b"+OK\r\n"
         assert server.stop() == 0
@@ -51,10 +52,10 @@ def test_config_set_loglevel_decides_what_is_said(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("supervised", ["systemd", "auto"])
-def test_systemd_hears_when_it_is_ready(
+def test_systemd_is_notified_of_readiness(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, supervised: str
 ) -> None:
-    """Type=notify: else it ends the server after 90 seconds."""
+    """With Type=notify, systemd would otherwise stop the server after 90 seconds."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.settimeout(PATIENCE_SECONDS)
         manager.bind(str(tmp_path / "notify"))
@@ -64,10 +65,10 @@ def test_systemd_hears_when_it_is_ready(
             assert manager.recv(100) == b"READY=1"
 
 
-def test_a_node_whose_cluster_has_not_formed_is_ready_for_systemd(
+def test_a_node_notifies_systemd_before_its_cluster_is_bootstrapped(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Whoever starts the nodes one after the other would wait for the first for ever."""
+    """Otherwise, starting the nodes one after another would wait forever for the first."""
     address = f"respkv-test-{os.getpid()}"
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.settimeout(PATIENCE_SECONDS)
@@ -79,14 +80,14 @@ def test_a_node_whose_cluster_has_not_formed_is_ready_for_systemd(
         )  # fmt: skip
         server.launch()
         try:
-            said = b""
-            while said != b"READY=1":
-                said = manager.recv(100)
+            notification = b""
+            while notification != b"READY=1":
+                notification = manager.recv(100)
         finally:
             server.kill()
 
 
-def test_the_pid_file_is_there_while_the_server_is(tmp_path: Path) -> None:
+def test_the_pid_file_exists_while_the_server_runs(tmp_path: Path) -> None:
     file = tmp_path / "respkv.pid"
     with ServerProcess(tmp_path / "data", "--pidfile", str(file)) as server:
         assert file.read_text() == f"{server.process.pid}\n"
@@ -98,7 +99,7 @@ def test_the_pid_file_is_there_while_the_server_is(tmp_path: Path) -> None:
         assert not file.exists()
 
 
-def test_daemonize_gives_the_terminal_back(tmp_path: Path, log: Path) -> None:
+def test_daemonize_detaches_from_the_terminal(tmp_path: Path, log: Path) -> None:
     file = tmp_path / "respkv.pid"
     server = ServerProcess(
         tmp_path / "data", "--daemonize", "yes", "--pidfile", str(file), "--logfile", str(log)
@@ -110,24 +111,24 @@ def test_daemonize_gives_the_terminal_back(tmp_path: Path, log: Path) -> None:
     wait_until(lambda: "stopped: everything is synced" in log.read_text())
 
 
-def test_ctrl_c_ends_a_server_that_makes_a_snapshot_without_a_word(tmp_path: Path) -> None:
+def test_ctrl_c_during_a_snapshot_stops_the_server_without_a_traceback(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
 
-        def makes_a_snapshot() -> bool:
-            """One may come and go between two looks; then another is begun."""
+        def is_snapshot_running() -> bool:
+            """A snapshot may start and finish between two polls; if so, start another."""
             if b"rdb_bgsave_in_progress:0" in server.ask(b"INFO persistence"):
                 assert server.ask(b"SET a 1") == b"+OK\r\n"
                 assert server.ask(b"BGSAVE") == b"+Background saving started\r\n"
             return _snapshot_ignores_ctrl_c(server)
 
-        wait_until(makes_a_snapshot)
+        wait_until(is_snapshot_running)
         os.killpg(server.process.pid, signal.SIGINT)  # as a terminal does
         assert server.process.wait(PATIENCE_SECONDS) == 0
     assert "Traceback" not in server.log.read_text()
 
 
 def _snapshot_ignores_ctrl_c(server: ServerProcess) -> bool:
-    """Return whether its process is there, and past the interpreter's own start."""
+    """Return whether the snapshot process is running and already ignores SIGINT."""
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             if f"snapshot_child\0{server.process.pid}\0" in (process / "cmdline").read_text():

@@ -1,4 +1,4 @@
-"""What clients see of a server that is still loading."""
+"""The behaviour of a server that is still loading its data."""
 
 import socket
 import time
@@ -34,7 +34,9 @@ def connect(server: ServerProcess) -> socket.socket:
 
 
 @pytest.mark.parametrize("snapshot", [False, True], ids=["log", "snapshot"])
-def test_a_loading_server_says_so_and_tells_how_far_it_is(tmp_path: Path, snapshot: bool) -> None:
+def test_a_loading_server_replies_loading_and_reports_its_progress(
+    tmp_path: Path, snapshot: bool
+) -> None:
     with ServerProcess(
         tmp_path / "data", program=("tests.processes.injection.faulty_server",)
     ) as server:
@@ -46,7 +48,7 @@ def test_a_loading_server_says_so_and_tells_how_far_it_is(tmp_path: Path, snapsh
         server.launch()
         with connect(server) as connection:
             answers = connection.makefile("rb")
-            connection.sendall(  # at once: the server answers all of it in one turn
+            connection.sendall(  # one pipeline, so that the server answers all of it in one turn
                 b"GET key:1\r\nSET key:1 x\r\nPING\r\nECHO hi\r\n"
                 b"MULTI\r\nGET key:1\r\nEXEC\r\nINFO persistence\r\n"
             )
@@ -73,7 +75,7 @@ def test_a_loading_server_says_so_and_tells_how_far_it_is(tmp_path: Path, snapsh
         assert server.stop() == 0
 
 
-def test_a_loading_server_stops_when_told_to_and_loses_nothing(tmp_path: Path) -> None:
+def test_a_loading_server_stops_on_request_and_loses_nothing(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
         fill(server)
         server.kill()

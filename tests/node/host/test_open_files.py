@@ -1,4 +1,4 @@
-"""However many connect, files are left for the log and its snapshots (`node/host/open_files.py`)."""
+"""File descriptors are reserved for the log and snapshots (`node/host/open_files.py`)."""
 
 import contextlib
 import os
@@ -21,7 +21,7 @@ REFUSAL = b"-ERR max number of clients reached\r\n"
 
 
 def server_with(directory: Path, soft: int, hard: int, *options: str) -> ServerProcess:
-    """A server that may open `soft` files, and raise that to `hard`."""
+    """Return a server with the given soft and hard limits of open files."""
     program = ("tests.processes.injection.few_files", str(soft), str(hard), sys.executable, "-m")
     return ServerProcess(directory / "data", *options, program=(*program, "respkv", "server"))
 
@@ -39,7 +39,9 @@ def connections(address: tuple[str, int] | str, count: int) -> Iterator[list[soc
 
 
 @pytest.mark.parametrize("by_path", [False, True], ids=["port", "unix socket"])
-def test_connections_use_no_file_that_the_log_needs(tmp_path: Path, by_path: bool) -> None:
+def test_connections_cannot_use_the_descriptors_that_the_log_needs(
+    tmp_path: Path, by_path: bool
+) -> None:
     path = str(tmp_path / "s")
     with (
         server_with(tmp_path, 64, 64, "--unixsocket", path) as server,
@@ -65,7 +67,7 @@ def test_connections_use_no_file_that_the_log_needs(tmp_path: Path, by_path: boo
         assert server.ask(b"PING") == b"+PONG\r\n"
 
 
-def test_a_snapshot_whose_process_cannot_be_started_fails_alone(tmp_path: Path) -> None:
+def test_the_server_survives_when_the_snapshot_process_cannot_start(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server, redis.Redis(port=server.port) as client:
         assert client.set("key", "kept")
         pid = server.process.pid
@@ -104,7 +106,7 @@ def test_config_set_refuses_more_clients_than_files(tmp_path: Path) -> None:
         assert server.ask(b"CONFIG SET maxclients " + possible.strip()) == b"+OK\r\n"
 
 
-def test_a_limit_that_leaves_no_client_is_told(tmp_path: Path) -> None:
+def test_a_limit_too_low_for_any_client_is_reported(tmp_path: Path) -> None:
     server = server_with(tmp_path, 40, 40)
     server.launch()
     assert server.process.wait(PATIENCE_SECONDS) == 1

@@ -1,4 +1,4 @@
-"""What was accepted can be read again, whatever the options are at the next start."""
+"""Stored data stays readable, whatever the options of the next start are."""
 
 from pathlib import Path
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.system
 LONGER_THAN_BY_DEFAULT = (512 << 20) + 1  # proto-max-bulk-len
 
 
-def test_a_value_longer_than_clients_may_send_now_is_read_back() -> None:
+def test_a_value_longer_than_the_current_bulk_limit_is_replayed() -> None:
     payload = encode_command([b"SET", b"k", bytes(LONGER_THAN_BY_DEFAULT)])
     keyspace = Keyspace()
     apply_entry(keyspace, Entry(1, 1, 0, payload))
@@ -25,7 +25,7 @@ def test_a_value_longer_than_clients_may_send_now_is_read_back() -> None:
     assert len(value) == LONGER_THAN_BY_DEFAULT
 
 
-def test_databases_that_the_options_no_longer_have_keep_their_keys(tmp_path: Path) -> None:
+def test_lowering_databases_does_not_lose_keys(tmp_path: Path) -> None:
     server = ServerProcess(tmp_path / "data", "--databases", "32")
     with server:
         client = redis.Redis(port=server.port)
@@ -44,7 +44,7 @@ def test_databases_that_the_options_no_longer_have_keep_their_keys(tmp_path: Pat
         assert redis.Redis(port=server.port, db=60).set("new", "1")
 
 
-def test_a_database_beyond_the_options_was_refused_and_stays_so(tmp_path: Path) -> None:
+def test_a_write_to_an_out_of_range_database_stays_refused_on_replay(tmp_path: Path) -> None:
     server = ServerProcess(tmp_path / "data", "--databases", "4")
     with server:
         client = redis.Redis(port=server.port)

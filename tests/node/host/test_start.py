@@ -1,4 +1,4 @@
-"""What `respkv server` says of itself: log lines for people and programs, a bar on a terminal."""
+"""Startup of `respkv server`: text and JSON log lines, the progress bar, and bind addresses."""
 
 import json
 import os
@@ -43,7 +43,7 @@ def test_json_log_lines_are_objects_with_the_same_facts(tmp_path: Path) -> None:
     assert ready["recovered_index"] == 0
 
 
-def test_a_terminal_gets_a_bar_while_loading(tmp_path: Path) -> None:
+def test_a_terminal_gets_a_progress_bar_while_loading(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
         assert server.ask(b"SET a 1") == b"+OK\r\n"
     controller, terminal = pty.openpty()
@@ -67,13 +67,13 @@ def test_a_terminal_gets_a_bar_while_loading(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("addresses", ["127.0.0.1 -::1", "127.0.0.1 -192.0.2.1", "* -::*"])
 def test_addresses_are_written_as_in_redis_conf(tmp_path: Path, addresses: str) -> None:
-    """A `-` marks one that this machine may lack (192.0.2.1 is nobody's), as in Redis' own file."""
+    """As in redis.conf, `-` marks an optional address (192.0.2.1 is for documentation only)."""
     with ServerProcess(tmp_path / "data", "--bind", addresses) as server:
         assert server.ask(b"PING") == b"+PONG\r\n"
 
 
-def test_shutdown_answers_nothing_when_it_succeeds(tmp_path: Path) -> None:
-    """redis-py takes any reply for a failure."""
+def test_shutdown_sends_no_reply_when_it_succeeds(tmp_path: Path) -> None:
+    """redis-py treats any reply as a failure."""
     with ServerProcess(tmp_path / "data") as server:
         client = redis.Redis(port=server.port)
         assert client.set("a", "1")

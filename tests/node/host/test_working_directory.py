@@ -1,4 +1,4 @@
-"""The directory that a server is started in may hold anything."""
+"""The server does not depend on the contents of its working directory."""
 
 import os
 import subprocess
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.system
 
 
 def started_in(directory: Path, server: ServerProcess) -> subprocess.Popen[bytes]:
-    """Start a server where nothing but its own directory is known to Python."""
+    """Start a server in `directory`, which is not on its module search path."""
     server.log.touch()
     command = [
         sys.executable, "-P", "-m", "respkv", "server",
@@ -24,7 +24,7 @@ def started_in(directory: Path, server: ServerProcess) -> subprocess.Popen[bytes
 
 
 def test_files_named_like_modules_are_not_run(tmp_path: Path) -> None:
-    """A program's own `redis.py`, or a folder named respkv, lies beside many a server."""
+    """Working directories often contain a `redis.py` or a folder named respkv."""
     for name in ("redis.py", "json.py", "respkv/__init__.py"):
         path = tmp_path / "here" / name
         path.parent.mkdir(exist_ok=True)
@@ -34,12 +34,12 @@ def test_files_named_like_modules_are_not_run(tmp_path: Path) -> None:
     try:
         server.wait_ready()
         assert server.ask(b"SET key value") == b"+OK\r\n"
-        assert server.ask(b"SAVE", seconds=20) == b"+OK\r\n"  # by a process of its own
+        assert server.ask(b"SAVE", seconds=20) == b"+OK\r\n"  # runs in a child process
     finally:
         server.__exit__()
 
 
-def test_a_snapshot_is_built_although_that_directory_is_gone(tmp_path: Path) -> None:
+def test_a_snapshot_is_built_after_the_working_directory_is_removed(tmp_path: Path) -> None:
     gone = tmp_path / "gone"
     gone.mkdir()
     server = ServerProcess(tmp_path / "data")

@@ -1,4 +1,4 @@
-"""The registry of subscriptions against a model of it, and the lane of messages to a peer."""
+"""A model-based test of the subscription registry, and tests of the publication queue."""
 
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
@@ -25,18 +25,18 @@ patterns = st.one_of(
 
 
 class Listener:
-    """A client as far as pub/sub is concerned."""
+    """A fake client with only the pub/sub interface."""
 
     def __init__(self, resp: int) -> None:
         self.resp = resp
         self.subscriptions: Subscriptions | None = None
-        self.heard: list[bytes] = []
+        self.received: list[bytes] = []
 
     def listen(self, subscriptions: Subscriptions | None) -> None:
         self.subscriptions = subscriptions
 
     def push(self, message: bytes) -> None:
-        self.heard.append(message)
+        self.received.append(message)
 
 
 class Registry(RuleBasedStateMachine):
@@ -74,8 +74,8 @@ class Registry(RuleBasedStateMachine):
         gone = self.names_of(number, kind)
         self.model -= {(number, kind, name) for name in gone}
         confirmations = self.pubsub.unsubscribe_all(self.clients[number], kind)
-        told = [confirmation.items[1] for confirmation in confirmations]
-        assert sorted(told, key=repr) == sorted(gone or [None], key=repr)
+        confirmed = [confirmation.items[1] for confirmation in confirmations]
+        assert sorted(confirmed, key=repr) == sorted(gone or [None], key=repr)
         assert confirmations[-1].items[2] == self.count(number, kind)
 
     @rule(number=st.integers(0, 2))
@@ -90,7 +90,7 @@ class Registry(RuleBasedStateMachine):
         self.model -= {(number, SHARD, gone) for number in ended}
         for number in ended:
             push = Push([b"sunsubscribe", gone, self.count(number, SHARD)])
-            assert self.clients[number].heard.pop() == encode(push, self.clients[number].resp)
+            assert self.clients[number].received.pop() == encode(push, self.clients[number].resp)
 
     @rule(channel=names, times=st.sampled_from([1, 12]))
     def publish(self, channel: bytes, times: int) -> None:
@@ -105,7 +105,7 @@ class Registry(RuleBasedStateMachine):
             if items is not None:
                 expected[number].append(encode(Push(items), self.clients[number].resp))
         sent = self.pubsub.publish(channel, b"hello")
-        self.hears(expected, sent)
+        self.assert_received(expected, sent)
 
     @rule(channel=names)
     def publish_to_shard(self, channel: bytes) -> None:
@@ -114,13 +114,13 @@ class Registry(RuleBasedStateMachine):
             [encode(message, client.resp)] if (number, SHARD, channel) in self.model else []
             for number, client in enumerate(self.clients)
         ]
-        self.hears(expected, self.pubsub.publish_to_shard(channel, b"hello"))
+        self.assert_received(expected, self.pubsub.publish_to_shard(channel, b"hello"))
 
-    def hears(self, expected: list[list[bytes]], sent: int) -> None:
+    def assert_received(self, expected: list[list[bytes]], sent: int) -> None:
         assert sent == sum(map(len, expected))
         for client, messages in zip(self.clients, expected, strict=True):
-            assert sorted(client.heard) == sorted(messages)
-            client.heard.clear()
+            assert sorted(client.received) == sorted(messages)
+            client.received.clear()
 
     @invariant()
     def nothing_is_left_over(self) -> None:
@@ -166,7 +166,7 @@ def test_a_pattern_index_finds_what_each_pattern_would(
         max_size=12,
     )
 )
-def test_messages_to_a_peer_arrive_whole_and_in_order(sent: list[tuple[bytes, int]]) -> None:
+def test_messages_to_a_peer_arrive_intact_and_in_order(sent: list[tuple[bytes, int]]) -> None:
     queue, splitter, joiner = PublicationQueue(1 << 30), FrameSplitter(), ChunkJoiner()
     arrived: list[tuple[bytes, bytes]] = []
     messages = [(channel, bytes([number]) * size) for number, (channel, size) in enumerate(sent)]
@@ -182,7 +182,7 @@ def test_messages_to_a_peer_arrive_whole_and_in_order(sent: list[tuple[bytes, in
     assert queue.take() == []
 
 
-def test_a_full_lane_takes_one_message_more_and_then_none_until_it_is_emptied() -> None:
+def test_the_queue_accepts_one_message_over_its_limit_and_then_none_until_drained() -> None:
     queue = PublicationQueue(100)
     assert queue.add(b"x" * 99)
     assert queue.add(b"x" * 1_000_000)
@@ -190,7 +190,7 @@ def test_a_full_lane_takes_one_message_more_and_then_none_until_it_is_emptied() 
     assert queue.messages == 2
     queue.take()
     queue.take()
-    assert queue.messages == 1  # sent in part
+    assert queue.messages == 1  # partly sent
     queue.clear()
     assert queue.messages == queue.bytes == 0
     assert queue.add(b"x")

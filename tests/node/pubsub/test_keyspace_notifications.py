@@ -1,4 +1,4 @@
-"""Keyspace notifications are those of redis-server 7.0.15, for every command that changes a key."""
+"""Keyspace notifications match redis-server 7.0.15, for every command that changes a key."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,7 +18,7 @@ COMMANDS = (Path(__file__).parent / "notified.txt").read_text().strip().splitlin
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iterator[list[Path]]:
-    """The sockets of redis-server and of ours."""
+    """The Unix sockets of redis-server and respkv."""
     directory = tmp_path_factory.mktemp("pair")
     reference = Reference(directory)
     with ServerProcess(directory / "data", "--unixsocket", str(directory / "ours.sock")):
@@ -27,7 +27,7 @@ def pair(tmp_path_factory: pytest.TempPathFactory, redis_programs: None) -> Iter
 
 
 def events(path: Path, classes: str) -> list[tuple[str, list[bytes]]]:
-    """Return what a subscriber to everything hears of each command."""
+    """Return the notifications that a subscriber to everything receives for each command."""
     listener, sender = RawConnection(path), RawConnection(path)
     assert (
         sender.call([b"CONFIG", b"SET", b"notify-keyspace-events", classes.encode()]) == b"+OK\r\n"
@@ -37,11 +37,11 @@ def events(path: Path, classes: str) -> list[tuple[str, list[bytes]]]:
     found = []
     for line in COMMANDS:
         sender.call(split(line))
-        heard = []
+        received = []
         listener.send([b"PING"])
         while b"pong" not in (message := listener.reply()):
-            heard.append(b" ".join(message.split(b"\r\n")[6:9:2]))
-        found.append((line, heard))
+            received.append(b" ".join(message.split(b"\r\n")[6:9:2]))
+        found.append((line, received))
     sender.call([b"CONFIG", b"SET", b"notify-keyspace-events", b""])
     sender.close()
     listener.close()
@@ -49,59 +49,62 @@ def events(path: Path, classes: str) -> list[tuple[str, list[bytes]]]:
 
 
 @pytest.mark.parametrize("classes", ["KA", "EAn", "Kg$z", "Elsht", "A"])
-def test_each_command_tells_what_redis_tells(pair: list[Path], classes: str) -> None:
+def test_each_command_notifies_as_in_redis(pair: list[Path], classes: str) -> None:
     reference, ours = [events(path, classes) for path in pair]
     assert ours == reference
 
 
-def test_a_key_that_expires_or_is_evicted_is_told(server: ServerProcess) -> None:
-    with redis.Redis(port=server.port, decode_responses=True) as client, client.pubsub() as heard:
+def test_expiry_and_eviction_are_notified(server: ServerProcess) -> None:
+    with (
+        redis.Redis(port=server.port, decode_responses=True) as client,
+        client.pubsub() as subscriber,
+    ):
         client.config_set("notify-keyspace-events", "Exem")
-        heard.psubscribe("__keyevent@0__:*")
+        subscriber.psubscribe("__keyevent@0__:*")
         client.set("short", 1, px=1)
-        told = []
+        received = []
 
-        def hears_of(event: str, key: str) -> bool:
-            message = heard.get_message(timeout=0.1)
+        def has_received(event: str, key: str) -> bool:
+            message = subscriber.get_message(timeout=0.1)
             if message is not None:
-                told.append((message["channel"], message["data"]))
-            return (f"__keyevent@0__:{event}", key) in told
+                received.append((message["channel"], message["data"]))
+            return (f"__keyevent@0__:{event}", key) in received
 
-        wait_until(lambda: hears_of("expired", "short"))
+        wait_until(lambda: has_received("expired", "short"))
         client.get("missing")
-        wait_until(lambda: hears_of("keymiss", "missing"))
+        wait_until(lambda: has_received("keymiss", "missing"))
         client.set("large", "x" * 100_000)
         client.config_set("maxmemory-policy", "allkeys-lru")
         client.config_set("maxmemory", 50_000)
-        wait_until(lambda: hears_of("evicted", "large"))
+        wait_until(lambda: has_received("evicted", "large"))
         client.config_set("maxmemory", 0)
         client.config_set("maxmemory-policy", "noeviction")
         client.config_set("notify-keyspace-events", "")
 
 
-def test_new_keys_can_be_asked_for_beside_all_else(server: ServerProcess) -> None:
-    """Redis 7.0 forgets this when it shows or writes the option."""
+def test_the_new_key_class_can_be_combined_with_all(server: ServerProcess) -> None:
+    """Redis 7.0 drops the `n` flag when it shows or rewrites the option."""
     with redis.Redis(port=server.port, decode_responses=True) as client:
         client.config_set("notify-keyspace-events", "AKn")
         assert client.config_get("notify-*") == {"notify-keyspace-events": "AnK"}
         client.config_set("notify-keyspace-events", "")
 
 
-def test_in_a_cluster_the_leader_of_a_key_tells_once(tmp_path: Path) -> None:
+def test_in_a_cluster_only_the_leader_of_a_key_notifies(tmp_path: Path) -> None:
     with Trio(tmp_path, "--notify-keyspace-events", "KA") as trio:
         key = trio.key_led_by(trio.nodes[1])
-        heard = []
+        subscribers = []
         for node in trio.nodes:
             pubsub = redis.Redis(port=node.port).pubsub()
             pubsub.psubscribe("__keyspace@0__:*")
-            heard.append(pubsub)
+            subscribers.append(pubsub)
             pubsub.get_message(timeout=5)
         assert trio.at_leader(b"SET", key, b"v") == b"OK"
         assert trio.at_leader(b"DEL", key) == 1
         for event in (b"set", b"del"):
-            message = heard[1].get_message(timeout=5)
+            message = subscribers[1].get_message(timeout=5)
             assert (message["channel"], message["data"]) == (b"__keyspace@0__:" + key, event)
-        # A follower has applied both by the time it answers a read of its own.
-        for node, pubsub in zip(trio.nodes, heard, strict=True):
+        # A follower has applied both writes by the time it answers a read.
+        for node, pubsub in zip(trio.nodes, subscribers, strict=True):
             wait_until(lambda node=node: node.call("DBSIZE") == 0)
             assert pubsub.get_message(timeout=0.1) is None

@@ -1,4 +1,4 @@
-"""Pub/sub of one node beyond what scripts against the reference show: limits, orders, numbers."""
+"""Standalone pub/sub cases that command scripts cannot cover: limits, ordering and counts."""
 
 import contextlib
 import socket
@@ -24,7 +24,7 @@ PATIENCE_SECONDS = 20
 
 @contextlib.contextmanager
 def subscribed(server: ServerProcess, *channels: str) -> Iterator[socket.socket]:
-    """A raw connection that has subscribed, with the confirmations read."""
+    """Open a raw connection, subscribe, and read the confirmations."""
     with socket.create_connection(("127.0.0.1", server.port), PATIENCE_SECONDS) as connection:
         connection.sendall(encode_command([b"SUBSCRIBE", *map(str.encode, channels)]))
         confirmations = b""
@@ -34,7 +34,7 @@ def subscribed(server: ServerProcess, *channels: str) -> Iterator[socket.socket]
 
 
 def closed_by_now(connection: socket.socket) -> bool:
-    """Whether the server has hung up, once what it sent before has been read."""
+    """Drain the connection, and return whether the server has closed it."""
     try:
         while connection.recv(1 << 20):
             pass
@@ -45,13 +45,13 @@ def closed_by_now(connection: socket.socket) -> bool:
     return True
 
 
-def numbers(client: redis.Redis) -> tuple[int, int, int]:
+def subscription_counts(client: redis.Redis) -> tuple[int, int, int]:
     stats = client.info("stats")
     return stats["pubsub_channels"], stats["pubsub_patterns"], stats["pubsubshard_channels"]
 
 
-def test_tracking_tells_a_subscriber_of_resp2_by_messages(sockets: Sockets) -> None:
-    heard = []
+def test_tracking_invalidations_reach_a_resp2_subscriber_as_messages(sockets: Sockets) -> None:
+    received = []
     for path in sockets:
         with contextlib.ExitStack() as stack:
             listener, reader, writer = [
@@ -61,17 +61,17 @@ def test_tracking_tells_a_subscriber_of_resp2_by_messages(sockets: Sockets) -> N
             writer.call([b"SET", b"a", b"1"])
             reader.call([b"CLIENT", b"TRACKING", b"ON", b"REDIRECT", number])
             listener.call([b"SUBSCRIBE", b"__redis__:invalidate"])
-            told = []
+            messages = []
             for change in ([b"SET", b"a", b"2"], [b"FLUSHALL"]):
                 reader.call([b"GET", b"a"])
                 writer.call(change)
-                told.append(listener.reply())
+                messages.append(listener.reply())
             listener.call([b"UNSUBSCRIBE"])
             reader.call([b"GET", b"a"])
             writer.call([b"SET", b"a", b"3"])
-            told.append(listener.call([b"PING"]))
-            heard.append(told)
-    assert heard[1] == heard[0]
+            messages.append(listener.call([b"PING"]))
+            received.append(messages)
+    assert received[1] == received[0]
 
 
 def test_a_subscriber_that_does_not_read_is_closed_at_its_limit(tmp_path: Path) -> None:
@@ -93,7 +93,7 @@ def test_a_subscriber_that_does_not_read_is_closed_at_its_limit(tmp_path: Path) 
             assert time.monotonic() < until
         assert closed_by_now(lazy)
         assert len(publisher.client_list(_type="pubsub")) == 1
-        assert numbers(publisher) == (1, 0, 0)
+        assert subscription_counts(publisher) == (1, 0, 0)
 
 
 def test_a_subscriber_over_the_soft_limit_for_too_long_is_closed(tmp_path: Path) -> None:
@@ -116,27 +116,27 @@ def test_a_subscriber_is_not_closed_for_being_idle(tmp_path: Path) -> None:
         subscribed(server, "news") as listener,
         socket.create_connection(("127.0.0.1", server.port), PATIENCE_SECONDS) as idle,
     ):
-        assert idle.recv(1) == b""  # it was
+        assert idle.recv(1) == b""  # the idle client was closed
         with redis.Redis(port=server.port) as publisher:
             assert publisher.publish("news", "x") == 1
         assert listener.recv(100).startswith(b"*3\r\n$7\r\nmessage\r\n")
 
 
-def test_info_counts_and_forgets_who_leaves(server: ServerProcess) -> None:
+def test_info_counts_subscriptions_until_the_client_disconnects(server: ServerProcess) -> None:
     with redis.Redis(port=server.port) as client:
-        before = numbers(client)
+        before = subscription_counts(client)
         with contextlib.closing(client.pubsub()) as listener:
             listener.subscribe("one", "two")
             listener.psubscribe("p*")
             listener.ssubscribe("s")
             until = time.monotonic() + PATIENCE_SECONDS
-            while numbers(client) != (before[0] + 2, before[1] + 1, before[2] + 1):
+            while subscription_counts(client) != (before[0] + 2, before[1] + 1, before[2] + 1):
                 assert time.monotonic() < until
-        while numbers(client) != before:
+        while subscription_counts(client) != before:
             assert time.monotonic() < until
 
 
-def test_a_thousand_subscribers_hear_every_message(server: ServerProcess) -> None:
+def test_a_thousand_subscribers_receive_every_message(server: ServerProcess) -> None:
     with contextlib.ExitStack() as stack, redis.Redis(port=server.port) as publisher:
         listeners = [stack.enter_context(subscribed(server, "crowd")) for _ in range(1_000)]
         for number in range(3):
@@ -145,13 +145,13 @@ def test_a_thousand_subscribers_hear_every_message(server: ServerProcess) -> Non
             encode_command([b"message", b"crowd", b"message %d" % number]) for number in range(3)
         )
         for listener in listeners:
-            heard = b""
-            while len(heard) < len(expected):
-                heard += listener.recv(65536)
-            assert heard == expected
+            received = b""
+            while len(received) < len(expected):
+                received += listener.recv(65536)
+            assert received == expected
 
 
-def test_ten_thousand_patterns_are_told_apart(server: ServerProcess) -> None:
+def test_the_right_one_of_ten_thousand_patterns_matches(server: ServerProcess) -> None:
     with redis.Redis(port=server.port) as client, contextlib.closing(client.pubsub()) as listener:
         listener.psubscribe(*[f"user:{number}:*" for number in range(10_000)])
         while listener.get_message(timeout=PATIENCE_SECONDS)["data"] < 10_000:
@@ -169,8 +169,8 @@ def test_a_pattern_that_is_too_long_subscribes_to_nothing(server: ServerProcess)
         assert client.pubsub_numpat() == patterns
 
 
-def test_who_hears_of_a_write_reads_it(server: ServerProcess) -> None:
-    """PUBLISH behind a write, pipelined and in a transaction, waits until it is committed."""
+def test_a_subscriber_can_read_the_write_that_preceded_a_message(server: ServerProcess) -> None:
+    """A PUBLISH after a write, in a pipeline or a transaction, waits for the write to commit."""
     with (
         redis.Redis(port=server.port) as writer,
         redis.Redis(port=server.port) as reader,
@@ -190,7 +190,9 @@ def test_who_hears_of_a_write_reads_it(server: ServerProcess) -> None:
             assert int(reader.get("written")) >= number
 
 
-async def test_the_asyncio_client_hears_channels_and_patterns(server: ServerProcess) -> None:
+async def test_the_asyncio_client_receives_from_channels_and_patterns(
+    server: ServerProcess,
+) -> None:
     async with (
         redis.asyncio.Redis(port=server.port) as client,
         client.pubsub(ignore_subscribe_messages=True) as listener,
@@ -200,7 +202,7 @@ async def test_the_asyncio_client_hears_channels_and_patterns(server: ServerProc
         for _ in range(2):
             await listener.get_message(timeout=PATIENCE_SECONDS)
         assert await client.publish("news", "hello") == 2
-        heard = [await listener.get_message(timeout=PATIENCE_SECONDS) for _ in range(2)]
-        assert [message["type"] for message in heard] == ["message", "pmessage"]
+        received = [await listener.get_message(timeout=PATIENCE_SECONDS) for _ in range(2)]
+        assert [message["type"] for message in received] == ["message", "pmessage"]
         await listener.unsubscribe()
         await listener.punsubscribe()

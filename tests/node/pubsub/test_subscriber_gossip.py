@@ -1,4 +1,4 @@
-"""Nodes tell each other how many subscribers they have, over a network that loses messages."""
+"""Nodes gossip their subscriber counts over a network that loses messages."""
 
 import random
 from collections.abc import Callable
@@ -27,8 +27,8 @@ class Client:
 class Nodes:
     """Three nodes; `lost` is the share of messages that do not arrive."""
 
-    def __init__(self, chance: random.Random) -> None:
-        self.chance = chance
+    def __init__(self, rng: random.Random) -> None:
+        self.rng = rng
         self.lost = 0.3
         self.starts = 0
         self.soon: list[Callable[[], None]] = []
@@ -43,15 +43,15 @@ class Nodes:
         self.pubsub[node] = PubSub()
         self.clients[node] = [Client(), Client()]
 
-        def tell(other: int, number: int, is_anew: bool, words: Argv) -> None:
-            if self.chance.random() >= self.lost:
-                self.news[other].take(node, number, is_anew, words)
+        def send(other: int, number: int, is_full: bool, argv: Argv) -> None:
+            if self.rng.random() >= self.lost:
+                self.news[other].take(node, number, is_full, argv)
 
         self.news[node] = SubscriberNews(
             self.pubsub[node],
             lambda: [other for other in NODES if other != node],
             lambda call: self.soon.append(call),
-            tell,
+            send,
             self.starts,
         )
 
@@ -61,7 +61,7 @@ class Nodes:
             call()
 
     def compare_numbers(self) -> None:
-        """Do what nodes do once a second."""
+        """Compare sequence numbers and resend full state, as nodes do once a second."""
         for node in NODES:
             for other in NODES:
                 if node != other:
@@ -71,22 +71,22 @@ class Nodes:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_all_nodes_count_the_same_once_messages_arrive_again(seed: int) -> None:
-    chance = random.Random(seed)
-    nodes = Nodes(chance)
+def test_counts_converge_once_messages_arrive_again(seed: int) -> None:
+    rng = random.Random(seed)
+    nodes = Nodes(rng)
     for _ in range(300):
-        node = chance.choice(NODES)
-        client = chance.choice(nodes.clients[node])
-        kind, name = chance.choice(KINDS), chance.choice(NAMES)
-        if chance.random() < 0.02:
+        node = rng.choice(NODES)
+        client = rng.choice(nodes.clients[node])
+        kind, name = rng.choice(KINDS), rng.choice(NAMES)
+        if rng.random() < 0.02:
             nodes.start(node)
-        elif chance.random() < 0.5 and (kind is not PATTERN or len(name) < 10):
+        elif rng.random() < 0.5 and (kind is not PATTERN or len(name) < 10):
             nodes.pubsub[node].subscribe(client, kind, name)
         else:
             nodes.pubsub[node].unsubscribe(client, kind, [name])
-        if chance.random() < 0.3:
+        if rng.random() < 0.3:
             nodes.turn()
-        if chance.random() < 0.1:
+        if rng.random() < 0.1:
             nodes.compare_numbers()
     nodes.turn()
     nodes.lost = 0

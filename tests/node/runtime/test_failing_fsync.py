@@ -1,4 +1,4 @@
-"""What syncs the log: when it fails, and when it outlives the server."""
+"""Log sync failures, and the sync helper process dying or outliving its server."""
 
 import os
 import signal
@@ -16,13 +16,13 @@ from tests.processes.injection.failing_fsync import failing_sync_flag
 
 pytestmark = pytest.mark.system
 
-SYNCED_IN_THE_HELPER_FIRST = 200  # more than it takes until small batches are synced in the loop
+SYNCED_IN_THE_HELPER_FIRST = 200  # enough writes for small batches to be synced in the event loop
 LARGE = 100_000
 WRITES_MAX = 5_000
 
 
 def helper_of(server: ServerProcess) -> int:
-    """Return the process that syncs for a server: its only child while nothing is saved."""
+    """Return the pid of the sync helper: the server's only child while no snapshot runs."""
     pid = server.process.pid
     children = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
     assert len(children) == 1
@@ -30,7 +30,7 @@ def helper_of(server: ServerProcess) -> int:
 
 
 def write_until_closed(client: "redis.Redis", first: int, padding: str) -> int:
-    """Write one number after the other; return the last that was acknowledged."""
+    """Write consecutive numbers until disconnected; return the last acknowledged one."""
     for number in range(first, WRITES_MAX):
         try:
             client.set("key", f"{number}{padding}")
@@ -48,12 +48,12 @@ def write_until_closed(client: "redis.Redis", first: int, padding: str) -> int:
     ],
     ids=["first", "small", "large"],
 )
-def test_the_server_stops_and_never_acknowledges(
+def test_the_server_exits_without_acknowledging_when_fsync_fails(
     tmp_path: Path, in_the_loop: bool, synced_before: int, value_bytes: int
 ) -> None:
-    """Durability: acknowledged implies on disk, and after a failed fdatasync nobody knows.
+    """An acknowledged write is on disk, and a failed fdatasync leaves the disk state unknown.
 
-    The helper process syncs what comes first, until syncs have proved quick, and what is large.
+    The helper process syncs large batches, and all batches until syncs have proved fast.
     """
     program = ("tests.processes.injection.faulty_server", "--quick-syncs")
     with ServerProcess(tmp_path / "data", program=program) as server:
@@ -73,14 +73,14 @@ def test_the_server_stops_and_never_acknowledges(
         assert found in (acknowledged, acknowledged + 1)  # the last one's outcome is unknown
 
 
-@pytest.mark.parametrize("is_asked", [False, True])
-def test_the_server_stops_when_the_process_that_syncs_is_killed(
-    tmp_path: Path, is_asked: bool
+@pytest.mark.parametrize("has_pending_sync", [False, True])
+def test_the_server_exits_when_the_sync_helper_is_killed(
+    tmp_path: Path, has_pending_sync: bool
 ) -> None:
     with ServerProcess(tmp_path / "data") as server:
         assert server.ask(b"SET before 1") == b"+OK\r\n"
         helper = helper_of(server)
-        if is_asked:
+        if has_pending_sync:
             os.kill(helper, signal.SIGSTOP)
             assert server.ask(b"SET unknown 1", seconds=0.2) == b""
         os.kill(helper, signal.SIGKILL)
@@ -91,10 +91,10 @@ def test_the_server_stops_when_the_process_that_syncs_is_killed(
         assert server.ask(b"GET before") == b"$1\r\n1\r\n"
 
 
-def test_nobody_opens_a_directory_that_a_killed_server_still_writes_to(
+def test_a_directory_stays_locked_while_a_killed_servers_helper_writes_to_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The process that syncs the log outlives a kill -9, and writes what it was asked to."""
+    """The sync helper survives a kill -9 of the server, and finishes its pending write."""
     monkeypatch.setattr(filesystem, "LEFT_BEHIND_SECONDS", 0.2)
     with ServerProcess(tmp_path / "data") as server:
         assert server.ask(b"SET before 1") == b"+OK\r\n"

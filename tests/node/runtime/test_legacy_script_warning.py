@@ -1,4 +1,4 @@
-"""A server whose log holds a script that never ends, as released versions logged them."""
+"""Recovery from a log that holds an endless script, as earlier releases could write it."""
 
 import contextlib
 import json
@@ -21,7 +21,7 @@ from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 
-# The limit of those versions counts instructions, and each of these takes long.
+# Those releases limit the instruction count, and each of these instructions is slow.
 FOR_EVER = b"local t = {} for i = 1, 1e5 do t[i] = {} end while true do collectgarbage() end"
 
 
@@ -43,7 +43,7 @@ def write_log(directory: Path) -> None:
 
 @contextlib.contextmanager
 def never_ready(directory: Path) -> Iterator[ServerProcess]:
-    """A server that is killed in the end, as nothing else would stop it."""
+    """Run a server that never becomes ready and kill it afterwards, as nothing else stops it."""
     server = ServerProcess(directory, "--json")
     server.launch()
     try:
@@ -53,7 +53,7 @@ def never_ready(directory: Path) -> Iterator[ServerProcess]:
 
 
 def running_number(directory: Path, mark: str = IN_SERVER) -> int:
-    """Return which command of its entry runs, -1 when none is said to."""
+    """Return the position of the running command in its entry; -1 if no marker exists."""
     found = read_mark(RealFileSystem(), str(directory), mark)
     return -1 if found is None else found.number
 
@@ -64,11 +64,11 @@ def warnings_of(server: ServerProcess) -> list[dict[str, Any]]:
 
 
 def salvage(directory: Path, *options: str) -> "subprocess.CompletedProcess[str]":
-    words = [sys.executable, "-m", "respkv", "wal", "salvage", str(directory), *options]
-    return subprocess.run(words, capture_output=True, text=True, check=False)
+    arguments = [sys.executable, "-m", "respkv", "wal", "salvage", str(directory), *options]
+    return subprocess.run(arguments, capture_output=True, text=True, check=False)
 
 
-def test_a_start_names_the_script_that_ended_the_one_before_and_it_can_be_dropped(
+def test_a_restart_names_the_script_that_hung_and_salvage_drops_it(
     tmp_path: Path,
 ) -> None:
     directory = tmp_path / "data"
@@ -93,17 +93,17 @@ def test_a_start_names_the_script_that_ended_the_one_before_and_it_can_be_droppe
         assert server.ask(b"MGET before count after") == b"*3\r\n$1\r\n1\r\n$1\r\n2\r\n$1\r\n2\r\n"
         assert server.ask(b"DBSIZE") == b":3\r\n"
         assert server.ask(b"SAVE", 30) == b"+OK\r\n"
-        assert len(warnings_of(server)) == 1  # the one from before
+        assert len(warnings_of(server)) == 1  # only the earlier warning
         assert not list(directory.glob(f"{IN_SERVER}*"))
 
 
-def test_a_script_that_keeps_snapshots_from_being_built_can_be_dropped_as_well(
+def test_salvage_also_drops_a_script_that_hangs_the_snapshot_process(
     tmp_path: Path,
 ) -> None:
     write_log(tmp_path)
     segments = sorted(path.name for path in tmp_path.glob("wal-*"))
-    words = [str(os.getpid()), str(tmp_path), "16", "19", "0:2:1", *segments]
-    building = subprocess.Popen([sys.executable, "-m", "respkv.node.snapshot_child", *words])
+    arguments = [str(os.getpid()), str(tmp_path), "16", "19", "0:2:1", *segments]
+    building = subprocess.Popen([sys.executable, "-m", "respkv.node.snapshot_child", *arguments])
     try:
         wait_until(lambda: running_number(tmp_path, IN_SNAPSHOT) == 2)
     finally:

@@ -43,7 +43,7 @@ def test_a_node_with_5_mb_of_data_stays_below_100_mb(tmp_path: Path) -> None:
         for number in range(300):
             if number == 100:
                 follower.kill()
-            if number == 200:  # it recovers 50 MB of log, and lacks as much
+            if number == 200:  # the follower replays 50 MB of log, and has 50 MB to catch up
                 cluster.start(follower)
             client.set(f"key:{number % 10}", VALUE)
             measure()
@@ -66,7 +66,7 @@ def test_the_server_writes_snapshots_itself_once_their_process_is_killed(tmp_pat
         assert client.info()["alarms"] == 1
 
         client.bgsave()
-        for number in range(20):  # these wait for the snapshot, or come before or after it
+        for number in range(20):  # these run before, during or after the snapshot
             assert client.eval("return redis.call('INCR', 'counter')", 0) == number + 1
         wait_until(lambda: client.info("persistence")["rdb_last_bgsave_status"] == "ok")
         assert "the server wrote it itself" in server.log.read_text()

@@ -1,4 +1,4 @@
-"""A disk that takes its time for the log's next spare segment keeps nothing else waiting."""
+"""Slow preallocation of a spare log segment blocks nothing else."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -19,7 +19,7 @@ SLOW = ("tests.processes.injection.faulty_server",)
 
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[ServerProcess]:
-    """A server that is at its first spare segment until the flag is gone."""
+    """A server whose first spare segment stalls until the flag file is removed."""
     directory = tmp_path / "data"
     slow_flag(directory).touch()
     with ServerProcess(directory, program=SLOW) as server:
@@ -29,7 +29,7 @@ def server(tmp_path: Path) -> Iterator[ServerProcess]:
             slow_flag(directory).unlink(missing_ok=True)
 
 
-def test_nodes_find_out_that_a_leader_is_gone_meanwhile(tmp_path: Path) -> None:
+def test_failover_works_while_preallocation_stalls(tmp_path: Path) -> None:
     trio = Trio(tmp_path, program=SLOW)
     for node in trio.nodes:
         slow_flag(node.directory).touch()
@@ -44,8 +44,10 @@ def test_nodes_find_out_that_a_leader_is_gone_meanwhile(tmp_path: Path) -> None:
                 slow_flag(node.directory).unlink()
 
 
-def test_a_stopping_server_keeps_its_directory_until_all_is_written(server: ServerProcess) -> None:
-    """The next one makes spares under the same name, and has its log in them."""
+def test_a_stopping_server_holds_its_directory_lock_until_all_is_written(
+    server: ServerProcess,
+) -> None:
+    """The next server would create spares with the same names, and write its log to them."""
     assert server.ask(b"SET key v") == b"+OK\r\n"
     wait_until(lambda: any(server.directory.glob("spare*")))
     server.process.terminate()

@@ -1,4 +1,4 @@
-"""The process that builds snapshots ends with its server, and says nothing then."""
+"""The snapshot process exits silently when its server is gone."""
 
 import os
 import subprocess
@@ -32,7 +32,7 @@ def build(
     )  # fmt: skip
 
 
-def test_it_builds_for_the_process_that_started_it(tmp_path: Path) -> None:
+def test_the_child_builds_a_snapshot_for_its_parent(tmp_path: Path) -> None:
     directory = directory_with_keys(tmp_path)
     done = build(directory, os.getpid())
     assert (done.returncode, done.stderr) == (0, b"")
@@ -40,14 +40,14 @@ def test_it_builds_for_the_process_that_started_it(tmp_path: Path) -> None:
     assert list(directory.glob("snapshot-*"))
 
 
-def test_it_builds_nothing_when_its_server_is_gone_before_it_begins(tmp_path: Path) -> None:
+def test_the_child_builds_nothing_if_its_server_has_already_exited(tmp_path: Path) -> None:
     directory = directory_with_keys(tmp_path)
     done = build(directory, os.getppid())
     assert (done.returncode, done.stdout, done.stderr) == (1, b"", b"")
     assert not list(directory.glob("snapshot-*"))
 
 
-def test_it_says_nothing_when_nobody_is_left_to_hear_it(tmp_path: Path) -> None:
+def test_the_child_exits_silently_when_its_output_pipe_is_closed(tmp_path: Path) -> None:
     reader, writer = os.pipe()
     os.close(reader)
     try:

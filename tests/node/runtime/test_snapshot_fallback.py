@@ -1,4 +1,4 @@
-"""When the server writes snapshots itself, and when it tries their process again."""
+"""When the server falls back to in-process snapshots, and when it retries a child process."""
 
 from pathlib import Path
 
@@ -9,7 +9,7 @@ from respkv.system.cgroup import memory_headroom
 DATA = 100 << 20
 
 
-def test_a_process_that_is_killed_is_tried_again_after_pauses_that_double() -> None:
+def test_a_killed_snapshot_process_is_retried_with_exponential_backoff() -> None:
     alarms = Alarms()
     fallback = SnapshotFallback(alarms)
     attempts = []
@@ -22,7 +22,7 @@ def test_a_process_that_is_killed_is_tried_again_after_pauses_that_double() -> N
     assert not alarms.active
 
 
-def test_a_process_that_cannot_fit_is_not_tried() -> None:
+def test_a_snapshot_process_that_cannot_fit_in_memory_is_not_started() -> None:
     alarms = Alarms()
     fallback = SnapshotFallback(alarms)
     assert not fallback.is_needed(0, DATA, DATA, 2 * DATA)

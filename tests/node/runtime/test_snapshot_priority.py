@@ -1,4 +1,4 @@
-"""How far the process that builds a snapshot gives way to the server."""
+"""The scheduling priority of the snapshot process."""
 
 import os
 import subprocess
@@ -28,9 +28,9 @@ os._exit(0)  # on a busy machine an orderly end would take long
         (128, False, True, os.nice(0), os.sched_getscheduler(0)),
     ],
 )
-def test_only_a_long_one_that_nobody_needs_yet_is_left_to_idle_cores(
+def test_only_a_long_and_non_urgent_snapshot_gets_idle_priority(
     megabytes: int, is_awaited: bool, is_cramped: bool, niceness: int, policy: int
 ) -> None:
-    asked = niceness_of(megabytes << 20, is_awaited, is_cramped)
-    said = subprocess.check_output([sys.executable, "-c", PROGRAM, str(asked)])
-    assert said.split() == [b"%d" % niceness, b"%d" % policy]
+    requested = niceness_of(megabytes << 20, is_awaited, is_cramped)
+    output = subprocess.check_output([sys.executable, "-c", PROGRAM, str(requested)])
+    assert output.split() == [b"%d" % niceness, b"%d" % policy]
