@@ -13,18 +13,18 @@ const sender = connect();
 
 await listener.subscribe("news", "other");
 await listener.psubscribe("n*");
-const heard = Promise.all([once(listener, "message"), once(listener, "pmessage")]);
+const received = Promise.all([once(listener, "message"), once(listener, "pmessage")]);
 await sender.set("told", "yes");
 await sender.publish("news", "hello");
-assert.deepEqual(await heard, [["news", "hello"], ["n*", "news", "hello"]]);
+assert.deepEqual(await received, [["news", "hello"], ["n*", "news", "hello"]]);
 assert.equal(await sender.get("told"), "yes");
 await listener.unsubscribe("news", "other");
 await listener.punsubscribe("n*");
 
 const sharded = kind === "server" ? listener : connect({ shardedSubscribers: true });
 await sharded.ssubscribe("shard");
-const told = once(sharded, "smessage");
+const shardMessage = once(sharded, "smessage");
 assert.equal(await sender.spublish("shard", "here"), 1);
-assert.deepEqual((await told).slice(0, 2), ["shard", "here"]);
+assert.deepEqual((await shardMessage).slice(0, 2), ["shard", "here"]);
 await sharded.sunsubscribe("shard");
 for (const client of [listener, sender, sharded]) client.disconnect();
