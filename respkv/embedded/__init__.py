@@ -1,1 +1,1 @@
-"""Servers and clusters that belong to a Python program. Internal: `respkv` has the public names."""
+"""Servers and clusters embedded in a Python program. Internal: import them from `respkv`."""

@@ -1,4 +1,4 @@
-"""redis-py's clients for embedded nodes. This is loaded with the first one, as that takes long."""
+"""redis-py clients for embedded nodes. Imported on first use, because redis-py loads slowly."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -12,7 +12,7 @@ from respkv.embedded.child import Child
 
 
 def plain_client(children: Sequence[Child], is_async: bool, settings: dict[str, Any]) -> Any:
-    """Return a client for one server; of several nodes, each connection takes one that runs."""
+    """Return a non-cluster client. With several nodes, each new connection picks a live one."""
     first = children[0]
     address = {"host": first.host, "port": first.port, "password": first.password or None}
     kind: Any = redis.asyncio.Redis if is_async else redis.Redis
@@ -29,7 +29,7 @@ def plain_client(children: Sequence[Child], is_async: bool, settings: dict[str, 
 
 
 def cluster_client(children: Sequence[Child], is_async: bool, settings: dict[str, Any]) -> Any:
-    """Return a cluster client that begins with the nodes that run."""
+    """Return a cluster client whose startup nodes are the running nodes."""
     module: Any = redis.asyncio.cluster if is_async else redis.cluster
     running = [child for child in children if child.answers] or children
     nodes = [module.ClusterNode(child.host, child.port) for child in running]

@@ -1,4 +1,4 @@
-"""`respkv.Cluster`: several nodes on this machine, and the ways to break them."""
+"""`respkv.Cluster`: several nodes on this machine, with fault injection."""
 
 import json
 import os
@@ -15,19 +15,19 @@ from respkv.embedded.service import Service, url_of
 if TYPE_CHECKING:
     import redis
 
-PORTS_FILE: Final = "ports.json"  # nodes that all move at once would not find each other
-OWN_OPTIONS: Final = ("cluster_enabled", "cluster_peers", "cluster_join", "cluster_port")
-OF_FIRST_NODE: Final = ("http_port", "unixsocket", "pidfile")
-COUNTED_UP: Final = ("tls_port", "sentinel_port")
+PORTS_FILE: Final = "ports.json"  # ports are reused: nodes that all moved could not find each other
+DERIVED_OPTIONS: Final = ("cluster_enabled", "cluster_peers", "cluster_join", "cluster_port")
+FIRST_NODE_OPTIONS: Final = ("http_port", "unixsocket", "pidfile")
+PER_NODE_PORTS: Final = ("tls_port", "sentinel_port")
 
 
 class Node:
-    """One of `Cluster.nodes`; it stays the same when its process is killed and started."""
+    """A node of a `Cluster`. The object stays valid when the node is killed and restarted."""
 
     def __init__(
         self, number: int, child: Child, client: Callable[[dict[str, Any]], "redis.Redis"]
     ) -> None:
-        self.number = number  # from 1
+        self.number = number  # starts at 1
         self.host = child.host
         self.port = child.port
         self._child = child
@@ -44,11 +44,11 @@ class Node:
         return "running" if self._child.answers else "paused" if self._child.is_alive else "down"
 
     def client(self, **settings: Any) -> "redis.Redis":
-        """Return a new client that speaks to this node alone."""
+        """Return a new client that connects only to this node."""
         return self._client(settings)
 
     def log(self, lines: int = LOG_LINES) -> str:
-        """Return the last lines that it has logged."""
+        """Return the last lines of the node's log."""
         return self._child.log(lines)
 
     def __repr__(self) -> str:
@@ -56,14 +56,14 @@ class Node:
 
 
 class Cluster(Service):
-    """Nodes in processes of their own, which end with this one.
+    """A local cluster whose nodes run in child processes that exit with this process.
 
         with respkv.Cluster(nodes=3) as cluster:
             cluster.client().set("key", "value")
             cluster.kill_leader_of("key")
 
-    With `one_server` they look like one Redis server, otherwise like Redis Cluster. `options` are
-    as for `Server`; `port` is that of the first node. Methods take a `Node` or its number, from 1.
+    With `one_server` the nodes run in replicated mode, otherwise in cluster mode. `options` are as
+    for `Server`; `port` is the first node's. Methods take a `Node` or its number, starting at 1.
     """
 
     def __init__(
@@ -76,13 +76,13 @@ class Cluster(Service):
     ) -> None:
         super().__init__(dir, options)
         if nodes < 1:
-            raise ValueError(f"nodes={nodes}: a cluster has at least one")
-        for name in OWN_OPTIONS:
+            raise ValueError(f"nodes={nodes}: a cluster needs at least one node")
+        for name in DERIVED_OPTIONS:
             if name in self._options:
-                raise ValueError(f"{name} follows from `nodes` and `one_server`: leave it out")
-        self.nodes: tuple[Node, ...] = ()  # once it is started
+                raise ValueError(f"{name} is derived from `nodes` and `one_server`; leave it out")
+        self.nodes: tuple[Node, ...] = ()  # filled by start()
         self._count = nodes
-        self._one_server = one_server
+        self._is_replicated = one_server
 
     def _children(self, group: Group) -> list[Child]:
         scratch = group.belongings.directory
@@ -91,15 +91,15 @@ class Cluster(Service):
         shared = {"cluster_secret": os.urandom(16).hex(), **self._options}
         if "cluster_secret_file" in shared:
             del shared["cluster_secret"]
-        shared["cluster_enabled"] = not self._one_server
+        shared["cluster_enabled"] = not self._is_replicated
         shared["cluster_peers"] = [f"{HOST}:{port}" for port, _ in ports]
         children = []
         for before, (port, cluster_port) in enumerate(ports):
             name = f"node-{before + 1}"
             own = {
-                option: int(value) + before if option in COUNTED_UP else value
+                option: int(value) + before if option in PER_NODE_PORTS else value
                 for option, value in shared.items()
-                if not (before and option in OF_FIRST_NODE)
+                if not (before and option in FIRST_NODE_OPTIONS)
             }
             own.update(port=port, cluster_port=cluster_port, dir=directory / name)
             children.append(Child(own, scratch / f"{name}.log"))
@@ -109,23 +109,23 @@ class Cluster(Service):
         )
         return children
 
-    def _ports(self, kept: Path, free_port: Callable[[], int]) -> list[list[int]]:
-        """Return each node's port for clients and for nodes: those of the last time, if any."""
+    def _ports(self, path: Path, free_port: Callable[[], int]) -> list[list[int]]:
+        """Return each node's client port and cluster port, reusing those saved in `path`."""
         first = int(self._options.get("port", 0))
-        if not kept.exists():
+        if not path.exists():
             chosen = [
                 [first + at if first else free_port(), free_port()] for at in range(self._count)
             ]
-            kept.parent.mkdir(0o700, parents=True, exist_ok=True)
-            with kept.open("w") as file:
+            path.parent.mkdir(0o700, parents=True, exist_ok=True)
+            with path.open("w") as file:
                 json.dump(chosen, file)
                 file.flush()
                 os.fsync(file.fileno())
-        ports: list[list[int]] = json.loads(kept.read_bytes())
+        ports: list[list[int]] = json.loads(path.read_bytes())
         if len(ports) != self._count or first not in (0, ports[0][0]):
             raise Error(
-                f"{kept.parent} holds a cluster with nodes={len(ports)}, port={ports[0][0]}: "
-                "ask for the same, or choose another dir"
+                f"{path.parent} holds a cluster with nodes={len(ports)}, port={ports[0][0]}: "
+                "use the same values, or choose another dir"
             )
         return ports
 
@@ -134,32 +134,32 @@ class Cluster(Service):
             if node in (known, known.number):
                 return child
         raise ValueError(
-            f"no node {node!r}: name one of `nodes`, or a number from 1 to {self._count}"
+            f"no node {node!r}: pass an item of `nodes`, or a number from 1 to {self._count}"
         )
 
-    # --- using it ----------------------------------------------------------------------------
+    # --- clients and leaders -----------------------------------------------------------------
 
     def client(self, **settings: Any) -> Any:
-        """Return a new `redis.RedisCluster`; `settings` are redis-py's. It is closed with the cluster.
+        """Return a new `redis.RedisCluster`, which is closed when the cluster stops.
 
-        With `one_server` it is a `redis.Redis` that connects to a node that runs, as behind a load
-        balancer.
+        `settings` are passed to redis-py. With `one_server` the client is a `redis.Redis` that
+        connects to any running node, as if through a load balancer.
         """
-        return self._client(self._group.children, not self._one_server, False, settings)
+        return self._client(self._group.children, not self._is_replicated, False, settings)
 
     def async_client(self, **settings: Any) -> Any:
-        """Return the same for asyncio, which the caller closes."""
-        return self._client(self._group.children, not self._one_server, True, settings)
+        """Return an asyncio client like that of `client`. The caller must close it."""
+        return self._client(self._group.children, not self._is_replicated, True, settings)
 
     def leader_of(self, key: str | bytes, timeout: float = PATIENCE_SECONDS) -> Node:
-        """Return the node that leads a key, once one does that a majority can reach.
+        """Return the leader of a key, waiting until there is one that can reach a majority.
 
         Raises:
-            Error: there is none within `timeout` seconds.
+            Error: there is no such leader within `timeout` seconds.
         """
         group = self._group
-        look = partial(leader, self._partition_of(key))
-        found = group.wait(look, f"a leader of {key!r}, which takes a majority of nodes", timeout)
+        check = partial(leader, self._partition_of(key))
+        found = group.wait(check, f"a leader of {key!r}, which needs a majority of nodes", timeout)
         return self.nodes[group.children.index(found)]
 
     def _partition_of(self, key: str | bytes) -> int:
@@ -167,34 +167,34 @@ class Cluster(Service):
         for partition in self._group.ask(self._group.answering(), "partition_of", data.hex()):
             if partition is not None:
                 return int(partition)
-        raise Error("no node runs: call start() or heal()")
+        raise Error("no node is running: call start() or heal()")
 
     def wait_until_healthy(self, timeout: float = PATIENCE_SECONDS) -> None:
-        """Wait until every key has a leader; if nothing is broken, until no leader will move.
+        """Wait until every key has a leader and, if no fault is active, leaders are balanced.
 
         Raises:
-            Error: that is not so within `timeout` seconds.
+            Error: the cluster is not healthy within `timeout` seconds.
         """
         self._group.wait_until_healthy(timeout)
 
-    # --- breaking it -------------------------------------------------------------------------
+    # --- fault injection ---------------------------------------------------------------------
 
     def kill(self, node: Node | int) -> None:
-        """End a node as kill -9 does."""
-        self._group.end([self._child(node)], gently=False)
+        """Kill a node, as `kill -9` does."""
+        self._group.end([self._child(node)], gracefully=False)
 
     def kill_leader_of(self, key: str | bytes) -> Node:
-        """Kill the node that leads a key, and return it once the others lead all that they can."""
+        """Kill the leader of a key, wait for all possible failovers, and return that node."""
         node = self.leader_of(key)
         self.kill(node)
         self._group.wait_for_successors()
         return node
 
     def start(self, node: Node | int | None = None) -> Self:
-        """Start a node that is down, or else all that are; return once they take commands.
+        """Start one node, or all nodes that are down, and wait until they accept commands.
 
         Raises:
-            Error: an option is wrong, or a port or the directory is taken.
+            Error: an option is invalid, or a port or the directory is in use.
         """
         if node is None:
             return super().start()
@@ -203,54 +203,54 @@ class Cluster(Service):
         return self
 
     def restart_all(self) -> None:
-        """Stop and start one node after the other, as for an upgrade."""
+        """Restart the nodes gracefully one at a time, as in a rolling upgrade."""
         for child in self._group.children:
-            self._group.end([child], gently=True)
+            self._group.end([child], gracefully=True)
             self._group.start([child])
             self._group.wait_until_healthy()
 
     def pause(self, node: Node | int) -> None:
-        """Have a node stand still: its connections stay open, and nothing comes of them."""
+        """Freeze a node: its connections stay open, but it does not respond."""
         child = self._child(node)
         if child.answers:
             self._group.ask([child], "pause")
-            self._changed()
+            self._apply_faults()
 
     def resume(self, node: Node | int) -> None:
-        """Let a paused node go on."""
+        """Resume a paused node."""
         self._child(node).is_paused = False
-        self._changed()
+        self._apply_faults()
 
     def cut(self, a: Node | int, b: Node | int | None = None) -> None:
-        """Let nothing pass between two nodes, or between one and all others. Clients reach both."""
+        """Cut the link between two nodes, or isolate `a`. Clients can still reach every node."""
         for one, other in self._links(a, b):
             one.cut.add(other.port)
-        self._changed()
+        self._apply_faults()
 
     def slow(self, a: Node | int, b: Node | int | None, ms: float) -> None:
-        """Delay all between two nodes by so many milliseconds each way; None for `b`: all others."""
+        """Add `ms` of latency each way between `a` and `b`, or all other nodes if `b` is None."""
         for one, other in self._links(a, b):
             one.delays_ms[other.port] = float(ms)
-        self._changed()
+        self._apply_faults()
 
     def move_clock(self, node: Node | int, seconds: float) -> None:
-        """Have a node's wall clock jump, forth or back. Its monotonic clock goes on as before."""
+        """Move a node's wall clock forward or back. Its monotonic clock is not affected."""
         self._child(node).clock_seconds += seconds
-        self._changed()
+        self._apply_faults()
 
     def fill_disk(self, node: Node | int) -> None:
-        """Let no file of a node grow. It hands over what it leads, or else refuses writes."""
+        """Simulate a full disk. The node transfers leadership if it can, or refuses writes."""
         self._child(node).disk_is_full = True
-        self._changed()
+        self._apply_faults()
 
     def _links(self, a: Node | int, b: Node | int | None) -> list[tuple[Child, Child]]:
         one = self._child(a)
         others = self._group.children if b is None else [self._child(b)]
         if others == [one]:
-            raise ValueError("a link is between two nodes: name another one")
+            raise ValueError("a link needs two nodes: `a` and `b` must differ")
         links = [(one, other) for other in others if other is not one]
         return links + [(other, one) for _, other in links]
 
-    def _changed(self) -> None:
+    def _apply_faults(self) -> None:
         self._group.is_worn = True
         self._group.tell_faults()

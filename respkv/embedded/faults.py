@@ -1,4 +1,4 @@
-"""What is wrong with an embedded node on purpose, as its own process brings it about."""
+"""Fault injection inside an embedded node: cut links, latency, clock jumps and a full disk."""
 
 import asyncio
 import time
@@ -10,11 +10,11 @@ from respkv.log.spares import SPARES_KEPT
 from respkv.network.peer.transport import AcceptedProtocol
 from respkv.node.node import Node
 
-_right_time_ns = time.time_ns
+_real_time_ns = time.time_ns
 
 
 class Faults:
-    """Other nodes are named by their ports for clients."""
+    """The active faults of this node. Peers are identified by their client ports."""
 
     def __init__(self) -> None:
         self.disk_is_full = False
@@ -22,37 +22,37 @@ class Faults:
         self._cut: list[int] = []
         self._delays_ms: dict[int, float] = {}
         self._late: defaultdict[int, deque[Callable[[], None]]] = defaultdict(deque)
-        self._robbed: dict[AcceptedProtocol, int] = {}  # connections that have lost frames
+        self._lossy: dict[AcceptedProtocol, int] = {}  # connections that have dropped frames
 
     def take(self, node: Node, wanted: dict[str, Any]) -> None:
-        """Have these from now on, and no others."""
+        """Replace the active faults with `wanted`."""
         self._node = node
         self._cut, self._delays_ms = wanted["cut"], dict(wanted["delays_ms"])
-        for connection, port in list(self._robbed.items()):
+        for connection, port in list(self._lossy.items()):
             if port not in self._cut:
-                del self._robbed[connection]
-                connection.transport.abort()  # its peer dials again, and repeats what matters
+                del self._lossy[connection]
+                connection.transport.abort()  # the peer reconnects and retransmits
         if self._cut or self._delays_ms:
             node.gate.passing = self._pass
         self._clock_ns = round(wanted["clock_seconds"] * 1e9)
         if self._clock_ns:
-            time.time_ns = lambda: _right_time_ns() + self._clock_ns
+            time.time_ns = lambda: _real_time_ns() + self._clock_ns
             time.time = lambda: time.time_ns() / 1e9
         self.disk_is_full = wanted["disk_is_full"] and not node.loading
         if self.disk_is_full:
-            for _ in range(SPARES_KEPT):  # else writes would go on until these are full
+            for _ in range(SPARES_KEPT):  # otherwise writes would succeed until the spares are full
                 node.runtime.wal.promise_broken()
 
-    def _pass(self, connection: AcceptedProtocol, take: Callable[[], None]) -> None:
+    def _pass(self, connection: AcceptedProtocol, deliver: Callable[[], None]) -> None:
         cluster = self._node.cluster
         sender = cluster.view.nodes.get(connection.number) if cluster else None
         port = sender.port if sender else 0
         late = self._late[port]
-        if port in self._cut or connection in self._robbed:
-            self._robbed[connection] = port
+        if port in self._cut or connection in self._lossy:
+            self._lossy[connection] = port
         elif port in self._delays_ms or late:
-            late.append(take)  # timers of one moment may fire in any order
+            late.append(deliver)  # a FIFO, since timers with equal deadlines fire in any order
             seconds = self._delays_ms.get(port, 0) / 1000
             asyncio.get_running_loop().call_later(seconds, lambda: late.popleft()())
         else:
-            take()
+            deliver()

@@ -1,6 +1,6 @@
-"""A `FileSystem` that is full when it is told to be.
+"""A `FileSystem` wrapper that simulates a full disk on demand.
 
-Like on a real one, what has its room already can be written again; nothing can grow.
+As on a real disk, space that is already allocated can be overwritten, but no file can grow.
 """
 
 import errno
@@ -11,7 +11,7 @@ from respkv.log.files import File, FileSystem
 
 
 class FullDiskFile:
-    """A file of the disk below."""
+    """Wraps a file, and raises ENOSPC if it would grow while the disk is full."""
 
     def __init__(self, file: File, is_full: Callable[[], bool]) -> None:
         self.fd = file.fd
@@ -46,7 +46,7 @@ class FullDiskFile:
 
 
 class FullDisk:
-    """Another disk, full at times."""
+    """Wraps a `FileSystem`, which is full whenever `is_full()` returns true."""
 
     def __init__(self, disk: FileSystem, is_full: Callable[[], bool]) -> None:
         self._disk = disk
@@ -69,9 +69,9 @@ class FullDisk:
         return FullDiskFile(self._disk.open(path, create), self._is_full)
 
     def open_log(self, path: str) -> FullDiskFile:
-        """Open for batches that are synced."""
+        """Open a WAL segment."""
         return FullDiskFile(self._disk.open_log(path), self._is_full)
 
     def free_bytes(self, directory: str) -> int:
-        """Return how much more fits."""
+        """Return the free disk space: 0 while the disk is full."""
         return 0 if self._is_full() else self._disk.free_bytes(directory)

@@ -1,14 +1,15 @@
-"""The process of an embedded node: `respkv server`, and a thread that takes its parent's orders.
+"""The process of an embedded node: `respkv server` plus a thread for control requests.
 
-Orders and answers are lines of JSON on standard input and output. So they need no password and no
-certificate, nobody else can give them, and no process list shows the options, which come first.
-When the input ends the parent is gone, and this process ends as if it were killed.
+Requests and replies are JSON lines on standard input and output. They therefore need no password
+or certificate, and only the parent can send them. The first line holds the options, which keeps
+them out of the process list. End of input means that the parent is gone: the process then exits
+immediately, as if it were killed.
 """
 
 import gc
 
 if __name__ == "__main__":
-    gc.disable()  # the imports take less time
+    gc.disable()  # speeds up the imports
 
 import asyncio
 import contextlib
@@ -38,62 +39,63 @@ from respkv.wire.run import encode_command
 
 logger = logging.getLogger("respkv")
 
-ORDER_SECONDS: Final = 5.0  # then the answer is null, and the parent may ask again
+REQUEST_TIMEOUT_SECONDS: Final = 5.0  # after this the reply is null, and the parent may retry
 FLUSH: Final = [b"FLUSHALL"]
 
 
-class Orders:
-    """Each public coroutine is an order; it runs in the node's loop."""
+class ControlHandler:
+    """Each public coroutine handles the control request of its name, on the node's event loop."""
 
     def __init__(self, node: Node, faults: Faults) -> None:
         self._node = node
         self._faults = faults
         self._loop = asyncio.get_running_loop()
-        self._goes_on = threading.Event()
+        self._resumed = threading.Event()
         self._settings_at_start: object = None
 
-    def obey(self, orders: IO[bytes], answers: IO[bytes]) -> None:
-        """Answer until the parent is gone, then end the process. Any order ends a pause."""
+    def run(self, requests: IO[bytes], replies: IO[bytes]) -> None:
+        """Handle requests until the parent is gone, then exit. Any request ends a pause."""
         try:
-            for line in orders:
-                number, verb, *arguments = json.loads(line)
-                self._goes_on.set()
+            for line in requests:
+                number, name, *arguments = json.loads(line)
+                self._resumed.set()
                 answer = None
-                with contextlib.suppress(TimeoutError, RuntimeError, CancelledError):  # or it stops
-                    work = getattr(self, verb)(*arguments)
+                # Or the node is stopping
+                with contextlib.suppress(TimeoutError, RuntimeError, CancelledError):
+                    work = getattr(self, name)(*arguments)
                     answer = asyncio.run_coroutine_threadsafe(work, self._loop).result(
-                        ORDER_SECONDS
+                        REQUEST_TIMEOUT_SECONDS
                     )
-                if verb == "pause":
+                if name == "pause":
                     self._hold_loop()
-                answers.write(json.dumps([number, answer]).encode() + b"\n")
+                replies.write(json.dumps([number, answer]).encode() + b"\n")
         except Exception:
-            logger.exception("an order of the parent has failed")
+            logger.exception("a control request from the parent process failed")
         finally:
             os._exit(1)
 
     def _hold_loop(self) -> None:
-        """Unlike SIGSTOP this works on every system, and the parent's end is still noticed."""
+        """Block the event loop; unlike SIGSTOP, this is portable and notices the parent's exit."""
         is_held = threading.Event()
-        goes_on = self._goes_on = threading.Event()
+        resumed = self._resumed = threading.Event()
 
         def hold() -> None:
             is_held.set()
-            goes_on.wait()
+            resumed.wait()
 
         self._loop.call_soon_threadsafe(hold)
-        is_held.wait(ORDER_SECONDS)
+        is_held.wait(REQUEST_TIMEOUT_SECONDS)
 
     async def pause(self) -> None:
-        """Stand still until the next order."""
-        logger.warning("paused on purpose")
+        """Log the pause; `run` then blocks the event loop until the next request."""
+        logger.warning("paused by the parent process")
 
-    async def suffer(self, faults: dict[str, Any]) -> None:
-        """Have these faults, and no others."""
+    async def set_faults(self, faults: dict[str, Any]) -> None:
+        """Replace the active faults."""
         self._faults.take(self._node, faults)
 
     async def stop(self) -> None:
-        """Finish, sync, exit 0."""
+        """Shut down gracefully: finish pending work, sync, and exit with status 0."""
         self._node.stop()
 
     async def partition_of(self, key_hex: str) -> int:
@@ -102,7 +104,7 @@ class Orders:
         return cluster.view.partition_of_slot[slot_of(bytes.fromhex(key_hex))] if cluster else 0
 
     async def view(self) -> dict[str, Any] | None:
-        """Return what this node knows, with ports for nodes; None while it loads."""
+        """Return this node's view of the cluster, naming nodes by port; None while loading."""
         node = self._node
         if node.loading:
             return None
@@ -131,9 +133,9 @@ class Orders:
         }
 
     async def empty(self) -> list[int] | None:
-        """Remove scripts, and the keys of the partitions led here; return those that are empty.
+        """Flush scripts and the partitions led here; return the partitions that were flushed.
 
-        Return None if more than that has changed since the start.
+        Return None if a flush is not enough, because settings have changed or a script is running.
         """
         node = self._node
         if self._settings() != self._settings_at_start or node.running_scripts():
@@ -146,9 +148,9 @@ class Orders:
 
     def _flush(self, replica: Replica) -> Awaitable[bool]:
         outcome: asyncio.Queue[bool] = asyncio.Queue()
-        tell: Callable[[bool], None] = outcome.put_nowait
-        asker = Asker(0, lambda reply: tell(reply is OK), lambda: tell(False))
-        replica.submit_write(asker, resolve_logged(FLUSH), [FLUSH], encode_command(FLUSH))
+        report: Callable[[bool], None] = outcome.put_nowait
+        client = Asker(0, lambda reply: report(reply is OK), lambda: report(False))
+        replica.submit_write(client, resolve_logged(FLUSH), [FLUSH], encode_command(FLUSH))
         return outcome.get()
 
     def _settings(self) -> object:
@@ -158,22 +160,22 @@ class Orders:
 
 
 def main() -> int:
-    """Serve with the options and faults of the first line."""
-    # Not sys.stdin: the interpreter could not end while the thread waits in it.
-    orders, answers = os.fdopen(os.dup(0), "rb"), os.fdopen(os.dup(1), "wb", buffering=0)
-    os.dup2(2, 1)  # what the HTTP process prints is for the log
+    """Run the server with the options and faults from the first line of input."""
+    # Not sys.stdin: a thread blocked on it would keep the interpreter from exiting.
+    requests, replies = os.fdopen(os.dup(0), "rb"), os.fdopen(os.dup(1), "wb", buffering=0)
+    os.dup2(2, 1)  # output of the HTTP process goes to the log
     with open(os.devnull, "rb") as nothing:
         os.dup2(nothing.fileno(), 0)
-    arguments, wanted = json.loads(orders.readline())
-    for name in list(os.environ):  # meant for other servers, such as those of production
+    arguments, wanted = json.loads(requests.readline())
+    for name in list(os.environ):  # these variables are meant for other servers, such as production
         if name.startswith("RESPKV_") and name != "RESPKV_COMPILED":
             del os.environ[name]
     faults = Faults()
 
     def begun(node: Node) -> None:
         faults.take(node, wanted)
-        obey = Orders(node, faults).obey
-        threading.Thread(target=obey, args=(orders, answers), daemon=True).start()
+        run = ControlHandler(node, faults).run
+        threading.Thread(target=run, args=(requests, replies), daemon=True).start()
 
     def serve_with_faults(config: Config) -> None:
         serve(config, FullDisk(RealFileSystem(), lambda: faults.disk_is_full), begun=begun)

@@ -1,4 +1,4 @@
-"""Processes, ports and directories that do not outlive this process, even if it is killed."""
+"""Child processes, ports and directories that are released even if this process is killed."""
 
 import contextlib
 import os
@@ -12,14 +12,14 @@ from pathlib import Path
 from typing import IO, Final
 
 HOST: Final = "127.0.0.1"
-# Below those that systems give to outgoing connections: none takes a port while its node is down.
+# Below the ephemeral range, so that no outgoing connection takes a port while its node is down.
 PORTS: Final = range(12_000, 32_000)
 
 _children: set["subprocess.Popen[bytes]"] = set()
 
 
 def start_child(command: list[str], errors: IO[bytes] | int) -> "subprocess.Popen[bytes]":
-    """Start a program that ends when its input does. Ctrl-C is not for it."""
+    """Start a program that exits at the end of its input, shielded from the terminal's Ctrl-C."""
     child = subprocess.Popen(
         command,
         stdin=subprocess.PIPE,
@@ -33,7 +33,7 @@ def start_child(command: list[str], errors: IO[bytes] | int) -> "subprocess.Pope
 
 
 def kill_child(child: "subprocess.Popen[bytes]") -> None:
-    """End it at once, unless it has ended, and close its pipes."""
+    """Kill a child if it is still running, and close its pipes."""
     _children.discard(child)
     with contextlib.suppress(OSError), child:
         child.kill()
@@ -41,7 +41,7 @@ def kill_child(child: "subprocess.Popen[bytes]") -> None:
 
 
 def _disown() -> None:
-    """A forked copy of this process must not keep the children's input open."""
+    """After a fork, close the inherited stdin pipes, which would keep the children alive."""
     with open(os.devnull, "rb") as nothing:
         for child in _children:
             if child.stdin is not None:
@@ -53,7 +53,7 @@ if hasattr(os, "register_at_fork"):
 
 
 class Belongings:
-    """A temporary directory and some ports, until `close`."""
+    """A temporary directory and port reservations, held until `close`."""
 
     def __init__(self) -> None:
         self.owner = os.getpid()
@@ -64,23 +64,24 @@ class Belongings:
         self.directory.mkdir(0o700)
 
     def free_port(self) -> int:
-        """Return a TCP port that nobody listens on, and that no other process gets from here.
+        """Return a free TCP port, reserved against other callers in any process.
 
-        The claim is the UDP port of the same number: it holds while a node is down.
+        The reservation is a bound UDP socket with the same number, so it holds while a node is
+        down.
         """
         claim = socket.socket(type=socket.SOCK_DGRAM)
         self._claims.append(claim)
-        chance = random.SystemRandom()  # tests seed the usual one, alike in all workers
+        rng = random.SystemRandom()  # tests may seed the global rng identically in all workers
         for _ in PORTS:
-            port = chance.choice(PORTS)
+            port = rng.choice(PORTS)
             with socket.socket() as probe, contextlib.suppress(OSError):
                 probe.bind((HOST, port))
                 claim.bind((HOST, port))
                 return port
-        raise OSError(f"no port from {PORTS[0]} to {PORTS[-1]} is free: name one with port=")
+        raise OSError(f"no free port from {PORTS[0]} to {PORTS[-1]}; choose one with port=")
 
     def close(self) -> None:
-        """Give all of it back."""
+        """Delete the directory and release the ports."""
         shutil.rmtree(self.directory, ignore_errors=True)
         kill_child(self._sweeper)
         for claim in self._claims:

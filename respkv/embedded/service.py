@@ -1,4 +1,4 @@
-"""What `Server` and `Cluster` have in common."""
+"""The base class of `Server` and `Cluster`: life cycle, addresses and clients."""
 
 import os
 from abc import ABC, abstractmethod
@@ -20,10 +20,10 @@ def url_of(child: Child) -> str:
 
 
 class Service(ABC):
-    """Processes of its own that end with this one, however that ends.
+    """A set of node processes that exit with this process, however it exits.
 
-    `with` and `async with` start it and stop it. If it runs already, they undo at their end what was
-    broken meanwhile, and it goes on.
+    `with` and `async with` start and stop the service. If it was already running, leaving the block
+    heals all faults instead, and the service keeps running.
     """
 
     def __init__(self, directory: str | os.PathLike[str] | None, options: dict[str, Any]) -> None:
@@ -32,50 +32,50 @@ class Service(ABC):
             name.replace("-", "_"): value for name, value in options.items() if value is not None
         }
         if "daemonize" in self._options:
-            raise ValueError("daemonize: an embedded server stays with its program; leave it out")
+            raise ValueError("daemonize is not supported for an embedded server; leave it out")
         self._running: Group | None = None
-        self._ran_before: list[bool] = []  # each `with` that is open
+        self._ran_before: list[bool] = []  # one item per open `with` block
         self._clients: WeakSet[Any] = WeakSet()
 
     @abstractmethod
     def _children(self, group: Group) -> list[Child]:
-        """Return its nodes, not started yet."""
+        """Create the nodes, without starting them."""
 
     @property
     def _group(self) -> Group:
         if self._running is None:
-            raise Error(f"this {type(self).__name__} does not run: use `with`, or call start()")
+            raise Error(f"this {type(self).__name__} is not running: use `with`, or call start()")
         return self._running
 
     @property
     def is_started(self) -> bool:
-        """Whether it is between `start` and `stop`."""
+        """Whether `start` has been called without a later `stop`."""
         return self._running is not None
 
     @property
     def host(self) -> str:
-        """Where clients find it."""
+        """The host that clients connect to."""
         return self._group.children[0].host
 
     @property
     def port(self) -> int:
-        """The port for clients; of a cluster, the first node's."""
+        """The client port; for a cluster, the first node's."""
         return self._group.children[0].port
 
     @property
     def url(self) -> str:
-        """`redis://host:port`, with the password if there is one; of a cluster, the first node's."""
+        """`redis://host:port`, including any password; for a cluster, the first node's."""
         return url_of(self._group.children[0])
 
     def log(self, lines: int = LOG_LINES) -> str:
-        """Return the last lines that each node has logged."""
+        """Return the last lines of each node's log."""
         return self._group.log(lines)
 
     def start(self) -> Self:
-        """Start what does not run, and return once it takes commands.
+        """Start the nodes that are not running, and wait until they accept commands.
 
         Raises:
-            Error: an option is wrong, or the port or the directory is taken.
+            Error: an option is invalid, or the port or the directory is in use.
         """
         if self._running is not None:
             self._running.start([each for each in self._running.children if not each.is_alive])
@@ -92,7 +92,7 @@ class Service(ABC):
         return self
 
     def stop(self) -> None:
-        """End its processes and close its clients. The data stays only if it was given a `dir`."""
+        """Stop the nodes and close the clients. The data is deleted unless `dir` was given."""
         group, self._running = self._running, None
         if group is not None:
             try:
@@ -101,14 +101,14 @@ class Service(ABC):
                 group.close()
 
     def heal(self) -> None:
-        """Undo all that was broken, and return once all is well. The data stays."""
+        """Undo all faults and wait until the nodes are healthy. The data is preserved."""
         self._group.heal()
 
     def reset(self) -> None:
-        """Make it as new, at the same addresses: no keys, scripts, functions, users or faults.
+        """Remove all keys, scripts, functions, users and faults. The addresses do not change.
 
         Raises:
-            Error: it was given a `dir`.
+            Error: `dir` was given, so the data is not temporary.
         """
         if self._directory is not None:
             raise Error(
@@ -123,7 +123,7 @@ class Service(ABC):
         from respkv.embedded.clients import cluster_client, plain_client
 
         client = (cluster_client if is_cluster else plain_client)(children, is_async, settings)
-        if not is_async:  # those can be closed only in their own loop
+        if not is_async:  # an asyncio client can only be closed on its own event loop
             self._clients.add(client)
         return client
 

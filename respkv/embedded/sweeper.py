@@ -1,11 +1,11 @@
-"""Removes a directory once its standard input ends, which it does however its parent has ended.
+"""Removes a directory when standard input closes, that is, when the parent exits or is killed.
 
 python sweeper.py DIRECTORY
 """
 
 import sys
 
-QUIET_SECONDS = 0.5  # nodes that are about to end may still create files
+QUIET_SECONDS = 0.5  # exiting nodes may still create files
 ROUNDS_MAX = 20
 
 if __name__ == "__main__":

@@ -1,1 +1,1 @@
-"""The same data over HTTP: a process of its own, and a client of the nodes."""
+"""The HTTP server: REST API, metrics and dashboard, in a separate Redis client process."""

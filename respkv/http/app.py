@@ -1,4 +1,4 @@
-"""The application: every route, behind one guard, on one way to the nodes."""
+"""The FastAPI application: routers, middleware, error handlers and shared state."""
 
 import ssl
 from collections.abc import AsyncIterator
@@ -43,10 +43,10 @@ def create_app(
     dev_control: str = "",
     tls: ssl.SSLContext | None = None,
 ) -> FastAPI:
-    """Return the application for the node at `host` and `port`, and the cluster it belongs to.
+    """Return the application for the node at `host` and `port` and for that node's cluster.
 
-    With `tls` the nodes are reached by TLS. `dev_control` is the socket of the dev-cluster whose nodes
-    it may kill.
+    With `tls`, connections to the nodes use TLS. `dev_control` is the control socket of a
+    dev-cluster, and enables the `/dev` routes.
     """
 
     @asynccontextmanager
@@ -63,11 +63,11 @@ def create_app(
     app: FastAPI = FastAPIOffline(
         title="respkv",
         version=__version__,
-        description="The keys of a Redis Cluster that never loses a write it acknowledged.",
+        description="HTTP API of respkv, a durable, Raft-replicated Redis Cluster.",
         lifespan=lifespan,
     )
     for problem in (Problem, ResponseError, HTTPException, RequestValidationError):
-        app.add_exception_handler(problem, answer_problem)
+        app.add_exception_handler(problem, handle_error)
     parts = (kv_bulk, kv, command, upstash, overview, status, members, diagnose, dashboard, metrics)
     for part in parts:
         app.include_router(part.router)
@@ -79,13 +79,13 @@ def create_app(
     return app
 
 
-async def answer_problem(request: Request, error: Exception) -> Response:
-    """Return problem JSON for whatever a route raised."""
+async def handle_error(request: Request, error: Exception) -> Response:
+    """Convert an exception raised by a route to a problem details response."""
     if isinstance(error, Problem):
         return error.response()
     if isinstance(error, HTTPException) and error.status_code == 405:
         allowed = ", ".join(_methods_of(request))
-        return Problem(405, f"This path takes {allowed}", {"Allow": allowed}).response()
+        return Problem(405, f"Allowed methods: {allowed}", {"Allow": allowed}).response()
     if isinstance(error, HTTPException):
         return Problem(error.status_code, str(error.detail), dict(error.headers or {})).response()
     if isinstance(error, RequestValidationError):
@@ -98,7 +98,7 @@ async def answer_problem(request: Request, error: Exception) -> Response:
 
 
 def _methods_of(request: Request) -> list[str]:
-    """Return what the path of a request takes; Starlette names the methods of one route alone."""
+    """Return all methods allowed on the request's path; Starlette lists only one route's."""
     return [
         method
         for method in ("GET", "HEAD", "PUT", "POST", "PATCH", "DELETE")

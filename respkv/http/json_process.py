@@ -1,4 +1,4 @@
-"""The process that `aside` starts: it runs one function of `values`, and imports little else."""
+"""The worker process of `offload`: runs one function of `json_values`, with minimal imports."""
 
 import marshal
 import sys
@@ -6,18 +6,18 @@ from typing import Final
 
 from respkv.http import json_values
 
-REFUSED: Final = 3  # its status when the function raised a ValueError, whose text it has written
+REFUSED: Final = 3  # exit status after a ValueError; the message is on standard output
 
 
 def main() -> int:
-    """Read a name and arguments, and write the result."""
+    """Read a function name and arguments from stdin, and write the result to stdout."""
     name, arguments = marshal.load(sys.stdin.buffer)
     status = 0
     try:
-        made = getattr(json_values, name)(*arguments)
+        output = getattr(json_values, name)(*arguments)
     except ValueError as error:
-        made, status = str(error).encode(), REFUSED
-    sys.stdout.buffer.write(made)
+        output, status = str(error).encode(), REFUSED
+    sys.stdout.buffer.write(output)
     return status
 
 

@@ -1,8 +1,8 @@
-"""How bytes stand in JSON, so that both ways lose nothing.
+"""Lossless conversion between stored bytes and JSON.
 
-A stored text that is JSON is that JSON: what INCR counts is a number here. Any other text is a string,
-and what is no UTF-8 stands as base64. So `SET greeting hello` reads as "hello", and a string that
-looks like JSON is stored with its quotes.
+A stored string that is valid JSON is returned as that JSON, so a counter appears as a number. Other
+UTF-8 is returned as a JSON string, and binary data as base64. `SET greeting hello` therefore reads
+as "hello", and a JSON string whose content looks like JSON is stored with its quotes.
 """
 
 import base64
@@ -16,7 +16,7 @@ _JSON_BEGINS: Final = frozenset(b'{["-0123456789tfn \t\r\n')
 
 
 def _no_constant(name: str) -> None:
-    raise ValueError(f"{name} is no JSON")
+    raise ValueError(f"{name} is not valid JSON")
 
 
 _decoder: Final = json.JSONDecoder(parse_constant=_no_constant)
@@ -24,42 +24,42 @@ _encoder: Final = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separato
 
 
 def parse(text: str) -> Any:
-    """Return what a JSON text says.
+    """Parse strict JSON.
 
     Raises:
-        ValueError: it is none, or has a number of thousands of digits.
-        RecursionError: it is nested too deeply.
+        ValueError: the input is not JSON, or has a number with thousands of digits.
+        RecursionError: the input is nested too deeply.
     """
     return _decoder.decode(text)
 
 
 def parse_body(body: bytes) -> Any:
-    """Return the JSON that a client sent.
+    """Parse a request body as JSON.
 
     Raises:
-        ValueError: it is none; the text is for the client.
+        ValueError: the body is not JSON; the message is meant for the client.
     """
     try:
         return parse(body.decode())
     except UnicodeDecodeError:
-        raise ValueError("The body is not UTF-8, as JSON has to be") from None
+        raise ValueError("The body is not valid UTF-8, which JSON requires") from None
     except RecursionError:
         raise ValueError("The body is nested too deeply") from None
     except ValueError as error:
-        raise ValueError(f"The body is not JSON: {error}") from None
+        raise ValueError(f"The body is not valid JSON: {error}") from None
 
 
 def dumps(value: Any) -> str:
-    """Return short JSON.
+    """Return compact JSON.
 
     Raises:
-        ValueError: it has a number that JSON has not.
+        ValueError: the value contains NaN or infinity.
     """
     return _encoder.encode(value)
 
 
 def is_json(text: str) -> bool:
-    """Return whether a stored text stands for the JSON it is."""
+    """Return whether a string is valid JSON."""
     try:
         parse(text)
     except (ValueError, RecursionError):
@@ -68,7 +68,7 @@ def is_json(text: str) -> bool:
 
 
 def shown(stored: bytes) -> bytes:
-    """Return the member of a JSON object that holds a stored value."""
+    """Encode a stored string as the `"value":...` or `"base64":...` member of a JSON object."""
     try:
         text = stored.decode()
     except UnicodeDecodeError:
@@ -79,7 +79,7 @@ def shown(stored: bytes) -> bytes:
 
 
 def loaded(stored: bytes) -> Any:
-    """Return a stored value as PATCH merges into it; bytes that are no text are no object either."""
+    """Decode a stored string as the target of a merge patch; non-JSON becomes a plain string."""
     text = stored.decode(errors="replace")
     try:
         return parse(text)
@@ -88,15 +88,15 @@ def loaded(stored: bytes) -> Any:
 
 
 def stored_form(value: Any) -> bytes:
-    """Return the bytes that `shown` shows as this value.
+    """Return the bytes to store for a JSON value; the inverse of `value_member`.
 
     Raises:
-        ValueError: it holds a number that JSON has not; the text is for the client.
+        ValueError: the value contains NaN or infinity; the message is meant for the client.
     """
     if isinstance(value, str) and not (value and ord(value[0]) in _JSON_BEGINS and is_json(value)):
         try:
             return value.encode()
-        except UnicodeEncodeError:  # half a surrogate pair: only an escape can hold it
+        except UnicodeEncodeError:  # a lone surrogate can only be stored as a JSON escape
             return json.dumps(value).encode()
     try:
         return dumps(value).encode()
@@ -107,10 +107,10 @@ def stored_form(value: Any) -> bytes:
 
 
 def taken(body: Any) -> bytes:
-    """Return what `{"value": ...}` or `{"base64": ...}` asks to store.
+    """Return the bytes to store for `{"value": ...}` or `{"base64": ...}`.
 
     Raises:
-        ValueError: it is neither; the text is for the client.
+        ValueError: the object has neither form; the message is meant for the client.
     """
     if isinstance(body, dict) and body.keys() == {"value"}:
         return stored_form(body["value"])
@@ -120,15 +120,15 @@ def taken(body: Any) -> bytes:
 
 
 def taken_from(body: bytes) -> bytes:
-    """Return what a body asks to store, as `taken` has it."""
+    """Parse a request body and return the bytes to store; see `value_of_object`."""
     return taken(parse_body(body))
 
 
 def patched(stored: bytes, patch: Any) -> bytes:
-    """Return a stored value with a merge patch applied (RFC 7396), as it is stored.
+    """Apply a merge patch (RFC 7396) to a stored string, and return the bytes to store.
 
     Raises:
-        ValueError: the result cannot be stored; the text is for the client.
+        ValueError: the result cannot be stored; the message is meant for the client.
     """
     try:
         return stored_form(merged(loaded(stored), patch))
@@ -150,78 +150,80 @@ def merged(target: Any, patch: Any) -> Any:
 
 
 def from_base64(text: Any) -> bytes:
-    """Return the bytes.
+    """Decode base64 strictly.
 
     Raises:
-        ValueError: this is not base64; the text is for the client.
+        ValueError: the input is not base64; the message is meant for the client.
     """
     try:
         if isinstance(text, str):
             return base64.b64decode(text, validate=True)
     except (binascii.Error, ValueError):
         pass
-    raise ValueError("base64: this is not base64 (A-Z a-z 0-9 + / and = at the end)")
+    raise ValueError("base64: invalid encoding (expected A-Z a-z 0-9 + / with = as padding)")
 
 
 def text_or_base64(data: bytes) -> str | dict[str, str]:
-    """Return a text, or {"base64": ...} for bytes that are none."""
+    """Return UTF-8 as a string, and other bytes as {"base64": ...}."""
     try:
         return data.decode()
     except UnicodeDecodeError:
         return {"base64": base64.b64encode(data).decode()}
 
 
-def reply_as_json(reply: Any, text: Callable[[bytes], Any] = text_or_base64) -> Any:
-    """Return a reply of a node as JSON has it; an error inside it as {"error": ...}."""
+def reply_as_json(reply: Any, decode: Callable[[bytes], Any] = text_or_base64) -> Any:
+    """Convert a RESP reply to JSON types; a nested error becomes {"error": ...}."""
     if isinstance(reply, bytes):
-        return text(reply)
+        return decode(reply)
     if isinstance(reply, list | tuple | set):
-        return [reply_as_json(item, text) for item in reply]
+        return [reply_as_json(item, decode) for item in reply]
     if isinstance(reply, Exception):
         return {"error": str(reply)}
     if isinstance(reply, str):
-        return text(reply.encode())
+        return decode(reply.encode())
     return reply
 
 
-def reply(told: Any) -> bytes:
-    """Return the answer that has a reply of a node."""
-    return b'{"result":%b}' % dumps(reply_as_json(told)).encode()
+def reply(result: Any) -> bytes:
+    """Return the response body `{"result": ...}` for a RESP reply."""
+    return b'{"result":%b}' % dumps(reply_as_json(result)).encode()
 
 
-def upstash_answer(told: Any, in_base64: bool) -> bytes:
-    """Return {"result": reply} or {"error": text}, or a list of them, as Upstash's clients read it."""
+def upstash_answer(result: Any, in_base64: bool) -> bytes:
+    """Encode {"result": reply} or {"error": message}, or a list of them, for Upstash clients."""
 
-    def text(data: bytes) -> str:
-        if in_base64 and data != b"OK":  # as Upstash, which leaves OK
+    def decode(data: bytes) -> str:
+        if in_base64 and data != b"OK":  # Upstash does not encode OK either
             return base64.b64encode(data).decode()
         return data.decode(errors="replace")
 
     def answer(one: dict[str, Any]) -> dict[str, Any]:
-        return {"result": reply_as_json(one["result"], text)} if "result" in one else one
+        return {"result": reply_as_json(one["result"], decode)} if "result" in one else one
 
-    return dumps([answer(one) for one in told] if isinstance(told, list) else answer(told)).encode()
+    return dumps(
+        [answer(one) for one in result] if isinstance(result, list) else answer(result)
+    ).encode()
 
 
 def tag_and_members(kind: str, items: list[Any]) -> bytes:
-    """Return the tag of a container in 40 letters, and the members of the JSON object that shows it."""
-    tag = hashlib.sha1(_spelled(items), usedforsecurity=False).hexdigest().encode()
+    """Return a container's ETag (40 hex digits) followed by its `"type"` and `"value"` members."""
+    tag = hashlib.sha1(_serialized(items), usedforsecurity=False).hexdigest().encode()
     shown = dumps(container_as_json(kind, items)).encode()
     return b'%b"type":"%b","value":%b' % (tag, kind.encode(), shown)
 
 
-def _spelled(items: list[Any]) -> bytes:
-    """Return all items with their lengths; the script that compares tags does the same."""
+def _serialized(items: list[Any]) -> bytes:
+    """Serialize items with length prefixes for hashing; must match the Lua in `store._TAG`."""
     return b"".join(
         [
-            b"%d:%b" % (len(item), item) if isinstance(item, bytes) else b"(%b)" % _spelled(item)
+            b"%d:%b" % (len(item), item) if isinstance(item, bytes) else b"(%b)" % _serialized(item)
             for item in items
         ]
     )
 
 
 def container_as_json(kind: str, items: list[Any]) -> Any:
-    """Return what a hash, list, set, sorted set or stream holds; `items` as the node lists them."""
+    """Convert a hash, list, set, sorted set or stream to JSON; `items` is the RESP2 reply."""
     if kind == "hash":
         return _mapping(items)
     if kind == "zset":
@@ -239,7 +241,7 @@ def _pairs(items: list[bytes]) -> Iterable[tuple[bytes, bytes]]:
 
 
 def _mapping(items: list[bytes]) -> Any:
-    """Return an object, or pairs where a name is no text or stands there twice."""
+    """Return an object, or a list of pairs if a field name is binary or repeated."""
     pairs = [[text_or_base64(name), text_or_base64(value)] for name, value in _pairs(items)]
     names = {name for name, _ in pairs if isinstance(name, str)}
     return dict(pairs) if len(names) == len(pairs) else pairs  # type: ignore[arg-type]

@@ -1,6 +1,6 @@
-"""Where large values become JSON, and JSON becomes values: in a process of their own.
+"""Offloads the JSON encoding and decoding of large values to worker processes.
 
-That takes up to seconds, and Python does nothing else in a process meanwhile, so others would wait.
+Converting a large value takes up to seconds and holds the GIL, which would stall other requests.
 """
 
 import asyncio
@@ -12,44 +12,44 @@ from respkv.http.json_process import REFUSED
 from respkv.http.problems import Problem, unavailable
 from respkv.own_modules import run_module
 
-LARGE_BYTES: Final = 512 << 10  # what has less is done here, in some milliseconds
-AT_ONCE: Final = 2  # such processes
+LARGE_BYTES: Final = 512 << 10  # smaller inputs are converted inline, in a few milliseconds
+WORKERS_MAX: Final = 2
 
-_room: Final = asyncio.Semaphore(AT_ONCE)
+_worker_slots: Final = asyncio.Semaphore(WORKERS_MAX)
 
 
 async def aside(function: Callable[..., bytes], *arguments: Any) -> bytes:
-    """Return what a function of `values` makes of plain data, without keeping others waiting.
+    """Run a function of `json_values`, in a worker process if its arguments are large.
 
     Raises:
-        Problem: a client has sent what the function refuses, or there is no memory for it.
+        Problem: the function rejected the client's input (400), or the worker died (503).
     """
     try:
-        sent = marshal.dumps((function.__name__, arguments))
-    except ValueError:  # a reply with an error inside, which is no plain data, is not large
-        sent = b""
-    if len(sent) >= LARGE_BYTES:
-        return await _in_process(sent)
+        payload = marshal.dumps((function.__name__, arguments))
+    except ValueError:  # a reply with a nested error cannot be marshalled; run it inline
+        payload = b""
+    if len(payload) >= LARGE_BYTES:
+        return await _in_process(payload)
     try:
         return function(*arguments)
     except ValueError as error:
         raise Problem(400, str(error)) from None
 
 
-async def _in_process(sent: bytes) -> bytes:
-    async with _room:
+async def _in_process(payload: bytes) -> bytes:
+    async with _worker_slots:
         process = await asyncio.create_subprocess_exec(
             *run_module("respkv.http.json_process"),
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
         )
         try:
-            made, _ = await process.communicate(sent)
+            output, _ = await process.communicate(payload)
         finally:
-            if process.returncode is None:  # nobody waits for it any more
+            if process.returncode is None:  # the request was cancelled
                 process.kill()
     if process.returncode == REFUSED:
-        raise Problem(400, made.decode())
+        raise Problem(400, output.decode())
     if process.returncode != 0:
-        raise unavailable("There is no memory to read or write JSON of this size")
-    return made
+        raise unavailable("Not enough memory to convert JSON of this size")
+    return output

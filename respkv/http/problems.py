@@ -1,4 +1,4 @@
-"""Errors as RFC 9457 problem JSON, each with what to do about it."""
+"""HTTP errors as problem details (RFC 9457)."""
 
 import json
 from typing import Any, Final
@@ -8,25 +8,25 @@ from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
 TITLES: Final = {
-    400: "The request cannot be read",
-    401: "A password is needed",
-    403: "This is not allowed",
-    404: "There is no such thing",
-    405: "The path does not take this method",
-    409: "It is there already",
-    412: "It has changed meanwhile",
-    413: "That is too large",
-    415: "This kind of content is not taken",
-    429: "Too many requests at once",
-    503: "The data cannot be reached now",
-    504: "The outcome is unknown",
+    400: "Bad request",
+    401: "Authentication required",
+    403: "Forbidden",
+    404: "Not found",
+    405: "Method not allowed",
+    409: "Already exists",
+    412: "Precondition failed",
+    413: "Request too large",
+    415: "Unsupported media type",
+    429: "Too many requests",
+    503: "Service unavailable",
+    504: "Outcome unknown",
 }
 
-_NOT_NOW: Final = ("MISCONF ", "BUSY ", "NOREPLICAS ", "MASTERDOWN ")
+_RETRYABLE_CODES: Final = ("MISCONF ", "BUSY ", "NOREPLICAS ", "MASTERDOWN ")
 
 
 class Problem(Exception):
-    """What a client is told instead of what it asked for; `detail` says what to do."""
+    """An HTTP error response; `detail` gives the cause and the next step."""
 
     def __init__(
         self, status: int, detail: str, headers: dict[str, str] | None = None, **more: Any
@@ -38,7 +38,7 @@ class Problem(Exception):
         self.more = more
 
     def response(self) -> Response:
-        """Return it as it is sent."""
+        """Return the `application/problem+json` response."""
         body = {
             "type": "about:blank",
             "title": TITLES.get(self.status, "Error"),
@@ -52,40 +52,42 @@ class Problem(Exception):
 
 
 async def refuse(problem: Problem, scope: Scope, receive: Receive, send: Send) -> None:
-    """Answer a request that gets no further; the clients of `/upstash` read `error`."""
+    """Send an error response from middleware; Upstash clients read the `error` member."""
     if scope["path"].startswith("/upstash"):
         problem.more["error"] = problem.detail
     await problem.response()(scope, receive, send)
 
 
 def unavailable(reason: str) -> Problem:
-    """Nothing was done, and may be tried again."""
-    return Problem(503, f"{reason}. Nothing was done: try again", {"Retry-After": "1"})
+    """Return a 503: the request had no effect and is safe to retry."""
+    return Problem(503, f"{reason}. Nothing was changed; try again", {"Retry-After": "1"})
 
 
 def unknown_outcome() -> Problem:
-    """A write may or may not have been done."""
+    """Return a 504: the write may or may not have been applied."""
     return Problem(
         504,
-        "The connection with the node broke after the command was sent. It may or may not have "
-        "been done: read the key before you repeat a write that must not happen twice",
+        "The connection to the node was lost after the command was sent. It may or may not have "
+        "been applied: read the key before you retry a write that is not idempotent",
     )
 
 
 def refused(error: ResponseError) -> Problem:
-    """The node has refused the command, and nothing was done."""
-    text = text_of(error)
-    if isinstance(error, OutOfMemoryError) or text.startswith(_NOT_NOW):
-        return Problem(503, f"{text}. Nothing was done: try again later", {"Retry-After": "5"})
+    """Map a node's error reply to a 400, 403 or 503."""
+    message = text_of(error)
+    if isinstance(error, OutOfMemoryError) or message.startswith(_RETRYABLE_CODES):
+        return Problem(
+            503, f"{message}. Nothing was changed; try again later", {"Retry-After": "5"}
+        )
     if isinstance(error, NoPermissionError):
-        return Problem(403, text)
-    return Problem(400, text)
+        return Problem(403, message)
+    return Problem(400, message)
 
 
 def text_of(error: Exception) -> str:
-    """Return an error of a node in its own words: redis-py takes off the first one of some."""
+    """Return a node's full error message, restoring the error code that redis-py strips."""
     code = getattr(error, "status_code", None)
-    text = str(error)
-    if code is None and type(error) is ResponseError and not text.partition(" ")[0].isupper():
+    message = str(error)
+    if code is None and type(error) is ResponseError and not message.partition(" ")[0].isupper():
         code = "ERR"
-    return text if code is None or text.startswith(f"{code} ") else f"{code} {text}"
+    return message if code is None or message.startswith(f"{code} ") else f"{code} {message}"

@@ -1,1 +1,1 @@
-"""Whole nodes on virtual time, disks and network. Internal: `respkv.testing` has the public names."""
+"""Deterministic simulation of nodes, time, disks and network. Internal: see `respkv.testing`."""

@@ -1,6 +1,6 @@
-"""A disk in memory that loses what was not synced, tears it, fails, or crashes at any operation.
+"""An in-memory disk that loses or tears unsynced writes, and can fail or crash at any operation.
 
-It is a `FileSystem`: the log runs on it unchanged, in the crash tests and in the simulator.
+It implements `FileSystem`, so the WAL runs on it unchanged in crash tests and in the simulator.
 """
 
 import errno
@@ -13,12 +13,12 @@ SECTOR = 512
 
 
 class SimulatedCrash(BaseException):
-    """The machine stopped at a disk operation; nothing may catch it on the way out."""
+    """A crash at a disk operation. A BaseException, so that the code under test cannot catch it."""
 
 
 @dataclass
 class _Inode:
-    """A file's bytes as programs see them, as the disk holds them, and the writes in between."""
+    """A file's page cache content, its durable content, and the unsynced writes between them."""
 
     content: bytearray = field(default_factory=bytearray)
     durable: bytearray = field(default_factory=bytearray)
@@ -51,7 +51,7 @@ class FaultyFile:
         self._inode.unsynced.append((offset, data))
 
     def stage_at(self, offset: int, data: bytes) -> None:
-        """Write at once."""
+        """Write immediately; this disk does not stage writes."""
         self.write_at(offset, data)
 
     def allocate(self, size: int) -> None:
@@ -59,14 +59,14 @@ class FaultyFile:
         self.write_at(0, bytes(size))
 
     def staged(self) -> tuple[int, memoryview]:
-        """Nothing is."""
+        """Return that no write is staged."""
         return NOTHING_STAGED
 
     def staged_written(self) -> None:
-        """Nothing was staged."""
+        """Do nothing: no write is ever staged."""
 
     def write_staged(self) -> None:
-        """Nothing is staged."""
+        """Do nothing: no write is ever staged."""
 
     def size(self) -> int:
         """Return the length in bytes."""
@@ -78,7 +78,7 @@ class FaultyFile:
         try:
             self._disk.operation("sync")
         except OSError:
-            # What was written counts as synced from now on, and is read, whatever the disk took.
+            # After a failed fsync, pages count as clean and stay readable, but may not be durable.
             inode.durable = self._disk.survivor(inode).durable
             inode.unsynced.clear()
             raise
@@ -88,7 +88,7 @@ class FaultyFile:
         inode.unsynced.clear()
 
     def close(self) -> None:
-        """Nothing is synced."""
+        """Close without syncing."""
 
 
 def _apply(target: bytearray, writes: list[tuple[int, bytes]]) -> None:
@@ -99,7 +99,7 @@ def _apply(target: bytearray, writes: list[tuple[int, bytes]]) -> None:
 
 
 class FaultyDisk:
-    """One machine's disk with one directory level, which is all that the log uses."""
+    """One machine's disk. It has a single directory level, which is all that the WAL uses."""
 
     def __init__(self, chance: Chance, crash_at: int = -1, capacity: int = 1 << 40) -> None:
         self.chance = chance
@@ -117,7 +117,7 @@ class FaultyDisk:
         self._locked: set[str] = set()
 
     def operation(self, kind: str) -> None:
-        """Count an operation; crash or fail when it is that one's turn."""
+        """Count an operation, and crash or fail if a fault is scheduled for it."""
         self.operations += 1
         if self.operations - 1 == self.crash_at:
             raise SimulatedCrash(f"crash at disk operation {self.crash_at} ({kind})")
@@ -130,20 +130,20 @@ class FaultyDisk:
     # --- FileSystem --------------------------------------------------------------------------
 
     def make_directory(self, directory: str) -> None:
-        """Directories are there."""
+        """Do nothing: directories exist implicitly."""
 
     def lock(self, directory: str) -> None:
-        """Hold the directory until a crash."""
+        """Lock the directory until `unlock` or a crash."""
         if directory in self._locked:
             raise DirectoryLocked(directory)
         self._locked.add(directory)
 
     def lock_descriptor(self, directory: str) -> int:
-        """No other process writes here."""
+        """Return -1: there is no child process to inherit the lock."""
         return -1
 
     def unlock(self, directory: str) -> None:
-        """Let others have the directory."""
+        """Release the directory lock."""
         self._locked.discard(directory)
 
     def names(self, directory: str) -> list[str]:
@@ -161,69 +161,69 @@ class FaultyDisk:
         return FaultyFile(self, self._names[path])
 
     def open_log(self, path: str) -> FaultyFile:
-        """Open for batches that are synced."""
+        """Open a WAL segment."""
         return self.open(path)
 
     def read_disk(self, path: str) -> bytes:
-        """Return a whole file as the disk has it, once all that was written to it is synced."""
+        """Sync a file and return its durable content, bypassing the page cache."""
         self.open(path).datasync()
         return bytes(self._names[path].durable)
 
     def share(self, path: str, size: int) -> memoryview:
-        """Make a file and return its bytes, which nobody syncs."""
+        """Create a file and return a view of it, like a shared mapping that is never synced."""
         self.open(path, create=True).allocate(size)
         return memoryview(self._names[path].content)
 
     def machine_start(self) -> bytes:
-        """After a loss of power nothing is left of what is shared, so one name will do."""
+        """Return a constant boot ID; shared mappings do not survive a power loss anyway."""
         return b"simulated"
 
     def rename(self, source: str, destination: str) -> None:
-        """Rename, replacing what is there."""
+        """Rename a file, replacing any existing destination."""
         self.operation("rename")
         self._names[destination] = self._names.pop(source)
 
     def remove(self, path: str) -> None:
-        """Delete."""
+        """Delete a file, if it exists."""
         self.operation("remove")
         inode = self._names.pop(path, None)
         if inode is not None:
             self.used = max(0, self.used - len(inode.content))
 
     def sync_directory(self, directory: str) -> None:
-        """Make names durable."""
+        """Make directory entries durable."""
         self.operation("sync directory")
         self._durable_names = dict(self._names)
 
     def free_bytes(self, directory: str) -> int:
-        """Return how much more fits."""
+        """Return the free disk space."""
         return self.capacity - self.used
 
     def random_salt(self) -> int:
-        """Return 64 bits of the seeded chance."""
+        """Return 64 bits from the seeded rng."""
         return self.chance.below(1 << 64)
 
-    # --- what happens to it ------------------------------------------------------------------
+    # --- crashes and corruption --------------------------------------------------------------
 
     def after_kill(self) -> "FaultyDisk":
-        """The process died; the page cache, and so every write, is still there."""
+        """Return the disk after a process crash: every write survives in the page cache."""
         disk = self._successor()
         disk._names = dict(self._names)
         disk._durable_names = dict(self._durable_names)
         return disk
 
     def after_power_loss(self) -> "FaultyDisk":
-        """The machine died: of what was not synced, any sectors and any names may be missing."""
+        """Return the disk after a power loss, which may lose any unsynced sector or name."""
         disk = self._successor()
         names = dict(self._durable_names)
         for name in sorted(set(self._names) | set(self._durable_names)):
             if self._names.get(name) is not self._durable_names.get(name) and self._flip():
-                # A directory entry that was not synced may have reached the disk all the same.
+                # An unsynced directory entry may still have reached the disk.
                 if name in self._names:
                     names[name] = self._names[name]
                 else:
                     names.pop(name, None)
-        # A rename is one change: the old name is gone where the new one has arrived.
+        # A rename is atomic: a file survives under only one of its two names.
         seen: dict[int, str] = {}
         for name in sorted(names):
             inode = names[name]
@@ -239,7 +239,7 @@ class FaultyDisk:
         return disk
 
     def durable_image(self) -> "FaultyDisk":
-        """What is certain to survive a power loss."""
+        """Return a disk with only the data that is guaranteed to survive a power loss."""
         disk = FaultyDisk(self.chance)
         disk._names = {
             name: _Inode(bytearray(inode.durable), bytearray(inode.durable))
@@ -260,7 +260,7 @@ class FaultyDisk:
         return self.chance.below(2) == 1
 
     def survivor(self, inode: _Inode) -> _Inode:
-        """Return what is left of a file when its unsynced writes arrive or not, as chance has it."""
+        """Return a file after a power loss: each unsynced write is lost, applied or torn."""
         content = bytearray(inode.durable)
         for offset, data in inode.unsynced:
             fate = self.chance.below(3)
@@ -285,7 +285,7 @@ class FaultyDisk:
             image[bit // 8] ^= 1 << (bit % 8)
 
     def cut(self, path: str, size: int) -> None:
-        """Cut a file short."""
+        """Truncate a file, including its durable content."""
         inode = self._names[path]
         del inode.content[size:]
         del inode.durable[size:]

@@ -1,4 +1,4 @@
-"""An asyncio loop on virtual time: where another one waits, this lets the simulated world go on."""
+"""An asyncio event loop on virtual time: instead of blocking, it advances the simulation."""
 
 import asyncio
 import math
@@ -9,13 +9,13 @@ from typing import Any, Final
 
 from respkv.simulation.world import MILLISECOND, SECOND, World
 
-TURN: Final = 10  # microseconds: time also passes for a program that never waits
+TURN: Final = 10  # microseconds per iteration, so that time passes even in a busy loop
 
 Connect = Callable[[str, int, Any], asyncio.Transport]
 
 
 class NumberedTask(asyncio.Task[Any]):
-    """asyncio keeps tasks in sets, whose order must not depend on addresses in memory."""
+    """A task with a deterministic hash, since asyncio keeps tasks in sets."""
 
     def __init__(self, number: int, work: Coroutine[Any, Any, Any], **settings: Any) -> None:
         self.number = number
@@ -26,7 +26,7 @@ class NumberedTask(asyncio.Task[Any]):
 
 
 class WorldSelector(selectors.SelectSelector):
-    """No real socket is ever ready."""
+    """A selector that runs simulated events and never reports a real socket."""
 
     def __init__(self, world: World) -> None:
         super().__init__()
@@ -34,7 +34,7 @@ class WorldSelector(selectors.SelectSelector):
         self._world = world
 
     def select(self, timeout: float | None = None) -> list[Any]:
-        """Let time pass until the loop has something to do."""
+        """Advance virtual time until the timeout, or until a callback is scheduled."""
         world = self._world
         until = world.now + (SECOND if timeout is None else max(TURN, math.ceil(timeout * SECOND)))
         self.is_woken = False
@@ -44,11 +44,11 @@ class WorldSelector(selectors.SelectSelector):
 
 
 class VirtualLoop(asyncio.SelectorEventLoop):
-    """`connect(host, port, protocol)` makes every connection, so none reaches a real server."""
+    """The virtual-time loop. All connections go through `connect`, never to a real server."""
 
     def __init__(self, world: World, connect: Connect) -> None:
-        self.tasks: dict[NumberedTask, None] = {}  # that are not done, oldest first
-        self.failed_assertion: AssertionError | None = None  # the first that has ended any task
+        self.tasks: dict[NumberedTask, None] = {}  # unfinished, oldest first
+        self.failed_assertion: AssertionError | None = None  # the first one raised by any task
         self._world = world
         self._connect = connect
         self._waiting = WorldSelector(world)
@@ -76,13 +76,13 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         return self._world.now / SECOND
 
     def pause(self, task: NumberedTask, microseconds: int) -> None:
-        """Keep a task from going on, wherever it waits."""
+        """Delay a task's next step by `microseconds`, wherever it is waiting."""
         self._paused_until[task] = self.time() + microseconds / SECOND
 
     def call_soon(  # type: ignore[override]
         self, callback: Callable[..., object], *args: Any, context: Context | None = None
     ) -> asyncio.Handle:
-        """Schedule a call; the next step of a paused task waits."""
+        """Schedule a callback; the next step of a paused task is deferred."""
         self._waiting.is_woken = True
         owner = getattr(callback, "__self__", None)
         if isinstance(owner, NumberedTask) and owner in self._paused_until:
@@ -90,7 +90,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         return super().call_soon(callback, *args, context=context)
 
     def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> Any:  # type: ignore[override]
-        """Call it here: a thread would finish at another moment in each run."""
+        """Run the function on the loop, since a thread would be nondeterministic."""
 
         async def call() -> Any:
             return func(*args)

@@ -1,4 +1,4 @@
-"""One simulated node: log, forming, replicas and router on a faulty disk and a skewed clock."""
+"""One simulated node: WAL, bootstrap, replicas and router on a faulty disk and a skewed clock."""
 
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -31,18 +31,18 @@ from respkv.steps import Steps, finish
 DIRECTORY = "data"
 SEGMENT_BYTES = 16 << 10
 LOG_BYTES_BETWEEN_SNAPSHOTS = 64 << 10
-LOG_CACHE_BYTES = 1 << 10  # a few entries: whoever lags at all is served from the disk
-LIVE_SNAPSHOT_ONE_IN = 4  # is written by the server, as after its process was killed for memory
+LOG_CACHE_BYTES = 1 << 10  # a few entries, so that any lagging follower is served from disk
+LIVE_SNAPSHOT_ONE_IN = 4  # share of snapshots written in-process, as after an OOM kill
 DISK_FULL = b"MISCONF no room for another segment of the log"
-ASK_AGAIN = 50 * MILLISECOND
-NEWCOMER_ASKS_AGAIN = 500 * MILLISECOND
+BOOTSTRAP_RETRY = 50 * MILLISECOND
+JOIN_RETRY = 500 * MILLISECOND
 ANSWER_TIMEOUT = 2 * SECOND
 
-Run = Callable[[Callable[[], object]], object]  # calls something in one simulated process
+Run = Callable[[Callable[[], object]], object]  # runs a call in one simulated process
 
 
-class Surroundings(Protocol):
-    """What a machine needs of the others; `Machines` says what each call does."""
+class ClusterNetwork(Protocol):
+    """A machine's interface to the rest of the cluster; `Machines` implements it."""
 
     world: World
     network: Network
@@ -54,12 +54,12 @@ class Surroundings(Protocol):
     def tell(self, node: Any, number: int, announcement: bytes) -> None: ...
     def publish(self, node: Any, number: int, channel: bytes, message: bytes) -> None: ...
     def ask(
-        self, asker: Any, number: int, argv: list[bytes], take: Callable[[Answer], None]
+        self, sender: Any, number: int, argv: list[bytes], on_answer: Callable[[Answer], None]
     ) -> None: ...
 
 
 class Member(product.Cluster):
-    """The product's own cluster side, on a simulated network."""
+    """The real cluster coordinator, connected to the simulated network."""
 
     def __init__(self, host: "Machine") -> None:
         self._host = host
@@ -73,20 +73,20 @@ class Member(product.Cluster):
 
 
 class Machine(Host):
-    """`incarnation` tells its lives apart; `booted` says that it serves."""
+    """A simulated node. `incarnation` counts its starts; `booted` is true once it serves."""
 
     log_bytes_between_snapshots: ClassVar[int] = LOG_BYTES_BETWEEN_SNAPSHOTS
 
-    def __init__(self, others: Surroundings, number: int, options: dict[str, str]) -> None:
+    def __init__(self, others: ClusterNetwork, number: int, options: dict[str, str]) -> None:
         super().__init__(others.world, number, options)
         self._others = others
         self.alive = False
         self.paused = False
         self.booted = False
-        self.number = number  # of the member that runs here: another one once it is replaced
-        self.stopped = False  # for good
+        self.number = number  # the member number; changes when the node is replaced
+        self.stopped = False  # permanently
         self.incarnation = 0
-        self.complaint = ""  # why it cannot form
+        self.complaint = ""  # why bootstrap is not complete
         self.member: Member
         self._delayed: list[Callable[[], object]] = []
         self._saved: dict[int, SnapshotKeeper] = {}
@@ -94,7 +94,7 @@ class Machine(Host):
 
     @property
     def keepers(self) -> dict[int, SnapshotKeeper]:
-        """The snapshots of each partition."""
+        """The snapshot managers by partition."""
         return self.member.partitions.keepers
 
     @property
@@ -104,17 +104,17 @@ class Machine(Host):
 
     @property
     def groups(self) -> dict[int, Replica]:
-        """The replicas by partition, and that of the metadata group."""
+        """The replicas by partition, including that of the metadata group."""
         return self.member.partitions.groups
 
     def replicas(self) -> list[Replica]:
         """Return the replicas on this node."""
         return list(self.partitions.values())
 
-    # --- life and death ----------------------------------------------------------------------
+    # --- life cycle --------------------------------------------------------------------------
 
     def boot(self) -> None:
-        """Recover from the disk, form the cluster if that is still to be done, and join."""
+        """Start the process: recover from disk, bootstrap if necessary, and join the cluster."""
         self.reset()
         self.incarnation += 1
         self.alive = True
@@ -124,7 +124,7 @@ class Machine(Host):
         self.guard(self._boot)
 
     def _boot(self) -> None:
-        """Peers' questions about forming are answered while the log is still being read."""
+        """Begin recovery. Peers' bootstrap requests are answered while the WAL is being read."""
         opening = Wal.opening(self.disk, DIRECTORY, SEGMENT_BYTES)
         next(opening)
         self.apply_marks = ApplyMarks(self.disk, DIRECTORY)
@@ -137,7 +137,7 @@ class Machine(Host):
         self.wal.cache_bytes = LOG_CACHE_BYTES
         self.log_writer = LogWriter(self.wal, self, wait_for_sync=True)
         self.wal.when_full = self._refuse_writes_when_full
-        self._form()
+        self._bootstrap()
 
     def _join(self) -> None:
         member = self.member
@@ -157,7 +157,7 @@ class Machine(Host):
         self.later(self.world.between(0, 100 * MILLISECOND), self._tick)
 
     def crash(self, power_loss: bool) -> None:
-        """Stop here and now; what the disk keeps depends on how."""
+        """Stop immediately. A power loss also drops or tears unsynced writes."""
         if not self.alive:
             return
         self.world.count("power losses" if power_loss else "kills")
@@ -170,19 +170,19 @@ class Machine(Host):
         self._others.node_died(self, power_loss)
 
     def retire(self) -> None:
-        """The node was told to stop, and ends once it has answered."""
+        """Exit shortly, leaving time to send pending replies."""
         self.later(MILLISECOND, lambda: self.crash(power_loss=False))
 
     def guard(self, call: Callable[[], object]) -> None:
-        """Run something in the node's process."""
+        """Run a call in the node's process; a hook for subclasses."""
         call()
 
     def new_child(self) -> Run:
-        """Return how to run something in a new process beside it."""
+        """Return a function that runs calls in a new child process."""
         return lambda call: call()
 
     def later(self, delay: int, call: Callable[[], object]) -> None:
-        """Call something of this life of the node."""
+        """Schedule a call that runs only if this incarnation is still alive."""
         incarnation = self.incarnation
 
         def run() -> None:
@@ -192,14 +192,14 @@ class Machine(Host):
         self.world.after(delay, run)
 
     def handle(self, call: Callable[[], object]) -> None:
-        """Run something now, or when the node goes on after a pause."""
+        """Run a call now, or queue it while the node is paused."""
         if self.paused:
             self._delayed.append(call)
         else:
             self.guard(call)
 
     def resume(self) -> None:
-        """Go on after a pause, with all that has piled up."""
+        """End a pause, and run the queued calls."""
         if self.alive and self.paused:
             self.paused = False
             delayed, self._delayed = self._delayed, []
@@ -210,40 +210,40 @@ class Machine(Host):
 
     @property
     def led(self) -> list[Replica]:
-        """The replicas here that take themselves for leaders."""
+        """The local replicas that consider themselves leaders."""
         return [replica for replica in self.replicas() if replica.leads] if self.booted else []
 
     def hand_over(self, partition: int, to: int) -> None:
-        """The operator wants another node to lead a partition."""
+        """Transfer a partition's leadership, as on an operator's request."""
         self.member.transfer(partition, to, False)
 
-    # --- forming -----------------------------------------------------------------------------
+    # --- bootstrap ---------------------------------------------------------------------------
 
-    def _form(self) -> None:
-        """Ask until the membership is confirmed, as node/forming does."""
-        forming = self.member.forming
-        if forming.kept.is_confirmed:
+    def _bootstrap(self) -> None:
+        """Run bootstrap rounds until membership is confirmed, as `run_bootstrap` does."""
+        bootstrapper = self.member.forming
+        if bootstrapper.kept.is_confirmed:
             self._join()
             return
-        questions = forming.round()
+        questions = bootstrapper.round()
         self._ask(questions, next(questions))
 
     def _ask(self, questions: Any, question: Question) -> None:
-        forming = self.member.forming
-        argv = forming.command(question)
-        answers: list[Answer] = [None] * len(forming.peers)
+        bootstrapper = self.member.forming
+        argv = bootstrapper.command(question)
+        answers: list[Answer] = [None] * len(bootstrapper.peers)
         missing = set(range(len(answers)))
 
-        def take(position: int, answer: Answer) -> None:
+        def on_answer(position: int, answer: Answer) -> None:
             if position in missing:
                 answers[position] = answer
                 missing.discard(position)
                 if not missing:
                     self._answered(questions, answers)
 
-        for position, (_, port) in enumerate(forming.peers):
-            self._others.ask(self, port - PORT_BASE, argv, partial(take, position))
-            self.later(ANSWER_TIMEOUT, partial(take, position, None))
+        for position, (_, port) in enumerate(bootstrapper.peers):
+            self._others.ask(self, port - PORT_BASE, argv, partial(on_answer, position))
+            self.later(ANSWER_TIMEOUT, partial(on_answer, position, None))
 
     def _answered(self, questions: Any, answers: list[Answer]) -> None:
         try:
@@ -253,15 +253,15 @@ class Machine(Host):
             if self.complaint:
                 self.world.count("forming refused")
             if self.member.forming.kept.is_confirmed:
-                self._form()
+                self._bootstrap()
             else:
-                newcomer = self.member.forming.is_newcomer
-                self.later(NEWCOMER_ASKS_AGAIN if newcomer else ASK_AGAIN, self._form)
+                is_joining = self.member.forming.is_newcomer
+                self.later(JOIN_RETRY if is_joining else BOOTSTRAP_RETRY, self._bootstrap)
         else:
             self._ask(questions, question)
 
     def answer(self, argv: list[bytes]) -> Answer:
-        """Answer a peer's question about forming."""
+        """Answer a peer's bootstrap request."""
         try:
             answer: Answer = self.member.forming.answer(argv, self.monotonic_ms()) or b"+OK"
         except CommandError as error:
@@ -271,22 +271,22 @@ class Machine(Host):
     # --- Wires -------------------------------------------------------------------------------
 
     def dial(self, number: int) -> None:
-        """Open a link with a member, if that runs."""
+        """Open a link to a member, if it is running."""
         self._others.dialed(self, number)
 
     def tell(self, number: int, announcement: bytes) -> None:
-        """Carry an announcement."""
+        """Send an announcement to a member."""
         self._others.tell(self, number, announcement)
 
     def publish(self, number: int, channel: bytes, message: bytes) -> None:
-        """Carry a message for subscribers."""
+        """Send a pub/sub message to a member."""
         self._others.publish(self, number, channel, message)
 
     def carry(self, number: int, messages: list[tuple[int, PeerMessage]]) -> None:
-        """Carry the messages of a turn."""
+        """Send one turn's messages to a member, sometimes split into separate frames."""
         network, recipient = self._others.network, self._others.places[number]
         if len(messages) > 1 and self.world.happens(network.splitting):
-            for one in messages:  # as when a connection breaks between two of them
+            for one in messages:  # as if the connection broke between two messages
                 network.send(Frame(self.id, recipient, [one]))
         else:
             network.send(Frame(self.id, recipient, messages))
@@ -294,14 +294,15 @@ class Machine(Host):
     # --- turns -------------------------------------------------------------------------------
 
     def receive(self, frame: Frame) -> None:
-        """Take what a peer said in one turn."""
+        """Handle a frame from a peer."""
         if self.booted:
             for partition, message in frame.messages:
-                if message.recipient == self.number:  # and not who was here before
+                # Not addressed to a member that this one replaced
+                if message.recipient == self.number:
                     self.member.partitions.take_message(partition, message)
 
     def on_end_of_turn(self) -> None:
-        """Answer those in WAIT, and look at the memory."""
+        """Answer clients blocked in WAIT, and enforce the memory limit."""
         self.member.partitions.end_turn()
         if self.node.memory.limit_bytes:
             self.node.memory.end_turn()
@@ -311,16 +312,16 @@ class Machine(Host):
         if self.log_writer.idle:
             self.wal.seal()
         else:
-            self.request_end_of_turn()  # what found no room before may be written now
+            self.request_end_of_turn()  # retry writes that failed on a full disk
         self._disk_watch.tick()
         self.member.tick(self._disk_watch.is_stalled)
         self.node.users.look()
         self._snapshot_if_due()
-        self._keep_spare()
+        self._prepare_spare()
         self.node.close_answered()
 
-    def _keep_spare(self) -> None:
-        """Have a spare segment, or refuse writes while there is no room for one."""
+    def _prepare_spare(self) -> None:
+        """Prepare a spare segment, and refuse writes while there is no disk space for one."""
         path = self.wal.begin_spare()
         if path is not None:
             failure = None
@@ -353,16 +354,16 @@ class Machine(Host):
                 self.log_writer.call_when_written(lambda: self._begin_live(due[0]))
                 return
             child = self.new_child()
-            self._saved = {keeper.partition: keeper for keeper in due}
+            self._saved = {manager.partition: manager for manager in due}
             begin_snapshots(
                 due, self.wal, self.log_writer, lambda jobs: self._build_next(jobs, child)
             )
 
-    def _begin_live(self, keeper: SnapshotKeeper) -> None:
+    def _begin_live(self, manager: SnapshotKeeper) -> None:
         self.wal.roll()
-        self.later(MILLISECOND, partial(self._write_live, keeper, keeper.writing_live()))
+        self.later(MILLISECOND, partial(self._write_live, manager, manager.writing_live()))
 
-    def _write_live(self, keeper: SnapshotKeeper, steps: Steps[bool]) -> None:
+    def _write_live(self, manager: SnapshotKeeper, steps: Steps[bool]) -> None:
         try:
             next(steps)
         except StopIteration as end:
@@ -371,18 +372,18 @@ class Machine(Host):
             ok = False
         else:
             delay = self.world.between(100, 20 * MILLISECOND)
-            self.later(delay, partial(self._write_live, keeper, steps))
+            self.later(delay, partial(self._write_live, manager, steps))
             return
         if ok:
-            self.live_snapshot_written(keeper.partition)
-        keeper.ended(ok, partial(setattr, self, "_saving", False))
+            self.live_snapshot_written(manager.partition)
+        manager.ended(ok, partial(setattr, self, "_saving", False))
 
     def live_snapshot_written(self, partition: int) -> None:
-        """The server has written one itself; the replica is still paused."""
+        """Count a snapshot that was written in-process; the replica is still paused."""
         self.world.count("snapshots written by the server")
 
     def _build_next(self, jobs: list[SnapshotJob] | None, child: Run) -> None:
-        """One partition after the other, as the child process does beside the running server."""
+        """Build the snapshots one at a time, as the real child process does."""
         if not jobs:
             self._saving = False
             return
@@ -395,12 +396,12 @@ class Machine(Host):
         self._build(steps, jobs, child)
 
     def snapshot_built(self, job: SnapshotJob, digest: bytes) -> None:
-        """One is on the disk."""
+        """Count a snapshot that a child process has written."""
         self.world.count("snapshots built")
 
     def _build(self, steps: Iterator[None], jobs: list[SnapshotJob], child: Run) -> None:
         job = jobs[0]
-        keeper = self._saved[job.partition]  # its partition may have left this node
+        manager = self._saved[job.partition]  # the partition may have moved off this node
         try:
             child(lambda: next(steps))
         except StopIteration as end:
@@ -408,16 +409,16 @@ class Machine(Host):
             digest = end.value.hex()
 
             def recorded() -> None:
-                if keeper.snapshot_index == job.index:
+                if manager.snapshot_index == job.index:
                     self.member.comparing.durable(job.partition, job.index, digest)
                 self._build_next(jobs[1:], child)
 
-            keeper.ended(True, recorded)
+            manager.ended(True, recorded)
         except (OSError, LogDamaged) as error:
-            if isinstance(error, LogDamaged) and keeper.needs(job):
+            if isinstance(error, LogDamaged) and manager.needs(job):
                 raise
             self.world.count("snapshots failed")
-            keeper.ended(False, lambda: self._build_next(jobs[1:], child))
+            manager.ended(False, lambda: self._build_next(jobs[1:], child))
         else:
             delay = self.world.between(100, 5 * MILLISECOND)
             self.later(delay, lambda: self._build(steps, jobs, child))

@@ -1,4 +1,4 @@
-"""The machines of one simulated cluster, and what passes between them."""
+"""The machines of one simulated cluster, and the traffic between them."""
 
 from collections.abc import Callable
 from functools import partial
@@ -12,27 +12,27 @@ from respkv.simulation.machine import Machine
 from respkv.simulation.peers import Frame
 from respkv.simulation.world import MILLISECOND, Addressed, Network, World
 
-RESENT = 200 * MILLISECOND  # what TCP takes to repeat a lost packet
+RETRANSMIT_DELAY = 200 * MILLISECOND  # TCP's retransmission delay for a lost packet
 
 Kind = TypeVar("Kind", bound=Machine)
 
 
 def addresses_of(count: int) -> str:
-    """Return `cluster-peers` for the first so many machines."""
+    """Return the `cluster-peers` value for the first `count` machines."""
     return " ".join([f"127.0.0.1:{PORT_BASE + number}" for number in range(1, count + 1)])
 
 
 class Machines(Generic[Kind]):
-    """Whoever extends it fills `nodes`, by numbers from 1 to `count`, and boots them."""
+    """Connects the machines. A subclass fills `nodes`, numbered 1 to `count`, and boots them."""
 
     def __init__(self, world: World, count: int) -> None:
         self.world = world
         self.network = Network(world, self._deliver, count)
         self.nodes: dict[int, Kind] = {}
-        self.places = {number: number for number in range(1, count + 1)}  # where each member runs
+        self.places = {number: number for number in range(1, count + 1)}  # member number -> machine
 
     def node_joined(self, node: Kind) -> None:
-        """Its peers reach it, and it reaches those that run."""
+        """Open the links between a node that has just started and its running peers."""
         self.world.count("nodes joined")
         for number in node.member.network.links:
             other = self.nodes[self.places[number]]
@@ -43,9 +43,9 @@ class Machines(Generic[Kind]):
                 self.tell(node, number, node.member.network.announcement)
 
     def dialed(self, node: Kind, number: int) -> None:
-        """A node that runs has heard of another member, and reaches it if that runs too.
+        """Open the link to a member that `node` has just learned of, if both are running.
 
-        The other one may have been dialing in vain: it is let in from now on.
+        The reverse link opens too, because `node` accepts that member's connections from now on.
         """
         other = self.nodes[self.places[number]]
 
@@ -59,12 +59,12 @@ class Machines(Generic[Kind]):
         node.later(MILLISECOND, open_link)
 
     def _link_opens(self, node: Kind, peer: Kind) -> None:
-        """A member that runs hears of one that has started, if it knows it for one."""
+        """Mark a peer as up on `node`, and send it the node's announcement."""
         node.member.partitions.peer_state(peer.number, True)
         self.tell(node, peer.number, node.member.network.announcement)
 
     def tell(self, node: Kind, number: int, announcement: bytes) -> None:
-        """Carry an announcement to a member: once nothing is cut, if it is the last one by then."""
+        """Deliver an announcement; while the link is cut, retry unless it has been superseded."""
         target = self.nodes[self.places[number]]
 
         def arrive() -> None:
@@ -81,7 +81,7 @@ class Machines(Generic[Kind]):
             self.world.after(MILLISECOND, arrive)
 
     def publish(self, node: Kind, number: int, channel: bytes, message: bytes) -> None:
-        """Carry a message to the subscribers at a member: in order, or not at all."""
+        """Deliver a pub/sub message to a member: in order, and at most once."""
         target = self.nodes[self.places[number]]
         if target.booted and (node.id, target.id) not in self.network.cut:
             target.later(
@@ -89,61 +89,61 @@ class Machines(Generic[Kind]):
             )
 
     def node_died(self, node: Kind, power_loss: bool) -> None:
-        """The others notice it, sooner or later."""
+        """Let the other nodes detect the crash after a realistic delay."""
         number = node.number
 
-        def look(other: Kind) -> None:
+        def check(other: Kind) -> None:
             if not (node.booted and node.number == number):
                 other.member.partitions.peer_state(number, False)
 
         for other in self.nodes.values():
             if other.booted:
                 grace_ms = link_grace_ms(other.config["cluster-election-timeout-ms"])
-                delay_ms = grace_ms if power_loss else 1  # a machine that runs refuses at once
-                other.later(delay_ms * MILLISECOND, partial(look, other))
+                delay_ms = grace_ms if power_loss else 1  # a live host refuses connections at once
+                other.later(delay_ms * MILLISECOND, partial(check, other))
 
     def restart(self, node: Kind) -> None:
-        """Start a node again, unless it runs, or is gone for good."""
+        """Restart a node, unless it is running or permanently stopped."""
         if not (node.alive or node.stopped):
             self.world.count("restarts")
             node.boot()
 
     def ask(
         self,
-        asker: Kind,
+        origin: Kind,
         number: int,
         argv: list[bytes],
-        take: Callable[[Answer], None],
+        on_answer: Callable[[Answer], None],
     ) -> None:
-        """Carry a question to a node's client port, and its answer back, if nothing is cut."""
+        """Deliver a bootstrap request to a node's client port and return the answer, unless cut."""
         world, network = self.world, self.network
-        incarnation = asker.incarnation
+        incarnation = origin.incarnation
 
-        def way(sender: int, recipient: int, call: Callable[[], None]) -> None:
+        def transmit(sender: int, recipient: int, call: Callable[[], None]) -> None:
             delay = world.between(200, 2 * MILLISECOND)
             if world.happens(network.loss):
-                delay += RESENT
+                delay += RETRANSMIT_DELAY
             if (sender, recipient) not in network.cut:
                 world.after(delay, call)
 
         def back(answer: Answer) -> None:
-            if asker.alive and asker.incarnation == incarnation:
-                asker.handle(lambda: take(answer))
+            if origin.alive and origin.incarnation == incarnation:
+                origin.handle(lambda: on_answer(answer))
 
         def arrive() -> None:
             target = self.nodes[number]
 
             def reply() -> None:
                 answer = target.answer(argv)
-                way(number, asker.id, lambda: back(answer))
+                transmit(number, origin.id, lambda: back(answer))
 
             if target.alive:
                 target.handle(reply)
             else:
-                way(number, asker.id, lambda: back(None))
+                transmit(number, origin.id, lambda: back(None))
 
         world.count("forming questions")
-        way(asker.id, number, arrive)
+        transmit(origin.id, number, arrive)
 
     def _deliver(self, frame: Addressed) -> None:
         assert isinstance(frame, Frame)

@@ -1,4 +1,4 @@
-"""Has `time`, `random`, `uuid` and `os.urandom` follow a simulated world, in its thread alone."""
+"""Patches `time`, `random`, `uuid` and `os.urandom` to follow a simulated world, per thread."""
 
 import os
 import random
@@ -14,11 +14,11 @@ from typing import Any, Final
 from respkv.simulation.host import WALL_AT_START_MS
 from respkv.simulation.world import SECOND, World
 
-_thread: Final = threading.local()  # `calls`: what stands in for each real function
+_thread: Final = threading.local()  # `calls`: the fake for each patched function
 
 
 def _calls_in(world: World) -> dict[str, Callable[..., Any]]:
-    chance = random.Random(f"bytes of {world.seed}")
+    rng = random.Random(f"bytes of {world.seed}")
 
     def wall_ns() -> int:
         return (WALL_AT_START_MS * 1000 + world.now) * 1000
@@ -29,13 +29,16 @@ def _calls_in(world: World) -> dict[str, Callable[..., Any]]:
         **dict.fromkeys(("monotonic", "perf_counter"), lambda: world.now / SECOND),
         **dict.fromkeys(("monotonic_ns", "perf_counter_ns"), lambda: world.now * 1000),
         "sleep": lambda seconds: world.run_until(world.now + max(1, round(seconds * SECOND))),
-        "urandom": chance.randbytes,  # uuid4 and `secrets` ask it
-        "uuid1": lambda *_, **__: uuid.UUID(bytes=chance.randbytes(16), version=1),
+        "urandom": rng.randbytes,  # used by uuid4 and `secrets`
+        "uuid1": lambda *_, **__: uuid.UUID(bytes=rng.randbytes(16), version=1),
     }
 
 
-class StandIn:
-    """Calls the real function unless this thread simulates. Like that, it never becomes a method."""
+class PatchedFunction:
+    """Calls the fake in a simulating thread, and the real function in any other.
+
+    A class rather than a function, so that, like a builtin, it is never bound as a method.
+    """
 
     def __init__(self, name: str) -> None:
         self.__name__ = name
@@ -48,21 +51,21 @@ class StandIn:
 
 @contextmanager
 def installed(packages: Container[str] | None = None) -> Iterator[None]:
-    """Put stand-ins wherever a module has one of the functions, as after `from time import time`.
+    """Patch every module-level reference to the functions, as made by `from time import time`.
 
-    `packages` limits that to the modules under these top-level names.
+    `packages` limits the patching to modules under these top-level names.
     """
-    stand_ins = {id(each.real): each for each in map(StandIn, _calls_in(World(0)))}
+    patched = {id(each.real): each for each in map(PatchedFunction, _calls_in(World(0)))}
     places = [
         (vars(module), name, value)
         for path, module in list(sys.modules.items())
         if type(module) is ModuleType and (packages is None or path.partition(".")[0] in packages)
         for name, value in list(vars(module).items())
-        if id(value) in stand_ins
+        if id(value) in patched
     ]
     try:
         for names, name, real in places:
-            names[name] = stand_ins[id(real)]
+            names[name] = patched[id(real)]
         yield
     finally:
         for names, name, real in places:
@@ -71,7 +74,7 @@ def installed(packages: Container[str] | None = None) -> Iterator[None]:
 
 @contextmanager
 def following(world: World) -> Iterator[None]:
-    """Let the stand-ins, and `random`, follow this world and its seed."""
+    """Make the patched functions and `random` follow this world and its seed."""
     state = random.getstate()
     random.seed(world.seed)
     _thread.calls = _calls_in(world)

@@ -1,4 +1,4 @@
-"""A simulated node's end of the network: one frame for each peer and turn, as `PeerNetwork` has it."""
+"""The simulated `PeerNetwork`: like the real one, it sends one frame per peer and turn."""
 
 from collections.abc import Callable
 from typing import Protocol
@@ -10,9 +10,9 @@ from respkv.replica.protocol.codec import PeerMessage
 
 
 class Frame:
-    """What one node says to another at the end of a turn, or a part of it: lost or late as a whole.
+    """Messages from one turn for one peer, which are lost or delayed together.
 
-    Messages are from member to member, frames from machine to machine.
+    Messages are addressed by member number, and frames by machine number.
     """
 
     __slots__ = ("messages", "recipient", "sender")
@@ -26,23 +26,23 @@ class Frame:
 
 
 class Wires(Protocol):
-    """What carries one node's messages; others are named by their numbers as members."""
+    """The transport for one node's messages. Peers are identified by member number."""
 
     def dial(self, number: int) -> None:
-        """Open a link, if the other runs."""
+        """Open a link, if the peer is running."""
 
     def tell(self, number: int, announcement: bytes) -> None:
-        """Carry an announcement."""
+        """Send an announcement."""
 
     def carry(self, number: int, messages: list[tuple[int, PeerMessage]]) -> None:
-        """Carry the messages of a turn."""
+        """Send the messages of one turn."""
 
     def publish(self, number: int, channel: bytes, message: bytes) -> None:
-        """Carry a message for subscribers."""
+        """Send a pub/sub message."""
 
 
 class SimulatedLink:
-    """What is asked of a link with another member."""
+    """The part of a peer link's interface that the coordinator uses."""
 
     def __init__(self, view: ClusterView, number: int) -> None:
         self._view = view
@@ -50,19 +50,19 @@ class SimulatedLink:
 
     @property
     def up(self) -> bool:
-        """Whether it is connected."""
+        """Whether the link is connected."""
         return self._view.nodes[self._number].up
 
 
 class SimulatedPeers:
-    """Stands where `node.cluster` has its `PeerNetwork`."""
+    """A fake for the coordinator's `PeerNetwork`."""
 
     def __init__(self, view: ClusterView, wires: Wires) -> None:
         self.counters = PeerCounters()
-        self.links: dict[int, SimulatedLink] = {}  # by the member's number
+        self.links: dict[int, SimulatedLink] = {}  # by member number
         self.announcement = b""
         self.replaced: set[str] = set()
-        self.on_introduction: object = None  # nobody introduces himself here
+        self.on_introduction: object = None  # the simulator has no handshake
         self.on_announcement: object = None
         self.on_publication: Callable[[bytes, bytes], object] = lambda channel, message: None
         self.gate = Gate()
@@ -72,22 +72,22 @@ class SimulatedPeers:
         self._queues: dict[int, list[tuple[int, PeerMessage]]] = {}
 
     def set_peer(self, number: int, *_: object, wants_tls: bool = False) -> None:
-        """Have a link with a member, wherever it is."""
+        """Add a link to a member; the address is ignored."""
         if number not in self.links:
             self.links[number] = SimulatedLink(self._view, number)
             self._wires.dial(number)
 
     def use_semantics(self, semantics: int) -> None:
-        """All nodes are of one release."""
+        """Do nothing: all simulated nodes run the same release."""
 
     def announce(self, announcement: bytes) -> None:
-        """Tell all peers now, and each whose link opens later."""
+        """Send an announcement to all peers now, and to each peer whose link opens later."""
         self.announcement = announcement
         for number in self.links:
             self._wires.tell(number, announcement)
 
     def tell(self, number: int, announcement: bytes) -> None:
-        """Send an announcement to one peer, unless the link is cut now."""
+        """Send an announcement to one peer."""
         if number in self.links:
             self._wires.tell(number, announcement)
 
@@ -96,19 +96,19 @@ class SimulatedPeers:
         self._queues.setdefault(message.recipient, []).append((partition, message))
 
     def flush(self) -> None:
-        """Everything queued in this turn leaves."""
+        """Send the messages queued in this turn."""
         if not self._queues:
             return
         queues, self._queues = self._queues, {}
         for number, messages in queues.items():
-            if number in self.links:  # else it is no member any more
+            if number in self.links:  # otherwise the peer is no longer a member
                 self._wires.carry(number, messages)
 
     def publish(self, channel: bytes, message: bytes) -> None:
-        """Send a message to the subscribers at all peers."""
+        """Send a pub/sub message to all peers."""
         for number in self.links:
             self._wires.publish(number, channel, message)
 
     def connections(self) -> list[tuple[int, bool, int, int]]:
-        """Return none: there are no sockets."""
+        """Return an empty list: there are no sockets."""
         return []

@@ -1,11 +1,11 @@
-"""The numbers of `SeededChance`, worked out many at a time: a simulation draws one for each message."""
+"""The sequence of `SeededRng`, computed in batches: a simulation draws a number per message."""
 
 from struct import Struct
 from typing import Final
 
 from respkv.clock import FIRST_MIXER, GAMMA, MASK, SECOND_MIXER
 
-# One long integer holds them side by side, 128 bits each, so that no product reaches the next one.
+# SIMD within one big integer: each lane has 128 bits, so that no product overflows into the next.
 LANES: Final = 512
 _ONES: Final = sum([1 << 128 * lane for lane in range(LANES)])
 _MASKS: Final = _ONES * MASK
@@ -14,11 +14,11 @@ _LOW_HALVES: Final = Struct("<" + "Q8x" * LANES)
 
 
 class BulkChance:
-    """A `Chance` for long runs."""
+    """An `Rng` that is faster for long runs."""
 
     def __init__(self, seed: int) -> None:
         self._state = seed & MASK
-        self._ahead: list[int] = []  # the next one last
+        self._ahead: list[int] = []  # in reverse order
 
     def below(self, bound: int) -> int:
         """Return an integer in [0, bound)."""

@@ -1,4 +1,4 @@
-"""A simulated cluster for somebody's program: its loop, its connections, and what goes wrong."""
+"""The simulated cluster behind `simulate`: event loop, client connections and fault injection."""
 
 import asyncio
 import errno
@@ -16,15 +16,15 @@ from respkv.simulation.wire import Wire
 from respkv.simulation.world import MILLISECOND, SECOND, World
 
 TROUBLES: Final = ("crashes", "cuts", "disconnects", "leader_changes", "node_pauses", "task_pauses")
-ANY_NODE: Final = 6379  # the port of a load balancer
+ANY_NODE: Final = 6379  # acts as a load balancer
 FIRST_CLIENT_PORT: Final = 40_000
-BETWEEN_TROUBLES_MS: Final = (20, 900)
-TROUBLE_MS: Final = (10, 2000)
+BETWEEN_FAULTS_MS: Final = (20, 900)
+FAULT_MS: Final = (10, 2000)
 SETTLING: Final = 30 * SECOND
 
 
 class NoSnapshots(Snapshots):
-    """INFO asks about them; a simulated node makes its own when they are due."""
+    """A snapshot scheduler for INFO only; a simulated node schedules its snapshots itself."""
 
     def __init__(self, machine: Any) -> None:
         super().__init__(
@@ -33,14 +33,14 @@ class NoSnapshots(Snapshots):
         self._machine = machine
 
     def start(self, then: Callable[[bool], None] | None = None) -> None:
-        """Refuse BGSAVE, and tell SAVE that there is none."""
+        """Refuse BGSAVE, and make SAVE fail."""
         if then is None:
-            raise CommandError(b"ERR a simulated node takes no orders for snapshots")
+            raise CommandError(b"ERR a simulated node does not take snapshots on request")
         self._machine.call_soon(lambda: then(False))
 
 
 class Stage(Machines[Machine]):
-    """`events` tells in words what has gone wrong."""
+    """A cluster under a random fault schedule. `events` is the timeline shown to the user."""
 
     def __init__(self, world: World, count: int, options: dict[str, str]) -> None:
         super().__init__(world, count)
@@ -52,25 +52,25 @@ class Stage(Machines[Machine]):
         self._wires: list[Wire] = []
         self._wires_made = 0
 
-    def begin(self, troubles: Sequence[str], microseconds: int) -> None:
-        """Form the cluster in peace; from then on troubles come for so long."""
+    def begin(self, faults: Sequence[str], microseconds: int) -> None:
+        """Bootstrap without faults, then schedule the given faults over `microseconds`."""
         for node in self.nodes.values():
             node.boot()
         while not self.is_whole():
             self.world.run_until(self.world.now + 10 * MILLISECOND)
         self._began = self.world.now
         self.troubles_end = self._began + microseconds
-        # Some of the kinds in each seed: with all of them at once, one hides what another would show.
-        kinds = [kind for kind in troubles if self.world.happens(600)] or troubles
+        # Swarm testing: each seed uses a subset of the faults, as one kind can mask another.
+        kinds = [kind for kind in faults if self.world.happens(600)] or faults
         at = 0
-        while kinds and (at := at + self._any_time(BETWEEN_TROUBLES_MS)) < microseconds:
+        while kinds and (at := at + self._any_time(BETWEEN_FAULTS_MS)) < microseconds:
             self.world.after(at, getattr(self, f"_{self._any(kinds)}"))
 
     def is_whole(self) -> bool:
-        """Return whether all nodes run and agree on leaders that serve.
+        """Return whether all nodes are running and agree on leaders that are serving.
 
         Raises:
-            Violation: that is not so, long after the last trouble.
+            Violation: the cluster has not recovered `SETTLING` after the last fault.
         """
         nodes = self.nodes.values()
         if all(node.booted and node.member.partitions.knows_leaders() for node in nodes):
@@ -79,7 +79,7 @@ class Stage(Machines[Machine]):
                 return True
         if self.world.now > self.troubles_end + SETTLING:
             complaints = "".join({f": {node.complaint}" for node in nodes if node.complaint})
-            raise Violation(f"the simulated cluster does not come together{complaints}")
+            raise Violation(f"the simulated cluster did not become healthy{complaints}")
         return False
 
     def note(self, event: str) -> None:
@@ -90,7 +90,9 @@ class Stage(Machines[Machine]):
 
     def _connect(self, host: str, port: int, protocol: Any) -> asyncio.Transport:
         if port != ANY_NODE and port - PORT_BASE not in self.nodes:
-            raise OSError(errno.ENETUNREACH, f"a simulation has no {host}:{port}: use its `url`")
+            raise OSError(
+                errno.ENETUNREACH, f"{host}:{port} is not in the simulation; use its `url`"
+            )
         ready = [
             node
             for node in self.nodes.values()
@@ -107,13 +109,13 @@ class Stage(Machines[Machine]):
         return [wire for wire in self._wires if not wire.near.is_closing()]
 
     def hang_up(self, node: Machine | None = None) -> None:
-        """Break the connections of clients with a node, or with all."""
+        """Reset the client connections to one node, or to all nodes."""
         for wire in self._wires:
             if node in (None, wire.machine):
                 wire.break_off()
 
     def node_joined(self, node: Machine) -> None:
-        """Give it what only a program's commands ask for."""
+        """Set up the parts of a node that only client commands need."""
         super().node_joined(node)
         inside = node.node
         inside.listen = lambda: None
@@ -121,15 +123,15 @@ class Stage(Machines[Machine]):
         inside.tracking.update_watching()
 
     def node_died(self, node: Machine, power_loss: bool) -> None:
-        """Its clients lose their connections; after a while it is back."""
+        """Reset the node's client connections, and schedule its restart."""
         super().node_died(node, power_loss)
         self.hang_up(node)
         how = "loses power" if power_loss else "is killed"
         self.world.after(
-            self._lasting(f"node {node.id} {how}, and is down"), lambda: self.restart(node)
+            self._lasting(f"node {node.id} {how} and is down"), lambda: self.restart(node)
         )
 
-    # --- troubles, by their names ------------------------------------------------------------
+    # --- faults: `begin` finds each method by the fault's name --------------------------------
 
     def _any(self, choices: Sequence[Any]) -> Any:
         return choices[self.world.chance.below(len(choices))]
@@ -138,13 +140,13 @@ class Stage(Machines[Machine]):
         return self.world.between(*limits_ms) * MILLISECOND
 
     def _lasting(self, event: str) -> int:
-        """Note a trouble, and return how long it lasts."""
-        lasts = max(0, min(self._any_time(TROUBLE_MS), self.troubles_end - self.world.now))
+        """Record a fault in the timeline, and return its random duration."""
+        lasts = max(0, min(self._any_time(FAULT_MS), self.troubles_end - self.world.now))
         self.note(f"{event} for {lasts // MILLISECOND} ms")
         return lasts
 
     def _victim(self) -> Machine:
-        """Return any node; those that lead are twice as likely."""
+        """Return a random node; leaders are twice as likely."""
         nodes = list(self.nodes.values())
         victim: Machine = self._any(nodes + [node for node in nodes if node.led])
         return victim
@@ -155,13 +157,13 @@ class Stage(Machines[Machine]):
     def _cuts(self) -> None:
         node = self._victim()
         links = self.network.isolate(node.id)
-        lasts = self._lasting(f"node {node.id} is cut off from the others")
+        lasts = self._lasting(f"node {node.id} is isolated from the other nodes")
         self.world.after(lasts, lambda: self.network.mend(links))
 
     def _disconnects(self) -> None:
         if wires := self._open_wires():
             node = self._any(wires).machine
-            self.note(f"the connections of clients with node {node.id} break")
+            self.note(f"client connections to node {node.id} are reset")
             self.hang_up(node)
 
     def _leader_changes(self) -> None:
@@ -173,18 +175,20 @@ class Stage(Machines[Machine]):
             if voter != node.number
         ]
         if choices:
-            node, partition, heir = self._any(choices)
-            self.note(f"node {node.id} hands the lead of partition {partition} to node {heir}")
-            node.handle(lambda: node.hand_over(partition, heir))
+            node, partition, successor = self._any(choices)
+            self.note(
+                f"node {node.id} transfers leadership of partition {partition} to node {successor}"
+            )
+            node.handle(lambda: node.hand_over(partition, successor))
 
     def _node_pauses(self) -> None:
         node = self._victim()
         if node.alive and not node.paused:
             node.paused = True
-            self.world.after(self._lasting(f"node {node.id} stands still"), node.resume)
+            self.world.after(self._lasting(f"node {node.id} is paused"), node.resume)
 
     def _task_pauses(self) -> None:
         if self.loop.tasks:
             task = self._any(list(self.loop.tasks))
             name = getattr(task.get_coro(), "__name__", "")
-            self.loop.pause(task, self._lasting(f"task {task.number}, {name}(), stands still"))
+            self.loop.pause(task, self._lasting(f"task {task.number}, {name}(), is paused"))

@@ -1,5 +1,5 @@
-"""How the simulator says that something is wrong."""
+"""The exception for a violated invariant in the simulator."""
 
 
 class Violation(AssertionError):
-    """Something that must never happen has happened."""
+    """A safety or liveness invariant was violated."""

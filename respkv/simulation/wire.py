@@ -1,4 +1,4 @@
-"""A connection between a program's asyncio protocol and a simulated node: bytes, in order, late."""
+"""A simulated TCP connection between an asyncio protocol and a node: ordered, with latency."""
 
 import asyncio
 import errno
@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
-import respkv.node.commands  # noqa: F401 - declares them
+import respkv.node.commands  # noqa: F401 - registers the commands
 from respkv.node.frontend.connection import Connection
 from respkv.simulation.host import PORT_BASE
 from respkv.simulation.machine import Machine
@@ -16,30 +16,30 @@ Call = Callable[[], object]
 
 
 class End(asyncio.Transport):
-    """One of the two. What it has written before it closes still arrives."""
+    """One end of a connection. Data written before `close` is still delivered."""
 
     other: "End"
 
     def __init__(
         self, world: World, protocol: Any, run: Callable[[Call], object], ports: tuple[int, int]
     ) -> None:
-        """`run` calls something in the process of `protocol`; `ports` are its own and the other's."""
+        """`run` schedules a call in the process of `protocol`; `ports` are local and remote."""
         super().__init__({"sockname": ("127.0.0.1", ports[0]), "peername": ("127.0.0.1", ports[1])})
         self._world = world
         self._protocol = protocol
         self._run = run
         self._is_closed = False
         self._reads = True
-        self._arrived: deque[bytes] = deque()  # an empty one is the end
-        self._arrival = 0  # of what was written last
+        self._arrived: deque[bytes] = deque()  # an empty item is EOF
+        self._arrival = 0  # arrival time of the latest write
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
-        """Put bytes on their way."""
+        """Send bytes to the other end."""
         if data and not self._is_closed:
             self._send(bytes(data))
 
     def close(self) -> None:
-        """Read no more, and let the other end know."""
+        """Stop reading, and send EOF to the other end."""
         if not self._is_closed:
             self._send(b"")
             self.lose(None)
@@ -47,26 +47,26 @@ class End(asyncio.Transport):
     abort = close
 
     def lose(self, error: Exception | None) -> None:
-        """End here, without what is on its way."""
+        """Close this end, discarding data in flight to it."""
         if not self._is_closed:
             self._is_closed = True
             self._run(lambda: self._protocol.connection_lost(error))
 
     def is_closing(self) -> bool:
-        """Return whether nothing can be written any more."""
+        """Return whether this end is closed."""
         return self._is_closed
 
     def pause_reading(self) -> None:
-        """Keep what arrives."""
+        """Buffer incoming data instead of delivering it."""
         self._reads = False
 
     def resume_reading(self) -> None:
-        """Hand over what was kept."""
+        """Deliver buffered data and resume reading."""
         self._reads = True
         self._run(self._read)
 
     def get_write_buffer_size(self) -> int:
-        """The network takes everything."""
+        """Return 0: the simulated network has no backpressure."""
         return 0
 
     def _send(self, data: bytes) -> None:
@@ -87,7 +87,7 @@ class End(asyncio.Transport):
 
 
 class Wire:
-    """Both ends; `near` is the program's."""
+    """A client connection with both its ends; `near` is the client's."""
 
     def __init__(
         self, loop: asyncio.AbstractEventLoop, protocol: Any, port: int, machine: Machine
@@ -107,6 +107,6 @@ class Wire:
         protocol.connection_made(self.near)
 
     def break_off(self) -> None:
-        """Neither side hears of the other again."""
+        """Reset the connection at both ends."""
         for end in (self.near, self._far):
             end.lose(ConnectionResetError(errno.ECONNRESET, "Connection reset by peer"))

@@ -1,4 +1,4 @@
-"""Virtual time, and the network between the nodes."""
+"""The discrete-event core of the simulator: virtual time and a lossy network."""
 
 from collections.abc import Callable
 from heapq import heappop, heappush
@@ -15,31 +15,31 @@ SEQUENCE_BITS: Final = 32
 
 
 class World:
-    """An event queue; equal seeds give equal runs, whatever the process's hash seed is."""
+    """The event queue and clock. Equal seeds give equal runs, regardless of PYTHONHASHSEED."""
 
     def __init__(self, seed: int) -> None:
         self.seed = seed
         self.now = 0
         self.chance = BulkChance(seed * 2 + 1)
         self.counts: dict[str, int] = {}
-        self.trace = 0  # a checksum of everything that happened, to compare two runs
-        self._events: list[int] = []  # a heap of time and sequence in one number
+        self.trace = 0  # a checksum of all events, to compare two runs
+        self._events: list[int] = []  # a heap; each item packs a time and a sequence number
         self._calls: dict[int, Callable[[], None]] = {}  # by event
         self._sequence = 0
         self._events_at_this_time = 0
 
     def after(self, delay: int, call: Callable[[], None]) -> None:
-        """Call something `delay` microseconds from now; equal times keep their order."""
+        """Schedule a call `delay` microseconds from now; ties run in scheduling order."""
         self._sequence += 1
         event = (self.now + delay << SEQUENCE_BITS) + self._sequence
         self._calls[event] = call
         heappush(self._events, event)
 
     def run_until(self, time: int) -> None:
-        """Handle events up to `time`.
+        """Run the events up to `time`.
 
         Raises:
-            Violation: so much happens at one time that it would never pass.
+            Violation: events keep being scheduled for one instant (a livelock).
         """
         events = self._events
         while events and events[0] >> SEQUENCE_BITS <= time:
@@ -49,7 +49,7 @@ class World:
                 self._events_at_this_time = 0
             self._events_at_this_time += 1
             if self._events_at_this_time > EVENTS_AT_ONE_TIME_MAX:
-                raise Violation(f"turns never end at {now} us")
+                raise Violation(f"livelock: time does not advance past {now} us")
             self.now = now
             self.trace = (self.trace * 31 + event) % TRACE_PRIME
             self._calls.pop(event)()
@@ -60,7 +60,7 @@ class World:
         return self._events[0] >> SEQUENCE_BITS if self._events else self.now + SECOND
 
     def count(self, what: str, number: int = 1) -> None:
-        """Count something for the report."""
+        """Add to a named counter of the run's report."""
         self.counts[what] = self.counts.get(what, 0) + number
 
     def happens(self, per_mille: int) -> bool:
@@ -73,27 +73,27 @@ class World:
 
 
 class Addressed(Protocol):
-    """Anything that goes from one node to another."""
+    """A message or frame with a sender and a recipient."""
 
     sender: int
     recipient: int
 
 
 class Network:
-    """Loses, doubles, delays and reorders messages; links are cut one way or both."""
+    """Drops, duplicates, delays and reorders messages. Links can be cut in either direction."""
 
     def __init__(self, world: World, deliver: Callable[[Addressed], None], size: int = 3) -> None:
         self.loss = 0  # per mille, as are the next three
         self.duplication = 0
         self.straggling = 0
-        self.splitting = 0  # of a turn's messages, which then have fates of their own
+        self.splitting = 0  # a turn's messages are sent as separate frames
         self.cut: set[tuple[int, int]] = set()
         self._numbers = range(1, size + 1)
         self._world = world
         self._deliver = deliver
 
     def send(self, message: Addressed) -> None:
-        """Put a message on its way."""
+        """Send a message, subject to the configured faults."""
         world = self._world
         if (message.sender, message.recipient) in self.cut or world.happens(self.loss):
             world.count("messages lost")
@@ -110,11 +110,11 @@ class Network:
             world.after(delay, lambda: self._deliver(message))
 
     def isolate(self, node: int) -> set[tuple[int, int]]:
-        """Cut a node off in both directions; returns the links for `mend`."""
+        """Cut a node off in both directions; return the links for `heal`."""
         links = {link for other in self._numbers for link in ((node, other), (other, node))}
         self.cut |= links
         return links
 
     def mend(self, links: set[tuple[int, int]]) -> None:
-        """Links carry messages again."""
+        """Restore links that were cut."""
         self.cut -= links

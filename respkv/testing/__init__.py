@@ -1,4 +1,4 @@
-"""For the tests of programs that use respkv: `simulate`, and the fixtures of `plugin`."""
+"""Test support for applications that use respkv: `simulate`, and the pytest fixtures."""
 
 from importlib import import_module
 from typing import TYPE_CHECKING
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 else:
 
     def __getattr__(name: str) -> object:
-        """Load a public name when it is used: every pytest imports this module."""
+        """Import a public name lazily, because every pytest run imports this module."""
         if name not in __all__:
             raise AttributeError(f"module 'respkv.testing' has no attribute {name!r}")
         use_source()

@@ -1,4 +1,4 @@
-"""pytest's plugin: its settings and fixtures. Every test run loads this, so it imports little."""
+"""The pytest plugin: settings and fixtures. Every pytest run loads it, so imports are lazy."""
 
 import sys
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
@@ -11,13 +11,13 @@ if TYPE_CHECKING:
 
 # Each is `--respkv-NAME` on the command line, and `respkv_NAME` in the configuration file.
 SETTINGS: Final = {
-    "kind": ("server", "what respkv_client speaks to: server, replicated or cluster"),
-    "nodes": ("3", "how many nodes respkv_cluster and respkv_replicated have"),
-    "env": ("", "an environment variable that gets the URL of that kind, before tests are loaded"),
-    "log_lines": ("20", "how many lines of each node's log a failed test shows"),
-    "seed": ("", "the only seed that simulate() runs"),
+    "kind": ("server", "what respkv_client connects to: server, replicated or cluster"),
+    "nodes": ("3", "number of nodes in respkv_cluster and respkv_replicated"),
+    "env": ("", "environment variable to set to the URL of that kind before tests are collected"),
+    "log_lines": ("20", "number of log lines per node to show for a failed test"),
+    "seed": ("", "run only this seed in simulate()"),
 }
-OPTION_HELP: Final = "NAME=VALUE, an option of `respkv server` for all nodes"
+OPTION_HELP: Final = "NAME=VALUE, a `respkv server` option for all nodes"
 
 _SESSION: Final = pytest.StashKey["Session"]()
 
@@ -25,14 +25,14 @@ _SESSION: Final = pytest.StashKey["Session"]()
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Declare the settings."""
     group = parser.getgroup("respkv")
-    for name, (default, text) in SETTINGS.items():
-        shown = f"{text} (default: {default})" if default else text
+    for name, (default, description) in SETTINGS.items():
+        shown = f"{description} (default: {default})" if default else description
         group.addoption(f"--respkv-{name.replace('_', '-')}", metavar=name.upper(), help=shown)
         parser.addini(f"respkv_{name}", shown, default=default)
     group.addoption(
-        "--respkv-option", action="append", default=[], help=f"{OPTION_HELP}; repeat it"
+        "--respkv-option", action="append", default=[], help=f"{OPTION_HELP}; repeatable"
     )
-    parser.addini("respkv_options", f"in each line {OPTION_HELP}", "linelist")
+    parser.addini("respkv_options", f"one per line: {OPTION_HELP}", "linelist")
 
 
 def _setting(config: pytest.Config, name: str) -> str:
@@ -53,7 +53,7 @@ def _session(config: pytest.Config) -> "Session":
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
-    """Set the environment before anything of the project can read it."""
+    """Set the environment variables before any conftest or application code is imported."""
     environment = pytest.MonkeyPatch()
     early_config.add_cleanup(environment.undo)
     if seed := _setting(early_config, "seed"):
@@ -63,13 +63,13 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Declare the fixture for asyncio in the way of the plugin that runs such tests."""
+    """Register the asyncio fixture, with pytest-asyncio's decorator if that is loaded."""
     fixture = getattr(sys.modules.get("pytest_asyncio"), "fixture", pytest.fixture)
 
     class ForAsyncio:
         @fixture  # type: ignore[untyped-decorator]
         async def respkv_async_client(self, _respkv_chosen: Any) -> AsyncIterator[Any]:
-            """The same as respkv_client, for asyncio; it needs pytest-asyncio or anyio."""
+            """An asyncio client like respkv_client. Needs pytest-asyncio or anyio."""
             async with _respkv_chosen.async_client() as client:
                 yield client
 
@@ -78,7 +78,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
-    """Show the nodes' last log lines below a failure."""
+    """Add the nodes' last log lines to the report of a failed test."""
     report = (yield).get_result()
     if report.failed and _SESSION in item.config.stash:
         report.sections += item.config.stash[_SESSION].logs()
@@ -86,19 +86,19 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
 
 @pytest.fixture
 def respkv_server(pytestconfig: pytest.Config) -> Iterator[Any]:
-    """An empty respkv.Server. Its process serves the whole session."""
+    """An empty respkv.Server. Function-scoped; the process is reused between tests."""
     yield from _session(pytestconfig).lend("server")
 
 
 @pytest.fixture
 def respkv_cluster(pytestconfig: pytest.Config) -> Iterator[Any]:
-    """An empty respkv.Cluster of three nodes, for cluster clients. The test may break it."""
+    """An empty respkv.Cluster in cluster mode, three nodes by default. Faults are allowed."""
     yield from _session(pytestconfig).lend("cluster")
 
 
 @pytest.fixture
 def respkv_replicated(pytestconfig: pytest.Config) -> Iterator[Any]:
-    """An empty respkv.Cluster of three nodes that look like one server. The test may break it."""
+    """An empty respkv.Cluster in replicated mode, three nodes by default. Faults are allowed."""
     yield from _session(pytestconfig).lend("replicated")
 
 
@@ -110,18 +110,18 @@ def _respkv_chosen(request: pytest.FixtureRequest) -> Any:
 
 @pytest.fixture
 def respkv_client(_respkv_chosen: Any) -> Iterator[Any]:
-    """redis-py's client of the one server or cluster that the test uses, or else of --respkv-kind."""
+    """A redis-py client for the test's only server or cluster fixture, else for --respkv-kind."""
     with _respkv_chosen.client() as client:
         yield client
 
 
 @pytest.fixture
 def respkv_server_factory(pytestconfig: pytest.Config) -> Iterator[Callable[..., Any]]:
-    """Takes what respkv.Server takes, and returns one that runs until the test ends."""
+    """A factory with the arguments of respkv.Server. Its servers stop when the test ends."""
     yield from _session(pytestconfig).factory("server")
 
 
 @pytest.fixture
 def respkv_cluster_factory(pytestconfig: pytest.Config) -> Iterator[Callable[..., Any]]:
-    """Takes what respkv.Cluster takes, and returns one that runs until the test ends."""
+    """A factory with the arguments of respkv.Cluster. Its clusters stop when the test ends."""
     yield from _session(pytestconfig).factory("cluster")

@@ -1,4 +1,4 @@
-"""One run of a scenario, and what it gets to see of its simulation."""
+"""Runs a scenario under one seed, and defines the `Simulation` object that it receives."""
 
 import asyncio
 import contextlib
@@ -13,67 +13,67 @@ from respkv.simulation import patches
 from respkv.simulation.stage import ANY_NODE, Stage
 from respkv.simulation.world import SECOND, World
 
-OVERTIME_SECONDS: Final = 300  # after the last trouble; then a scenario is taken to hang
-LOOK_SECONDS: Final = 0.02
+OVERTIME_SECONDS: Final = 300  # after the last fault; a scenario that takes longer hangs
+POLL_SECONDS: Final = 0.02
 
 
 class Simulation:
-    """What `simulate` hands to a scenario: a new, empty cluster, and the troubles of one seed."""
+    """The argument of a scenario: a new, empty simulated cluster under one seed's faults."""
 
-    def __init__(self, stage: Stage, one_server: bool) -> None:
+    def __init__(self, stage: Stage, is_replicated: bool) -> None:
         self.seed = stage.world.seed
-        self.url = f"redis://127.0.0.1:{ANY_NODE}"  # each connection gets a node that runs
+        self.url = f"redis://127.0.0.1:{ANY_NODE}"  # each connection goes to a random live node
         self._stage = stage
-        self._kind: Any = redis.asyncio.Redis if one_server else redis.asyncio.RedisCluster
+        self._kind: Any = redis.asyncio.Redis if is_replicated else redis.asyncio.RedisCluster
         self._clients: list[Any] = []
 
     def client(self, **settings: Any) -> Any:
-        """Return a new `redis.asyncio.Redis`, or `RedisCluster`; `settings` are redis-py's."""
+        """Return a new `redis.asyncio.Redis` or `RedisCluster`; `settings` go to redis-py."""
         self._clients.append(self._kind(host="127.0.0.1", port=ANY_NODE, **settings))
         return self._clients[-1]
 
     @property
     def troubled(self) -> bool:
-        """Whether troubles may still come: `while simulation.troubled` is a worker's loop."""
+        """Whether faults are still being injected. Workers loop `while simulation.troubled`."""
         return self._stage.world.now < self._stage.troubles_end
 
     async def calm(self) -> None:
-        """Wait until the troubles are over, and the cluster is whole again."""
+        """Wait until fault injection has ended and the cluster has recovered."""
         while self.troubled or not self._stage.is_whole():
-            await asyncio.sleep(LOOK_SECONDS)
+            await asyncio.sleep(POLL_SECONDS)
 
     def note(self, event: str) -> None:
-        """Add a line of your own to the troubles that a failure lists."""
+        """Add a line to the event timeline that is printed on a failure."""
         self._stage.note(event)
 
 
 @dataclass(frozen=True)
 class Setting:
-    """All that the runs of one `simulate` have in common."""
+    """The configuration shared by all seeds of one `simulate` call."""
 
     scenario: Callable[[Simulation], Awaitable[object]]
     seconds: float
     nodes: int
-    troubles: Sequence[str]
+    faults: Sequence[str]
     options: dict[str, str]
 
     def run(self, seed: int) -> tuple[BaseException | None, list[str]]:
-        """Run one seed; return what it has raised, if anything, and the events until then."""
+        """Run one seed; return its exception, if any, and the event timeline."""
         world = World(seed)
         with patches.following(world), _nodes_silenced():
             stage = Stage(world, self.nodes, self.options)
             simulation = Simulation(stage, self.options["cluster-enabled"] == "no")
             with contextlib.closing(stage.loop) as loop:
-                stage.begin(self.troubles, round(self.seconds * SECOND))
+                stage.begin(self.faults, round(self.seconds * SECOND))
                 main = asyncio.ensure_future(self.scenario(simulation), loop=loop)
                 error = _failure_of(main, stage, self.seconds + OVERTIME_SECONDS)
                 error, events = loop.failed_assertion or error, list(stage.events)
-                _failure_of(loop.create_task(_tidy(stage, simulation)), stage, OVERTIME_SECONDS)
+                _failure_of(loop.create_task(_clean_up(stage, simulation)), stage, OVERTIME_SECONDS)
         return error, events
 
 
 def _failure_of(work: "asyncio.Future[Any]", stage: Stage, seconds: float) -> BaseException | None:
-    """Run the loop until the work is done, or for so long."""
+    """Run the loop until `work` is done or `seconds` have passed; return the error, if any."""
     loop = stage.loop
 
     def stop(_: object) -> None:
@@ -83,7 +83,7 @@ def _failure_of(work: "asyncio.Future[Any]", stage: Stage, seconds: float) -> Ba
     work.add_done_callback(stop)
     try:
         loop.run_forever()
-    except Exception as error:  # of a node
+    except Exception as error:  # raised by a node
         return error
     finally:
         timer.cancel()
@@ -95,11 +95,13 @@ def _failure_of(work: "asyncio.Future[Any]", stage: Stage, seconds: float) -> Ba
         for task in loop.tasks
         for frame in task.get_stack(limit=1)
     ]
-    return TimeoutError(f"it has not ended after {seconds:g} virtual seconds:{''.join(places)}")
+    return TimeoutError(
+        f"the scenario did not finish in {seconds:g} simulated seconds:{''.join(places)}"
+    )
 
 
-async def _tidy(stage: Stage, simulation: Simulation) -> None:
-    """End what the scenario has left running, so that nothing of it reaches into the next seed."""
+async def _clean_up(stage: Stage, simulation: Simulation) -> None:
+    """Cancel leftover tasks and close clients, so that they cannot affect the next seed."""
     while left := [task for task in stage.loop.tasks if task is not asyncio.current_task()]:
         for task in left:
             task.cancel()

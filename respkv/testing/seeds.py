@@ -1,4 +1,4 @@
-"""`simulate`: a scenario under many seeds, on all cores, and the first one that fails."""
+"""`simulate`: runs a scenario under many seeds in parallel, and reports the first failure."""
 
 import asyncio
 import contextlib
@@ -21,7 +21,7 @@ PARTITIONS: Final = 4
 
 
 class SimulationFailed(AssertionError):
-    """A scenario has raised something, which is the `__cause__` of this, under the seed `seed`."""
+    """A scenario failed under `seed`. The original exception is the `__cause__`."""
 
     seed: int
 
@@ -37,11 +37,12 @@ def simulate(
     jobs: int | None = None,
     **options: Any,
 ) -> None:
-    """Run an `async` function once for each seed, against whole nodes on virtual time.
+    """Run an `async` scenario once per seed, against a simulated cluster on virtual time.
 
-    The `troubles` come during its first `seconds`. `nodes`, `one_server` and `options` are as for
-    `respkv.Cluster`. Seeds run in `jobs` forked processes, by default one for each core; one that
-    fails is run again in this process. The environment variable RESPKV_SEED replaces `seeds`.
+    The faults named in `troubles` are injected during the first `seconds`. `nodes`, `one_server`
+    and `options` are as for `respkv.Cluster`. Seeds run in `jobs` forked processes, by default one
+    per core, and a failing seed is rerun in this process. The environment variable RESPKV_SEED
+    overrides `seeds`.
 
     Raises:
         SimulationFailed: for the first seed that fails.
@@ -52,9 +53,13 @@ def simulate(
     if not chosen or nodes < 1:
         raise ValueError("simulate() needs at least one seed and one node")
     if not set(troubles) <= set(TROUBLES):
-        raise ValueError(f"troubles={troubles!r}: give a list of some of {', '.join(TROUBLES)}")
+        raise ValueError(
+            f"troubles={troubles!r}: expected a list with some of {', '.join(TROUBLES)}"
+        )
     if _is_in_loop():
-        raise RuntimeError("simulate() has its own event loop: call it from a plain `def`")
+        raise RuntimeError(
+            "simulate() runs its own event loop: call it from a synchronous function"
+        )
     shape = {
         "cluster_enabled": not one_server,
         "cluster_partitions": 1 if one_server else PARTITIONS,
@@ -79,53 +84,55 @@ def _is_in_loop() -> bool:
 
 def _failure(seed: int, error: BaseException | None, events: list[str]) -> SimulationFailed:
     if error is None:
-        text = (
-            f"seed {seed} has failed once and passed once: the scenario depends on something else, "
-            "such as what earlier seeds have left. jobs=1 shows the failure"
+        message = (
+            f"seed {seed} has failed once and passed once: the scenario is not deterministic. It "
+            "may depend on state left by earlier seeds; jobs=1 shows the failure"
         )
     else:
         lines = [f"seed {seed}: {type(error).__name__}: {error}", *events]
-        text = "\n".join([*lines, f"To repeat it: seeds=[{seed}], or pytest --respkv-seed={seed}"])
-    failure = SimulationFailed(text)
+        message = "\n".join(
+            [*lines, f"To reproduce: seeds=[{seed}], or pytest --respkv-seed={seed}"]
+        )
+    failure = SimulationFailed(message)
     failure.seed = seed
     return failure
 
 
 def _verdicts(setting: Setting, seeds: Sequence[int], jobs: int) -> Generator[bytes, None, None]:
-    """Yield how each seed has gone in a forked process; empty where none has run it to its end.
+    """Yield each seed's result from a forked worker; empty if no worker finished the seed.
 
-    Not a pool: that would have to pickle the scenario, and its processes outlive a killed parent.
+    A process pool would have to pickle the scenario, and its workers outlive a killed parent.
     """
     while jobs < 2:
         yield b""
     pipes: list[int] = []
     with contextlib.ExitStack() as ending:
         for job in range(jobs):
-            hears, tells = os.pipe()
-            pipes.append(hears)
-            ending.callback(os.close, hears)
+            read_end, write_end = os.pipe()
+            pipes.append(read_end)
+            ending.callback(os.close, read_end)
             with warnings.catch_warnings(action="ignore"):  # pytest-xdist has a thread
                 process_id = os.fork()
             if not process_id:
-                _work(setting, seeds[job::jobs], tells, pipes)
+                _work(setting, seeds[job::jobs], write_end, pipes)
             ending.callback(os.waitpid, process_id, 0)
             ending.callback(os.kill, process_id, signal.SIGKILL)
-            os.close(tells)
+            os.close(write_end)
         for at in range(len(seeds)):
             yield os.read(pipes[at % jobs], 1)
 
 
-def _work(setting: Setting, seeds: Sequence[int], tells: int, of_parent: list[int]) -> None:
-    """Run seeds without a word, while the parent listens; then end the process."""
+def _work(setting: Setting, seeds: Sequence[int], write_end: int, parent_pipes: list[int]) -> None:
+    """Run seeds with output suppressed, write each result to the pipe, and exit."""
     try:
         system.end_with_parent()
-        for pipe in of_parent:
+        for pipe in parent_pipes:
             os.close(pipe)
         gc.freeze()
-        gc.set_threshold(100_000, 1)  # nearly all that a seed makes lives until its end
+        gc.set_threshold(100_000, 1)  # nearly all objects live until the end of their seed
         with open(os.devnull, "w") as nothing:
             sys.stdout = sys.stderr = nothing
             for seed in seeds:
-                os.write(tells, PASSED if setting.run(seed)[0] is None else FAILED)
+                os.write(write_end, PASSED if setting.run(seed)[0] is None else FAILED)
     finally:
         os._exit(0)

@@ -1,4 +1,4 @@
-"""The servers and clusters of one pytest process: started when a test first asks, then lent out."""
+"""The servers and clusters of one pytest process: started on first use, then shared by tests."""
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
@@ -15,7 +15,7 @@ KINDS: Final = ("server", "replicated", "cluster")
 
 
 class Session:
-    """Raises pytest.UsageError for a wrong setting."""
+    """The state behind the fixtures. Raises pytest.UsageError for an invalid setting."""
 
     def __init__(self, settings: dict[str, str], options: list[str]) -> None:
         self._kind = settings["kind"]
@@ -23,16 +23,18 @@ class Session:
             raise pytest.UsageError(f"respkv kind {self._kind!r}: choose one of {', '.join(KINDS)}")
         for name in ("nodes", "log_lines"):
             if not settings[name].isdecimal():
-                raise pytest.UsageError(f"respkv {name} {settings[name]!r}: give a whole number")
+                raise pytest.UsageError(f"respkv {name} {settings[name]!r}: expected an integer")
         self._nodes, self._log_lines = int(settings["nodes"]), int(settings["log_lines"])
         self._options: dict[str, Any] = {}
         for line in options:
             name, equals, value = line.partition("=")
             if not equals:
-                raise pytest.UsageError("write each option for respkv as NAME=VALUE")
+                raise pytest.UsageError("each respkv option must have the form NAME=VALUE")
             self._options[name.strip().replace("-", "_")] = value.strip()
         if "dir" in self._options:
-            raise pytest.UsageError("respkv option dir: fixtures have temporary data; set TMPDIR")
+            raise pytest.UsageError(
+                "respkv option dir is not allowed: fixtures use temporary data; set TMPDIR"
+            )
         self._shared: dict[str, Service] = {}
         self._in_use: list[Service] = []
 
@@ -44,7 +46,7 @@ class Session:
             return Server(**options).start()
         nodes = nodes or self._nodes
         if not options.setdefault("one_server", kind == "replicated"):
-            # The fewest with which each node leads: they are soon emptied, and soon led again.
+            # Just enough partitions for every node to lead one: flushes and failovers are fast.
             options.setdefault("cluster_partitions", 1 << nodes.bit_length())
         return Cluster(nodes, **options).start()
 
@@ -57,12 +59,12 @@ class Session:
         return service
 
     def kind_for(self, fixtures: Sequence[str]) -> str:
-        """Return what the clients of a test with these fixtures speak to."""
+        """Return the kind of service that the client fixtures of a test connect to."""
         named = [kind for kind in KINDS if f"respkv_{kind}" in fixtures]
         return named[0] if len(named) == 1 else self._kind
 
     def url_for_all(self) -> str:
-        """Return the address of what any test may use without asking for it."""
+        """Start the service for `--respkv-env`, which any test may use, and return its URL."""
         try:
             self._in_use.append(self._as_new(self._kind))
         except Error as error:
@@ -70,35 +72,36 @@ class Session:
         return self._in_use[-1].url
 
     def lend(self, kind: str) -> Iterator[Service]:
-        """Be the fixture of a kind."""
+        """Implement the fixture of one kind: yield the shared service after a reset."""
         service = self._as_new(kind)
         self._in_use.append(service)
         yield service
         self._in_use.remove(service)
-        if service in self._in_use and service.is_started:  # the next test may not ask for it
+        # The next test may use it without a reset
+        if service in self._in_use and service.is_started:
             service.heal()
 
     def factory(self, kind: str) -> Iterator[Callable[..., Service]]:
-        """Be the fixture that makes more of a kind."""
+        """Implement a factory fixture, whose services stop when the test ends."""
 
         def make(*nodes: int, **options: Any) -> Service:
             service = self._new(kind, *nodes, **options)
             self._in_use.append(service)
-            made.callback(self._in_use.remove, service)
-            made.callback(service.stop)
+            cleanup.callback(self._in_use.remove, service)
+            cleanup.callback(service.stop)
             return service
 
-        with ExitStack() as made:
+        with ExitStack() as cleanup:
             yield make
 
     def logs(self) -> list[tuple[str, str]]:
-        """Return the sections for the report of the test that runs."""
+        """Return the log sections for the report of the current test."""
         shown = [
             each for each in dict.fromkeys(self._in_use) if each.is_started and self._log_lines
         ]
         return [("Captured respkv log", service.log(self._log_lines)) for service in shown]
 
     def close(self) -> None:
-        """Stop all."""
+        """Stop all shared services."""
         for service in self._shared.values():
             service.stop()

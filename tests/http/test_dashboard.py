@@ -170,7 +170,7 @@ def test_a_killed_node_is_seen_live_and_nothing_is_lost(page, cluster):
     state = page.get_by_role("status").first
     page.get_by_role("button", name=f"Kill :{cluster.ports[2]}").click()
     expect(state).to_have_text("degraded")
-    expect(page.get_by_role("heading", name="It works")).to_be_visible()
+    expect(page.get_by_role("heading", name="Degraded: 1 of 3 nodes down")).to_be_visible()
     page.get_by_role("button", name=f"Start :{cluster.ports[2]}").click()
     expect(state).to_have_text("healthy")
     expect(page.locator(".lost")).to_have_text("Lost0")
@@ -187,7 +187,7 @@ def test_a_node_that_waits_is_added_and_removed(page, cluster, tmp_path):
         def is_to_leave() -> bool:
             """Ask for its removal; for a moment the others may not have reached it yet."""
             page.get_by_role("button", name=f"Remove :{newcomer.port}").click()
-            if "leaves the cluster for good, and its process ends" in dialog.inner_text():
+            if "leaves the cluster permanently, and its process exits" in dialog.inner_text():
                 return True
             dialog.get_by_role("button", name="Cancel").click()
             return False
@@ -195,7 +195,7 @@ def test_a_node_that_waits_is_added_and_removed(page, cluster, tmp_path):
         wait_until(is_to_leave)
         dialog.get_by_role("button", name="Remove").click()
         expect(page.locator(".node")).to_have_count(3)
-        expect(page.get_by_role("heading", name="Copies are moving")).to_have_count(0)
+        expect(page.get_by_role("heading", name="Moving replicas")).to_have_count(0)
         assert newcomer.process.wait(PATIENCE_SECONDS) == 0
     finally:
         if newcomer.is_running:

@@ -1,7 +1,7 @@
-"""The way to the data: redis-py's asyncio client, which tells what was sent from what was not.
+"""The Redis client of the HTTP server: slot routing and safe retries on top of redis-py.
 
-A command that may have reached a node is never sent again: a write would be done twice. One that met
-no connection is, until its slot has a leader or the time is up.
+A write that may have reached a node is never resent, because it could be applied twice. A command
+that was certainly not sent is retried until its slot has a leader or `RETRY_SECONDS` have passed.
 """
 
 import asyncio
@@ -27,7 +27,7 @@ from redis.exceptions import (
     TryAgainError,
 )
 
-import respkv.scripts.commands  # noqa: F401  EVAL and the like: they have keys as well
+import respkv.scripts.commands  # noqa: F401  registers EVAL and FCALL, for key extraction
 from respkv.cluster.info_parser import nodes_told
 from respkv.cluster.view import first_slot
 from respkv.commands.table import keys_of, resolve
@@ -37,28 +37,28 @@ from respkv.keyspace.slots import SLOTS, slot_of
 
 Address = tuple[str, int]
 
-CLIENT_NAME: Final = "respkv-http"  # of its connections in CLIENT LIST
-CONNECTIONS_MAX: Final = 128  # to each node
-ANSWER_SECONDS: Final = 10.0
-RETRY_SECONDS: Final = 5.0  # while nobody leads a slot, or no node is reached
+CLIENT_NAME: Final = "respkv-http"  # shown in CLIENT LIST
+CONNECTIONS_MAX: Final = 128  # per node
+REPLY_TIMEOUT_SECONDS: Final = 10.0
+RETRY_SECONDS: Final = 5.0  # total, while a slot has no leader or no node is reachable
 PAUSE_SECONDS: Final = 0.05
 CONNECT_SECONDS: Final = 2.0
-REACHABLE_CHECK_SECONDS: Final = 1.0  # between two questions for the unreachable nodes
-REACHABLE_ANSWER_SECONDS: Final = 0.5
-_FROM_THE_START: Final = 1 << 40  # more positions than a partition has
+REACHABLE_CHECK_SECONDS: Final = 1.0  # interval between checks for unreachable nodes
+REACHABLE_TIMEOUT_SECONDS: Final = 0.5
+_FROM_THE_START: Final = 1 << 40  # a scan position beyond the end of any partition
 _PARTITION: Final = re.compile(rb"^partition([0-9]+):", re.MULTILINE)
 
 
-# What `Nodes.ask_node` raises for a node that does not answer, or refuses.
+# Raised by `Nodes.ask_node` if the node is unreachable or replies with an error.
 NOT_REACHED: Final = (RedisError, OSError)
 
 
 class OutcomeUnknown(Exception):
-    """The connection broke, or nobody answered in time, after a command was sent."""
+    """The connection was lost, or timed out, after a command was sent."""
 
 
-class TellingConnection(Connection):
-    """Raises `OutcomeUnknown` where something may have been done, ConnectionError where nothing was."""
+class OutcomeAwareConnection(Connection):
+    """Raises `OutcomeUnknown` if a command may have been sent, ConnectionError if it was not."""
 
     _is_connecting = False
 
@@ -67,11 +67,11 @@ class TellingConnection(Connection):
         self._tls = tls
 
     def _connection_arguments(self) -> dict[str, Any]:
-        """Return what the connection is opened with; redis-py would read files for each."""
+        """Use the shared TLS context; redis-py would reload certificates for each connection."""
         return {"host": self.host, "port": self.port, "ssl": self._tls}
 
     async def connect(self) -> None:
-        """Connect and greet the node."""
+        """Connect and perform the handshake."""
         self._is_connecting = True
         try:
             await super().connect()  # type: ignore[no-untyped-call]
@@ -103,10 +103,10 @@ class TellingConnection(Connection):
 
 
 class Nodes:
-    """A node, or the cluster that it belongs to.
+    """A client for one node or for its whole cluster.
 
-    Of a cluster it keeps who leads each slot. Whoever does not lead says who does, so a node that is
-    not reached is replaced by any other one, and the map corrects itself.
+    In cluster mode it caches the leader of each slot. Any node redirects to the current leader, so
+    the slots of an unreachable node can be pointed at any other node and MOVED repairs the map.
     """
 
     def __init__(
@@ -115,46 +115,46 @@ class Nodes:
         self.host = host
         self.port = port
         self.password = password
-        self.tls = tls  # None: the nodes are reached without
+        self.tls = tls  # None: plain TCP
         self.is_cluster = False
         self._clients: dict[Address, Redis] = {}
-        self._leaders: list[Address] = []  # by slot; nothing without a cluster
-        self._asked_first: Address = (host, port)  # what has no key
+        self._leaders: list[Address] = []  # by slot; empty unless in cluster mode
+        self._default_node: Address = (host, port)  # receives commands without keys
         self._partitions = 0
         self._is_open = False
         self._check_due = 0.0  # by the monotonic clock; see `_avoid_unreachable`
         self._opening = asyncio.Lock()
 
     async def call(self, *argv: bytes | str | int) -> Any:
-        """Run a command wherever its keys are, and return the reply.
+        """Run a command on the leader of its keys, and return the reply.
 
-        Replies are as they come in RESP2: bytes, integers, None and lists of them.
+        Replies are raw RESP2: bytes, integers, None and lists of them.
 
         Raises:
-            Problem: it could not be done, or nobody knows whether it was.
-            ResponseError: the node refused it.
+            Problem: the command could not be run (503), or its outcome is unknown (504).
+            ResponseError: the node replied with an error.
         """
         words = _words(argv)
-        return await self._until_done(
+        return await self._with_retries(
             lambda client: client.execute_command(*words), self._slot_of(words)
         )
 
     async def read(self, *argv: bytes | str | int) -> Any:
-        """Do the same with a command that changes nothing: it may be sent again, and is."""
+        """Run a read-only command like `call`, but also retry it after a lost connection."""
         words = _words(argv)
-        return await self._until_done(
+        return await self._with_retries(
             lambda client: client.execute_command(*words), self._slot_of(words), is_read=True
         )
 
     async def read_together(self, *commands: tuple[bytes | str | int, ...]) -> list[Any]:
-        """Return the replies to commands that change nothing, all of the same moment."""
+        """Run read-only commands in one transaction, so that they see the same state."""
         return await self.transaction([_words(argv) for argv in commands], is_read=True)
 
     async def transaction(self, commands: list[list[bytes]], is_read: bool = False) -> list[Any]:
-        """Run commands as MULTI and EXEC do, and return their replies, errors among them.
+        """Run commands in MULTI/EXEC, and return their replies, including error replies.
 
         Raises:
-            Problem, ResponseError: as `call`; nothing was done if the node refused it.
+            Problem, ResponseError: as `call`; after a ResponseError no command was run.
         """
         slots = [slot for argv in commands if (slot := self._slot_of(argv)) is not None]
 
@@ -164,55 +164,55 @@ class Nodes:
                 pipeline.execute_command(*argv)
             return await pipeline.execute(raise_on_error=False)
 
-        replies: list[Any] = await self._until_done(send, slots[0] if slots else None, is_read)
+        replies: list[Any] = await self._with_retries(send, slots[0] if slots else None, is_read)
         return replies
 
     async def scan(
         self, partition: int, position: int, *options: bytes | str | int
     ) -> tuple[int, list[bytes]]:
-        """Return the position to go on from in a partition (0: it is done), and keys.
+        """Scan one partition; return the next position (0 at the end) and the keys found.
 
-        `position` is 0 at the start. Any node that has a copy of the partition tells of it; see
-        `Gathering` for its cursors.
+        `position` is 0 for the first call. Any replica of the partition can serve the scan; see
+        `FanOut` for the cursor format.
         """
         partitions = await self.partitions()
-        # With a position the node asked does not go on to a partition that it tells of instead.
+        # A non-zero position keeps the node from skipping ahead to another partition.
         cursor = (position or _FROM_THE_START) * partitions + partition
         words = _words(("SCAN", cursor, *options))
         slot = first_slot(partition, partitions)
-        then, keys = await self._until_done(
+        next_cursor, keys = await self._with_retries(
             lambda client: client.execute_command(*words), slot, is_read=True
         )
-        return int(then) // partitions, keys
+        return int(next_cursor) // partitions, keys
 
     async def partitions(self) -> int:
-        """Return how many partitions there are; that never changes."""
+        """Return the number of partitions, which is fixed and therefore cached."""
         if not self._partitions:
-            told = await self.call_all("INFO", "partitions")
-            numbers = [int(number) for text in told for number in _PARTITION.findall(text)]
+            infos = await self.call_all("INFO", "partitions")
+            numbers = [int(number) for info in infos for number in _PARTITION.findall(info)]
             self._partitions = max(numbers, default=0) + 1
         return self._partitions
 
     async def has_many(self) -> bool:
-        """Return whether this is a cluster."""
+        """Return whether the nodes run in cluster mode."""
         await self.partitions()
         return self.is_cluster
 
     async def call_all(self, *argv: bytes | str | int) -> list[Any]:
-        """Run a command on each node that leads something, one after another."""
+        """Run a command on every node that leads a slot, sequentially."""
         words = _words(argv)
         await self._open()
         slots = {address: slot for slot, address in enumerate(self._leaders)}
         return [
-            await self._until_done(lambda client: client.execute_command(*words), slot)
+            await self._with_retries(lambda client: client.execute_command(*words), slot)
             for slot in slots.values() or [None]
         ]
 
     async def ask_node(self, host: str, port: int, *argv: bytes | str | int) -> Any:
-        """Run a command on one node of the cluster, such as INFO.
+        """Run a command, such as INFO, on one specific node, without retries.
 
         Raises:
-            ConnectionError, TimeoutError, ResponseError: it is not reached, or refuses.
+            ConnectionError, TimeoutError, ResponseError: the node is unreachable or refuses.
         """
         client: Any = self._client((host, port))
         try:
@@ -223,7 +223,7 @@ class Nodes:
     async def ask_in_time(
         self, seconds: float, host: str, port: int, *argv: bytes | str | int
     ) -> Any:
-        """Return what `ask_node` does, or None when the node refuses or takes longer."""
+        """Return the reply of `ask_node`, or None on an error or after `seconds`."""
         try:
             async with asyncio.timeout(seconds):
                 return await self.ask_node(host, port, *argv)
@@ -237,18 +237,18 @@ class Nodes:
         for client in clients:
             await client.aclose()
 
-    async def _until_done(
+    async def _with_retries(
         self, send: Callable[[Any], Awaitable[Any]], slot: int | None, is_read: bool = False
     ) -> Any:
-        ends = time.monotonic() + RETRY_SECONDS
+        deadline = time.monotonic() + RETRY_SECONDS
         while True:
-            address = self._asked_first
+            address = self._default_node
             try:
                 if not self._is_open:
                     await self._open()
                 if self._leaders and time.monotonic() >= self._check_due:
                     await self._avoid_unreachable()
-                    address = self._asked_first
+                    address = self._default_node
                 if slot is not None and self._leaders:
                     address = self._leaders[slot]
                 return await send(self._client(address))
@@ -256,37 +256,39 @@ class Nodes:
                 self._avoid(address)
                 if not is_read:
                     raise unknown_outcome() from None
-                reason = "The connection with the node broke"
+                reason = "The connection to the node was lost"
             except AuthenticationError:
-                raise Problem(503, "The node does not take the password of this process") from None
+                raise Problem(
+                    503, "The node rejected the password that `respkv http` uses"
+                ) from None
             except MovedError as error:
                 slot = error.slot_id
                 self._leaders[slot] = (error.host or address[0], error.port)
                 reason = "The leader of this key keeps changing"
-                if time.monotonic() < ends:
+                if time.monotonic() < deadline:
                     continue
             except (ClusterDownError, TryAgainError):
-                reason = "No node leads this key now"
+                reason = "The key's partition has no leader"
             except BusyLoadingError:
                 reason = "The node is still loading its data"
             except (ConnectionError, TimeoutError, OSError):
                 self._avoid(address)
-                reason = "No node is reached"
+                reason = "No node is reachable"
             except ResponseError:
                 raise
             except RedisError as error:
                 reason = str(error)
-            if time.monotonic() > ends:
+            if time.monotonic() > deadline:
                 raise unavailable(reason)
             await asyncio.sleep(PAUSE_SECONDS)
 
     def _slot_of(self, argv: list[bytes]) -> int | None:
-        """Return the slot of a command's first key; None without one, and where slots mean nothing."""
+        """Return the slot of the first key; None without keys or outside cluster mode."""
         if self._is_open and not self.is_cluster:
             return None
         try:
             keys = keys_of(resolve(argv), argv)
-        except CommandError:  # the node will say it
+        except CommandError:  # let the node report the error
             return None
         return slot_of(keys[0]) if keys else None
 
@@ -294,7 +296,7 @@ class Nodes:
         client = self._clients.get(address)
         if client is None:
             pool = BlockingConnectionPool(
-                connection_class=TellingConnection,
+                connection_class=OutcomeAwareConnection,
                 max_connections=CONNECTIONS_MAX,
                 client_name=CLIENT_NAME,
                 timeout=RETRY_SECONDS,
@@ -302,7 +304,7 @@ class Nodes:
                 port=address[1],
                 password=self.password or None,
                 tls=self.tls,
-                socket_timeout=ANSWER_SECONDS,
+                socket_timeout=REPLY_TIMEOUT_SECONDS,
                 socket_connect_timeout=CONNECT_SECONDS,
                 retry=Retry(ConstantBackoff(0), 0),
                 protocol=2,
@@ -314,11 +316,13 @@ class Nodes:
     async def _avoid_unreachable(self) -> None:
         """Stop sending requests to nodes that the cluster reports as unreachable.
 
-        A frozen node accepts connections, so a request to it would wait for `ANSWER_SECONDS`.
+        A frozen node accepts connections, so a request to it would wait for `REPLY_TIMEOUT_SECONDS`.
         """
         self._check_due = time.monotonic() + REACHABLE_CHECK_SECONDS
-        asked = self._asked_first
-        listed = await self.ask_in_time(REACHABLE_ANSWER_SECONDS, *asked, "RESPKV.CLUSTER", "NODES")
+        asked = self._default_node
+        listed = await self.ask_in_time(
+            REACHABLE_TIMEOUT_SECONDS, *asked, "RESPKV.CLUSTER", "NODES"
+        )
         if listed is None:
             return
         nodes = nodes_told(listed.decode())
@@ -327,18 +331,18 @@ class Nodes:
             self._leaders = [asked if each in down else each for each in self._leaders]
 
     def _avoid(self, address: Address) -> None:
-        """Ask another node instead of this one; that one says who leads."""
+        """Route a failed node's requests to another node, which will redirect them."""
         known = [*dict.fromkeys([(self.host, self.port), *self._leaders])]
         others = [each for each in known if each != address]
         if not others:
             return
         other = others[0] if address not in known else known[known.index(address) - 1]
-        if self._asked_first == address:
-            self._asked_first = other
+        if self._default_node == address:
+            self._default_node = other
         self._leaders = [other if each == address else each for each in self._leaders]
 
     async def _open(self) -> None:
-        """Learn whether there is a cluster, and who leads its slots."""
+        """Detect cluster mode and load the slot map, once."""
         async with self._opening:
             if self._is_open:
                 return
@@ -354,7 +358,7 @@ class Nodes:
                         leaders[first : last + 1] = [address] * (last + 1 - first)
                     self._leaders = leaders
                     self.is_cluster = True
-            except OutcomeUnknown as error:  # nothing of the request was sent yet
+            except OutcomeUnknown as error:  # the caller's command has not been sent yet
                 raise ConnectionError(str(error)) from error
             self._is_open = True
 

@@ -1,7 +1,7 @@
-"""Asks all nodes at once, at most once a second however many want to know, and says what has changed.
+"""Builds the cluster overview by polling all nodes in parallel, at most once a second.
 
-Nobody is asked while nobody wants to know. Rates are the difference of two snapshots, so the first
-one has none.
+Polling happens on demand, and concurrent requests share one result. Rates are the difference
+between two polls, so the first overview has none.
 """
 
 import asyncio
@@ -18,46 +18,46 @@ from respkv.http.backend.overview import Event, FollowerRow, NodeRow, Overview, 
 from respkv.keyspace.slots import SLOTS
 
 PERIOD_SECONDS: Final = 1.0
-ANSWER_SECONDS: Final = 0.7  # of a node; one that takes longer is shown as not reached
+REPLY_TIMEOUT_SECONDS: Final = 0.7  # a slower node is reported as unreachable
 EVENTS_MAX: Final = 100
-# What is asked here, and what comes before it on each connection.
+# Monitoring and handshake commands, which are left out of the statistics.
 OWN_CALLS: Final = frozenset(
     "info command client|list auth hello client|setinfo respkv.cluster respkv.form respkv.members".split()
 )
 
 
-Infos: TypeAlias = dict[tuple[str, int], str | None]  # by address; None: no answer
+Infos: TypeAlias = dict[tuple[str, int], str | None]  # by address; None: no reply
 
 
-class Counted:
-    """What commands of one kind, or their waits, have come to on a node since it started."""
+class CallTotals:
+    """A call count and total duration, for one kind of command or wait on a node."""
 
     def __init__(self, calls: int = 0, usec: int = 0) -> None:
         self.calls = calls
         self.usec = usec
 
-    def since(self, before: "Counted") -> "Counted":
-        """Return the difference; a node that has started anew begins at 0."""
+    def since(self, before: "CallTotals") -> "CallTotals":
+        """Return the increase since `before`, allowing for counters reset by a restart."""
         if self.calls < before.calls or self.usec < before.usec:
             return self
-        return Counted(self.calls - before.calls, self.usec - before.usec)
+        return CallTotals(self.calls - before.calls, self.usec - before.usec)
 
-    def plus(self, other: "Counted") -> "Counted":
+    def plus(self, other: "CallTotals") -> "CallTotals":
         """Return the sum."""
-        return Counted(self.calls + other.calls, self.usec + other.usec)
+        return CallTotals(self.calls + other.calls, self.usec + other.usec)
 
     def mean_ms(self) -> float:
-        """Return how long one has taken; 0 if there was none."""
+        """Return the mean duration in milliseconds; 0 without calls."""
         return round(self.usec / self.calls / 1000, 4) if self.calls else 0.0
 
 
-class Answer:
-    """What one node has said; no `fields` when it was not reached."""
+class NodeInfo:
+    """One node's parsed INFO reply; `fields` is empty for an unreachable node."""
 
     def __init__(self, info: str, kinds: dict[str, str]) -> None:
         self.fields = fields_told(info)
         self.partitions = partitions_told(info)
-        self.counted = {"read": Counted(), "write": Counted(), "other": Counted()}
+        self.counted = {"read": CallTotals(), "write": CallTotals(), "other": CallTotals()}
         self.waited = {kind: self._waited(kind) for kind in ("read", "write")}
         self.keys = 0
         for name, value in self.fields.items():
@@ -66,71 +66,71 @@ class Answer:
                 if command not in OWN_CALLS:
                     parts = parts_of(value)
                     kind = kinds.get(command, "other")
-                    more = Counted(int(parts["calls"]), int(parts["usec"]))
+                    more = CallTotals(int(parts["calls"]), int(parts["usec"]))
                     self.counted[kind] = self.counted[kind].plus(more)
             elif name.startswith("db") and name[2:].isdigit():
                 self.keys += int(parts_of(value)["keys"])
-        if self.fields.get("role") == "slave":  # its master tells of the same keys
+        if self.fields.get("role") == "slave":  # the leader reports the same keys
             self.keys = 0
 
-    def _waited(self, kind: str) -> Counted:
-        """Return the waits for a sync or other nodes, from a command's arrival on."""
+    def _waited(self, kind: str) -> CallTotals:
+        """Return the time that commands waited for fsync or for peers, from their arrival."""
         seconds = float(self.fields.get(f"{kind}_wait_seconds", 0))
-        return Counted(self.number(f"{kind}s_waited"), round(seconds * 1e6))
+        return CallTotals(self.number(f"{kind}s_waited"), round(seconds * 1e6))
 
     def number(self, field: str) -> int:
-        """Return a field that is a number."""
+        """Return an integer field, or 0 if it is missing."""
         return int(self.fields.get(field, 0))
 
 
 class Collector:
-    """Everybody's way to the latest overview."""
+    """Polls the nodes on demand and caches the latest overview."""
 
     def __init__(self, nodes: Nodes, is_dev: bool = False) -> None:
-        self.due = 0.0  # by the monotonic clock: when the next snapshot may be taken
-        self.ring_ids: dict[str, str] = {}  # by node id: whose place on the ring it has
+        self.due = 0.0  # monotonic time at which the cached overview expires
+        self.ring_ids: dict[str, str] = {}  # node id -> the id that determines its ring tokens
         self._nodes = nodes
         self._is_dev = is_dev
         self._task: asyncio.Task[Overview] | None = None
-        self._known: list[dict[str, Any]] = []  # what CLUSTER NODES said last
-        self._kinds: dict[str, str] = {}  # of commands: read or write
-        self._numbers: dict[int, str] = {}  # the ids of nodes by their numbers in the log
+        self._known: list[dict[str, Any]] = []  # the latest CLUSTER NODES reply
+        self._kinds: dict[str, str] = {}  # command name -> "read" or "write"
+        self._numbers: dict[int, str] = {}  # Raft member number -> node id
         self._partitions = 0
-        self._answers: dict[str, Answer] = {}  # the last of each node, by id
+        self._answers: dict[str, NodeInfo] = {}  # latest, by node id
         self._asked = 0.0
-        self._leaders: dict[int, str] = {}  # by partition, the last that was known
+        self._leaders: dict[int, str] = {}  # last known leader, by partition
         self._before: Overview | None = None
         self._events: deque[Event] = deque(maxlen=EVENTS_MAX)
 
     async def latest(self) -> Overview:
-        """Return an overview that is a second old at most."""
+        """Return an overview that is at most one second old."""
         if self._task is None or (self._task.done() and time.monotonic() >= self.due):
             self.due = time.monotonic() + PERIOD_SECONDS
             self._task = asyncio.create_task(self._collect())
         return await asyncio.shield(self._task)
 
     async def close(self) -> None:
-        """Stop asking."""
+        """Cancel the poll in flight."""
         if self._task is not None:
             self._task.cancel()
             with contextlib.suppress(asyncio.CancelledError, Exception):
                 await self._task
 
-    # --- asking ------------------------------------------------------------------------------
+    # --- polling -----------------------------------------------------------------------------
 
     async def _ask(self, host: str, port: int, *argv: str) -> Any:
-        """Return the reply of one node, None when it gives none in time."""
-        reply = await self._nodes.ask_in_time(ANSWER_SECONDS, host, port, *argv)
+        """Return one node's reply, or None on an error or timeout."""
+        reply = await self._nodes.ask_in_time(REPLY_TIMEOUT_SECONDS, host, port, *argv)
         return reply.decode(errors="replace") if isinstance(reply, bytes) else reply
 
     async def _ask_all(self, members: list[dict[str, Any]], infos: Infos) -> None:
-        """Ask at once for INFO who has not been asked yet."""
+        """Fetch INFO in parallel from the members that are not in `infos` yet."""
         missing = [address for address in map(_address, members) if address not in infos]
         answers = await asyncio.gather(*(self._ask(*address, "INFO", "all") for address in missing))
         infos.update(zip(missing, answers, strict=True))
 
-    async def _learn(self, infos: Infos) -> None:
-        """Have one that answers say who the members are now, if it is in a cluster."""
+    async def _refresh_members(self, infos: Infos) -> None:
+        """Refresh the member list from the first reachable node, unless it is standalone."""
         for address, info in infos.items():
             if info is None:
                 continue
@@ -138,7 +138,7 @@ class Collector:
                 self._kinds = _kinds_of(await self._ask(*address, "COMMAND") or [])
             if (
                 int(fields_told(info).get("nodes", 1)) < 2
-            ):  # it would count the question as an error
+            ):  # a standalone node would count the query as an error
                 return
             text = await self._ask(*address, "RESPKV.CLUSTER", "NODES")
             if text is not None:
@@ -149,7 +149,7 @@ class Collector:
 
     async def _collect(self) -> Overview:
         host, port = self._nodes.host, self._nodes.port
-        # A server that is no cluster, or one that was never reached.
+        # The fallback member list: a standalone node, or one that was never reachable.
         alone: list[dict[str, Any]] = [
             {"id": f"{host}:{port}", "host": host, "port": port, "up": False}
         ]
@@ -158,34 +158,34 @@ class Collector:
         await self._ask_all(self._known or alone, infos)
         if not any(infos.values()):
             await self._ask_all(alone, infos)
-        await self._learn(infos)
+        await self._refresh_members(infos)
         members = self._known or alone
         await self._ask_all(members, infos)
-        answers: dict[str, Answer] = {
-            node["id"]: Answer(info, self._kinds)
+        answers: dict[str, NodeInfo] = {
+            node["id"]: NodeInfo(info, self._kinds)
             for node in members
             if (info := infos[_address(node)]) is not None
         }
-        return self._conclude(members, answers, asked)
+        return self._build_overview(members, answers, asked)
 
-    # --- concluding --------------------------------------------------------------------------
+    # --- building the overview ---------------------------------------------------------------
 
-    def _conclude(
-        self, members: list[dict[str, Any]], answers: dict[str, Answer], asked: float
+    def _build_overview(
+        self, members: list[dict[str, Any]], answers: dict[str, NodeInfo], asked: float
     ) -> Overview:
-        for told in answers.values():
-            self._partitions = told.number("cluster_partitions") or self._partitions
-            for name, value in told.fields.items():
+        for reported in answers.values():
+            self._partitions = reported.number("cluster_partitions") or self._partitions
+            for name, value in reported.fields.items():
                 if name.startswith("node") and name[4:].isdigit():
                     parts = parts_of(value)
                     self._numbers[int(name[4:])] = parts["id"]
                     self.ring_ids[parts["id"]] = parts["ring_id"]
         seconds = asked - self._asked
-        spent = {"read": Counted(), "write": Counted(), "other": Counted()}
-        waited = {"read": Counted(), "write": Counted()}
+        spent = {"read": CallTotals(), "write": CallTotals(), "other": CallTotals()}
+        waited = {"read": CallTotals(), "write": CallTotals()}
         rows = []
         for node in members:
-            answer: Answer | None = answers.get(node["id"])
+            answer: NodeInfo | None = answers.get(node["id"])
             before = self._answers.get(node["id"])
             calls = 0
             if answer is not None and before is not None:
@@ -201,7 +201,7 @@ class Collector:
         partitions = self._partition_rows(members, answers, is_cluster)
         infos = {node_id: answer.fields for node_id, answer in answers.items()}
         addresses = {row["id"]: f"{row['host']}:{row['port']}" for row in rows}
-        problems = [f"{addresses[row['id']]} does not answer" for row in rows if not row["up"]]
+        problems = [f"{addresses[row['id']]} is unreachable" for row in rows if not row["up"]]
         problems += [problem["what"] for problem in cluster_problems(infos, addresses)]
         state, reason = _state(rows, partitions, answers, problems)
         overview = Overview(
@@ -218,8 +218,8 @@ class Collector:
             memory_bytes=sum([row["memory_bytes"] for row in rows]),
             reads_per_second=round(spent["read"].calls / seconds, 1),
             writes_per_second=round(spent["write"].calls / seconds, 1),
-            # Most reads of a single server wait for nothing, and every write does.
-            read_ms=Counted(
+            # Most reads on a standalone node never wait, whereas every write does.
+            read_ms=CallTotals(
                 spent["read"].calls, spent["read"].usec + waited["read"].usec
             ).mean_ms(),
             write_ms=waited["write"].mean_ms(),
@@ -228,13 +228,13 @@ class Collector:
             events=[],
         )
         self._answers, self._asked = answers, asked
-        self._tell_changes(overview)
+        self._record_changes(overview)
         overview["events"] = list(self._events)
         self._before = overview
         return overview
 
     def _partition_rows(
-        self, members: list[dict[str, Any]], answers: dict[str, Answer], is_cluster: bool
+        self, members: list[dict[str, Any]], answers: dict[str, NodeInfo], is_cluster: bool
     ) -> list[PartitionRow]:
         if not is_cluster:
             own = members[0]["id"]
@@ -246,18 +246,18 @@ class Collector:
             ]
         rows = []
         for partition in range(self._partitions):
-            told = [
+            replicas = [
                 (row["term"], row["role"] == "leader", node_id, row)
                 for node_id, answer in answers.items()
                 for row in answer.partitions
                 if row["partition"] == partition
             ]
-            told.sort(key=lambda one: one[:3], reverse=True)
-            leader = None  # also while the others still follow one that does not answer
-            lags: dict[str, int | None] = {node_id: None for _, _, node_id, _ in told}
-            if told and told[0][1]:
-                leader = told[0][2]
-                lags = {self._name(int(peer)): lag for peer, lag in told[0][3]["lag"].items()}
+            replicas.sort(key=lambda one: one[:3], reverse=True)
+            leader = None  # also while followers still name an unreachable leader
+            lags: dict[str, int | None] = {node_id: None for _, _, node_id, _ in replicas}
+            if replicas and replicas[0][1]:
+                leader = replicas[0][2]
+                lags = {self._name(int(peer)): lag for peer, lag in replicas[0][3]["lag"].items()}
             followers = [
                 FollowerRow(id=node_id, up=node_id in answers, lag_entries=lag)
                 for node_id, lag in sorted(lags.items())
@@ -269,7 +269,7 @@ class Collector:
                     partition=partition,
                     slots=[(first_slot(partition, self._partitions), end)],
                     leader=leader,
-                    term=told[0][0] if told else 0,
+                    term=replicas[0][0] if replicas else 0,
                     followers=followers,
                 )
             )
@@ -278,8 +278,8 @@ class Collector:
     def _name(self, number: int) -> str:
         return self._numbers.get(number, str(number))
 
-    def _tell_changes(self, now: Overview) -> None:
-        """Add events for what differs from the overview before."""
+    def _record_changes(self, now: Overview) -> None:
+        """Record events for the differences from the previous overview."""
         before = self._before
         addresses = {row["id"]: f"{row['host']}:{row['port']}" for row in now["nodes"]}
         if before is not None:
@@ -287,10 +287,10 @@ class Collector:
             for row in now["nodes"]:
                 address = addresses[row["id"]]
                 if row["id"] not in was_up:
-                    if len(was_up) > 1:  # else nobody had told yet who there is
-                        self._tell("node", f"{address} is a new node")
+                    if len(was_up) > 1:  # otherwise the member list was not known yet
+                        self._add_event("node", f"{address} joined the cluster")
                 elif row["up"] != was_up[row["id"]]:
-                    self._tell("node", f"{address} " + ("is back" if row["up"] else "is gone"))
+                    self._add_event("node", f"{address} is {'up' if row['up'] else 'down'}")
         moved: dict[tuple[str, str], list[str]] = {}
         for partition in now["partitions"]:
             leader, number = partition["leader"], partition["partition"]
@@ -301,14 +301,14 @@ class Collector:
                 self._leaders[number] = leader
         for (old, leader), numbers in moved.items():
             which = f"partition{'s' if len(numbers) > 1 else ''} {', '.join(numbers)}"
-            self._tell(
+            self._add_event(
                 "leader",
-                f"{addresses.get(leader, leader)} leads {which}, after {addresses.get(old, old)}",
+                f"{addresses.get(leader, leader)} took over {which} from {addresses.get(old, old)}",
             )
         if before is not None and before["state"] != now["state"]:
-            self._tell("state", f"{now['state']}: {now['reason']}")
+            self._add_event("state", f"{now['state']}: {now['reason']}")
 
-    def _tell(self, kind: str, text: str) -> None:
+    def _add_event(self, kind: str, text: str) -> None:
         self._events.append(Event(time=time.time(), kind=kind, text=text))
 
 
@@ -317,17 +317,17 @@ def _address(node: dict[str, Any]) -> tuple[str, int]:
 
 
 def _kinds_of(commands: list[Any]) -> dict[str, str]:
-    """Return which commands read and which write, as COMMAND says."""
+    """Classify commands as "read" or "write" from the flags in a COMMAND reply."""
     kinds = {}
     for name, _, flags, *more in commands:
         if b"write" in flags or b"readonly" in flags:
             kinds[name.decode()] = "write" if b"write" in flags else "read"
-        kinds.update(_kinds_of(more[-1]))  # its subcommands
+        kinds.update(_kinds_of(more[-1]))  # subcommands
     return kinds
 
 
-def _node_row(node: dict[str, Any], answer: Answer | None, calls_per_second: float) -> NodeRow:
-    known = answer or Answer("", {})
+def _node_row(node: dict[str, Any], answer: NodeInfo | None, calls_per_second: float) -> NodeRow:
+    known = answer or NodeInfo("", {})
     partitions = known.partitions
     return NodeRow(
         id=node["id"],
@@ -349,25 +349,30 @@ def _node_row(node: dict[str, Any], answer: Answer | None, calls_per_second: flo
 def _state(
     nodes: list[NodeRow],
     partitions: list[PartitionRow],
-    answers: dict[str, Answer],
+    answers: dict[str, NodeInfo],
     problems: list[str],
 ) -> tuple[str, str]:
-    """Return the state, and why it is that."""
-    gone = [f"{row['host']}:{row['port']}" for row in nodes if not row["up"]]
-    missing = f"{', '.join(gone)} {'does' if len(gone) == 1 else 'do'} not answer"
-    headless = [str(row["partition"]) for row in partitions if row["leader"] is None]
-    if len(gone) == len(nodes):
+    """Return the overall state ("ok", "degraded" or "down") and the reason for it."""
+    unreachable = [f"{row['host']}:{row['port']}" for row in nodes if not row["up"]]
+    missing = f"{', '.join(unreachable)} {'is' if len(unreachable) == 1 else 'are'} unreachable"
+    leaderless = [str(row["partition"]) for row in partitions if row["leader"] is None]
+    if len(unreachable) == len(nodes):
         return "down", missing
     loading = [row for row in nodes if row["up"] and answers[row["id"]].number("loading")]
     if len(nodes) == 1 and loading:
         return "down", "The server is still loading its data"
-    if headless:
-        which = f"No node that answers leads partition{'s' if len(headless) > 1 else ''} {', '.join(headless)}"
-        return "down", f"{which}; {missing}" if gone else f"{which}: an election is under way"
-    if gone:
-        return "degraded", f"{missing}. Every key is served, from fewer copies"
+    if leaderless:
+        which = (
+            f"No leader for partition{'s' if len(leaderless) > 1 else ''} {', '.join(leaderless)}"
+        )
+        return (
+            "down",
+            f"{which}; {missing}" if unreachable else f"{which}: an election is in progress",
+        )
+    if unreachable:
+        return "degraded", f"{missing}. All keys are available, with reduced redundancy"
     if problems:
         return "degraded", problems[0]
     if len(nodes) == 1:
-        return "ok", "The server answers"
-    return "ok", f"All {len(nodes)} nodes answer, and every partition has a leader"
+        return "ok", "The server is up"
+    return "ok", f"All {len(nodes)} nodes are up, and every partition has a leader"

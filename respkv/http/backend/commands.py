@@ -1,4 +1,4 @@
-"""Any Redis command without a connection of one's own: what is refused, and what needs many nodes."""
+"""Runs arbitrary Redis commands over shared connections: validation, fan-out and pipelining."""
 
 import re
 from collections.abc import Awaitable, Callable
@@ -14,14 +14,12 @@ from respkv.http.backend.key_order import in_order
 from respkv.http.problems import Problem, unknown_outcome
 
 WORDS_MAX: Final = 1_000_000
-_NAME: Final = re.compile(rb"[A-Za-z][A-Za-z0-9_.-]*")  # redis-py would split one with a space
+_NAME: Final = re.compile(rb"[A-Za-z][A-Za-z0-9_.-]*")  # redis-py would split a name with a space
 
-_MESSAGES: Final = "messages need a connection that stays open: use a Redis client"
+_MESSAGES: Final = "it needs a persistent connection; use a Redis client"
 _TRANSACTION: Final = "send the whole transaction to POST /upstash/multi-exec, or use EVAL"
-_WAITS: Final = (
-    "it would keep a connection that others need. Ask again instead, or use a Redis client"
-)
-_STATE: Final = "it changes a connection, and requests share theirs"
+_WAITS: Final = "it would block a shared connection; poll instead, or use a Redis client"
+_STATE: Final = "it changes connection state, and HTTP requests share connections"
 _REFUSED: Final = {
     **dict.fromkeys(
         (
@@ -47,23 +45,23 @@ _REFUSED: Final = {
         _STATE,
     ),
 }  # fmt: skip
-# What may be done slot by slot: each reply is a count.
+# Multi-key commands that can be split by key, because their replies are counts that add up.
 _COUNTS: Final = frozenset((b"DEL", b"UNLINK", b"EXISTS", b"TOUCH"))
 
 
 def words_of(command: Any, from_object: Callable[[Any], bytes] | None = None) -> list[bytes]:
-    """Return the arguments of a command that came as JSON; `from_object` reads what is no scalar.
+    """Convert a JSON array to an argv; `from_object` converts the non-scalar arguments.
 
     Raises:
-        Problem: it is none, or one that is refused, with the reason.
+        Problem: the array is not a command, or the command is not supported over HTTP.
     """
     if not isinstance(command, list) or not command:
         raise Problem(400, 'Send a command as an array, such as ["SET", "greeting", "hello"]')
     if len(command) > WORDS_MAX:
-        raise Problem(400, f"A command has {WORDS_MAX:,} arguments at most")
+        raise Problem(400, f"A command can have at most {WORDS_MAX:,} arguments")
     words = [_word(argument, from_object) for argument in command]
     if not _NAME.fullmatch(words[0]):
-        raise Problem(400, "The first element is the name of the command alone, such as GET")
+        raise Problem(400, "The first element must be just the command name, such as GET")
     name = words[0].upper()
     reason = _REFUSED.get(name)
     if reason is None and len(words) > 1:
@@ -73,7 +71,7 @@ def words_of(command: Any, from_object: Callable[[Any], bytes] | None = None) ->
         end = options.index(b"STREAMS") if b"STREAMS" in options else len(options)
         reason = f"with BLOCK {_WAITS}" if b"BLOCK" in options[:end] else None
     if reason is not None:
-        raise Problem(400, f"{name.decode()} is not run here: {reason}")
+        raise Problem(400, f"{name.decode()} is not supported over HTTP: {reason}")
     return words
 
 
@@ -82,18 +80,18 @@ def _word(argument: Any, from_object: Callable[[Any], bytes] | None) -> bytes:
         try:
             return argument.encode()
         except UnicodeEncodeError:
-            raise Problem(400, "An argument has half of a surrogate pair: it is no text") from None
+            raise Problem(400, "An argument contains an unpaired surrogate") from None
     if isinstance(argument, bool):
         return b"true" if argument else b"false"
     if isinstance(argument, int | float):
         return repr(argument).encode()
     if from_object is not None:
         return from_object(argument)
-    raise Problem(400, "The arguments of a command are texts and numbers")
+    raise Problem(400, "Command arguments must be strings or numbers")
 
 
 async def run(nodes: Nodes, words: list[bytes]) -> Any:
-    """Run a command on whatever nodes it concerns, and return the reply.
+    """Run a command, fanning it out to several nodes if necessary, and return the reply.
 
     Raises:
         Problem, ResponseError: as `Nodes.call`.
@@ -126,13 +124,13 @@ async def _count(nodes: Nodes, name: bytes, keys: list[bytes]) -> int:
             done += await nodes.call(name, key)
         except Problem as problem:
             if done and problem.status == 503:
-                raise unknown_outcome() from None  # a part of it was done
+                raise unknown_outcome() from None  # partially applied
             raise
     return done
 
 
 async def _run_on_all(nodes: Nodes, name: bytes, words: list[bytes]) -> Any:
-    """Run what a node of a cluster answers for its own keys alone."""
+    """Fan out a command that each cluster node answers only for its own keys."""
     if name == b"SCAN":
         return await _scan(nodes, words)
     replies = await nodes.call_all(*words)
@@ -144,22 +142,24 @@ async def _run_on_all(nodes: Nodes, name: bytes, words: list[bytes]) -> Any:
 
 
 async def _scan(nodes: Nodes, words: list[bytes]) -> Any:
-    """Go through the partitions; the cursor is (position * partitions + partition), as a node's."""
+    """Scan partition by partition; the cursor is position * partitions + partition."""
     if len(words) < 2 or not re.fullmatch(rb"[0-9]{1,19}", words[1]):
-        return await nodes.call(*words)  # it will say what is wrong
+        return await nodes.call(*words)  # let the node report the error
     partitions = await nodes.partitions()
     position, partition = divmod(int(words[1]), partitions)
-    then, keys = await nodes.scan(partition, position, *words[2:])
-    following = then * partitions + partition if then else (partition + 1) % partitions
+    next_position, keys = await nodes.scan(partition, position, *words[2:])
+    following = (
+        next_position * partitions + partition if next_position else (partition + 1) % partitions
+    )
     return [b"%d" % following, keys]
 
 
 async def run_all(
     commands: list[list[bytes]], each: Callable[[list[bytes]], Awaitable[Any]]
 ) -> list[Any]:
-    """Run commands with the effects that they have one after another.
+    """Run a pipeline with the same effect as running its commands in order.
 
-    Those that have one key each run at the same time, so that a hundred writes share few syncs.
+    Consecutive single-key commands run concurrently, in order per key, so that writes share fsyncs.
     """
     results: list[Any] = []
     together: list[tuple[bytes, Callable[[], Awaitable[Any]]]] = []

@@ -1,10 +1,10 @@
-"""Many calls at the same time, where those on one key keep their order."""
+"""Concurrent execution that preserves the order of calls on the same key."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable, Iterable
 from typing import Final, TypeVar
 
-AT_ONCE: Final = 32  # so that one client leaves connections for others
+CONCURRENCY_MAX: Final = 32  # leaves pooled connections for other requests
 
 Result = TypeVar("Result")
 
@@ -12,7 +12,7 @@ Result = TypeVar("Result")
 async def in_order(
     calls: Iterable[tuple[Hashable, Callable[[], Awaitable[Result]]]],
 ) -> list[Result]:
-    """Run calls at the same time, those of one key one after another; return their results."""
+    """Run calls concurrently, but sequentially per key; return the results in input order."""
     by_key: dict[Hashable, list[tuple[int, Callable[[], Awaitable[Result]]]]] = {}
     for number, (key, run) in enumerate(calls):
         by_key.setdefault(key, []).append((number, run))
@@ -24,7 +24,7 @@ async def in_order(
             for number, run in waiting.pop():
                 results[number] = await run()
 
-    tasks = [asyncio.create_task(work()) for _ in range(min(AT_ONCE, len(waiting)))]
+    tasks = [asyncio.create_task(work()) for _ in range(min(CONCURRENCY_MAX, len(waiting)))]
     try:
         await asyncio.gather(*tasks)
     finally:

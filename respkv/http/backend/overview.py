@@ -1,6 +1,6 @@
-"""What the whole looks like now: one snapshot a second, however many ask for it.
+"""The cluster overview: its data model and routes.
 
-`GET /overview` returns it as JSON, and `GET /events` sends it each second.
+`GET /overview` returns it as JSON, and `GET /events` streams it once a second.
 """
 
 import asyncio
@@ -11,20 +11,20 @@ from typing import Any
 
 from fastapi import APIRouter, Request
 from fastapi.responses import StreamingResponse
-from typing_extensions import TypedDict  # pydantic reads that of `typing` from Python 3.12 on
+from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
 router = APIRouter(tags=["cluster"])
 
 
 class NodeRow(TypedDict):
-    """One node. Of one that is not reached only id, host, port and `up` are known."""
+    """A node. For an unreachable node, only `id`, `host`, `port` and `up` are meaningful."""
 
     id: str
     host: str
     port: int
     up: bool
-    leads: int  # partitions
-    copies: int  # of partitions
+    leads: int  # partitions led
+    copies: int  # replicas hosted
     keys: int
     memory_bytes: int
     log_bytes: int
@@ -35,7 +35,7 @@ class NodeRow(TypedDict):
 
 
 class FollowerRow(TypedDict):
-    """A copy that does not lead."""
+    """A follower replica; `lag_entries` is the number of log entries it is behind the leader."""
 
     id: str
     up: bool
@@ -43,7 +43,7 @@ class FollowerRow(TypedDict):
 
 
 class PartitionRow(TypedDict):
-    """One partition; `leader` is a node's id."""
+    """A partition; `leader` is a node ID, or null if the partition has no leader."""
 
     partition: int
     slots: list[tuple[int, int]]  # first and last
@@ -53,7 +53,7 @@ class PartitionRow(TypedDict):
 
 
 class Event(TypedDict):
-    """Something that has changed; `kind` is "node", "leader" or "state"."""
+    """A change in the cluster; `kind` is "node", "leader" or "state"."""
 
     time: float  # Unix seconds
     kind: str
@@ -61,22 +61,22 @@ class Event(TypedDict):
 
 
 class Overview(TypedDict):
-    """The answer to: is it fine, is the data safe, is it fast?"""
+    """Cluster health, throughput, latency, nodes, partitions and recent events."""
 
     time: float
     state: str  # "ok", "degraded" (see `problems`) or "down" (a partition has no leader)
     reason: str
-    problems: list[str]  # of single nodes: no answer, alarms, broken links
-    failures_tolerated: int | None  # more nodes that may fail; None if no node reports it
+    problems: list[str]  # per node: unreachable, alarms, broken links
+    failures_tolerated: int | None  # additional node failures; None if not reported
     is_cluster: bool
     can_grow: bool  # other nodes can join: see `/cluster/nodes`
-    is_dev: bool  # its nodes may be killed for a look: see `/dev`
+    is_dev: bool  # a dev-cluster, whose nodes can be killed: see `/dev`
     keys: int
     clients: int
     memory_bytes: int
     reads_per_second: float
     writes_per_second: float
-    read_ms: float  # mean time from its arrival at a node to the answer, 0 if there was none
+    read_ms: float  # mean time from arrival at a node to the reply; 0 without reads
     write_ms: float
     nodes: list[NodeRow]
     partitions: list[PartitionRow]
@@ -85,7 +85,7 @@ class Overview(TypedDict):
 
 @router.get("/overview")
 async def overview(request: Request) -> Overview:
-    """What the whole looks like now. Rates are those since somebody asked before."""
+    """Return the current cluster overview. Rates are averaged since the previous poll."""
     latest: Overview = await request.app.state.collector.latest()
     return latest
 
@@ -93,10 +93,10 @@ async def overview(request: Request) -> Overview:
 @router.get(
     "/events",
     response_class=StreamingResponse,
-    responses={200: {"content": {"text/event-stream": {}}, "description": "An overview a second"}},
+    responses={200: {"content": {"text/event-stream": {}}, "description": "A stream of overviews"}},
 )
 async def events(request: Request) -> StreamingResponse:
-    """The overview again and again, once a second, as server-sent events."""
+    """Stream the overview once a second as server-sent events."""
     return StreamingResponse(
         _overviews(request.app.state.collector),
         media_type="text/event-stream",

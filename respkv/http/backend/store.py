@@ -1,7 +1,7 @@
-"""One key as HTTP sees it: a value, its tag, and writes that depend on the tag.
+"""Key operations of the REST API: reads with ETags, and conditional writes.
 
-A tag is the SHA-1 of what is stored. Where a write has conditions, a script compares them at the
-leader of the key, in the same step that writes: of two writers who saw the same value one wins.
+An ETag is the SHA-1 of the stored value. A Lua script checks the preconditions and writes
+atomically on the key's leader, so only one of two writers that saw the same value succeeds.
 """
 
 import hashlib
@@ -16,7 +16,7 @@ from respkv.http.json_values import patched, shown, tag_and_members
 from respkv.http.offload import aside
 from respkv.http.problems import Problem, unavailable
 
-# What returns everything that a key holds, by its type; `_TAG` has the same.
+# The command that reads a whole container, by type. Must match `_TAG`.
 _ITEMS: Final[dict[str, tuple[str | int, ...]]] = {
     "hash": ("HGETALL",),
     "list": ("LRANGE", 0, -1),
@@ -25,7 +25,7 @@ _ITEMS: Final[dict[str, tuple[str | int, ...]]] = {
     "stream": ("XRANGE", "-", "+"),
 }
 
-# `tag` returns what `tag_of` and `values.tag_and_members` do.
+# The Lua function `tag` must agree with `tag_of` and `json_values.tag_and_members`.
 _TAG: Final = """
 local kind = redis.call('TYPE', KEYS[1]).ok
 local function spelled(items)
@@ -47,9 +47,9 @@ local function tag()
 end
 """
 
-# KEYS: the key. ARGV: tags of which one has to be there, tags of which none may be there, the
-# command, its arguments behind the key. Tags are separated by spaces; "*" is any, "" no condition.
-# Replies 1 if the key was there, 0 if not, and -1 or -2 likewise where nothing was done.
+# KEYS: the key. ARGV: If-Match tags, If-None-Match tags, the command, its arguments after the key.
+# Tags are separated by spaces; "*" matches any value, and "" means no condition.
+# Returns 1 if the key existed and 0 if not; if a precondition failed, -1 and -2 respectively.
 _WRITE: Final = (
     _TAG
     + """
@@ -70,18 +70,18 @@ return there and 1 or 0
 
 
 class Script:
-    """A script that is sent by its hash, and whole where a node does not know it yet."""
+    """A Lua script, run with EVALSHA and with EVAL after a NOSCRIPT error."""
 
-    def __init__(self, text: str) -> None:
-        self._text = text
-        self._hash = hashlib.sha1(text.encode()).hexdigest()
+    def __init__(self, source: str) -> None:
+        self._source = source
+        self._hash = hashlib.sha1(source.encode()).hexdigest()
 
     async def run(self, nodes: Nodes, key: bytes, *arguments: bytes | str | int) -> Any:
-        """Run it on one key; raises what `Nodes.call` raises."""
+        """Run the script on one key; raises the same errors as `Nodes.call`."""
         try:
             return await nodes.call("EVALSHA", self._hash, 1, key, *arguments)
         except NoScriptError:
-            return await nodes.call("EVAL", self._text, 1, key, *arguments)
+            return await nodes.call("EVAL", self._source, 1, key, *arguments)
 
 
 _write: Final = Script(_WRITE)
@@ -95,7 +95,7 @@ class Conditions:
     none_match: str = ""
 
     def hold(self, tag: str | None) -> bool:
-        """Return whether they allow to go on; `tag` is None where there is no key."""
+        """Return whether the preconditions hold; `tag` is None if the key does not exist."""
         return (not self.match or self._names(self.match, tag)) and not (
             self.none_match and self._names(self.none_match, tag)
         )
@@ -110,24 +110,24 @@ ALWAYS: Final = Conditions()
 
 @dataclass(frozen=True, slots=True)
 class Stored:
-    """What a key holds: the bytes of a string, or the members of the JSON object for another type."""
+    """A key's value: the raw bytes of a string, or encoded JSON members for a container."""
 
     kind: str
     tag: str
     data: bytes
 
     async def members(self) -> bytes:
-        """Return the members of the JSON object that shows it."""
+        """Return the value as the members of a JSON object, without the braces."""
         return await aside(shown, self.data) if self.kind == "string" else self.data
 
 
 def tag_of(data: bytes) -> str:
-    """Return the tag of a string."""
+    """Return the ETag of a string value."""
     return hashlib.sha1(data, usedforsecurity=False).hexdigest()
 
 
 async def read(nodes: Nodes, key: bytes) -> Stored | None:
-    """Return what a key holds, or None if it is not there."""
+    """Return a key's value, or None if the key does not exist."""
     while True:
         try:
             data = await nodes.read("GET", key)
@@ -140,92 +140,93 @@ async def read(nodes: Nodes, key: bytes) -> Stored | None:
         if kind in _ITEMS:
             name, *arguments = _ITEMS[kind]
             now, items = await nodes.read_together(("TYPE", key), (name, key, *arguments))
-            if now.decode() == kind:  # else it has changed since a moment ago
-                told = await aside(tag_and_members, kind, items)
-                return Stored(kind, told[:40].decode(), told[40:])
+            if now.decode() == kind:  # otherwise the type changed meanwhile: retry
+                encoded = await aside(tag_and_members, kind, items)
+                return Stored(kind, encoded[:40].decode(), encoded[40:])
 
 
 async def put(
     nodes: Nodes, key: bytes, data: bytes, ttl_ms: int = 0, conditions: Conditions = ALWAYS
 ) -> bool:
-    """Store a string and return whether the key is new.
+    """Store a string and return whether the key was created.
 
     Raises:
-        Problem: a condition does not hold, and whatever `Nodes.call` raises.
+        Problem: a precondition failed; also the errors of `Nodes.call`.
     """
-    was_there = await _write.run(
+    existed = await _write.run(
         nodes, key, conditions.match, conditions.none_match, "SET", data, *_expiry(ttl_ms)
     )
-    if was_there < 0:
-        raise _changed(conditions, was_there == -1)
-    return not was_there
+    if existed < 0:
+        raise _precondition_failed(conditions, existed == -1)
+    return not existed
 
 
 async def create(nodes: Nodes, key: bytes, data: bytes, ttl_ms: int = 0) -> bool:
-    """Store a string unless the key is there, and return whether it was stored."""
+    """Store a string if the key does not exist, and return whether it was stored."""
     return await nodes.call("SET", key, data, "NX", *_expiry(ttl_ms)) is not None
 
 
 async def merge(
     nodes: Nodes, key: bytes, patch: Any, ttl_ms: int = 0, conditions: Conditions = ALWAYS
 ) -> Stored:
-    """Merge a patch (RFC 7396) into the JSON that a key holds, and return the result.
+    """Apply a merge patch (RFC 7396) to a key with compare-and-set, and return the result.
 
     Raises:
-        Problem: there is no key or no string, a condition does not hold, and as `Nodes.call`.
+        Problem: the key is missing or not a string, or a precondition failed; also the errors of
+            `Nodes.call`.
     """
-    ends = time.monotonic() + RETRY_SECONDS
-    while time.monotonic() < ends:
+    deadline = time.monotonic() + RETRY_SECONDS
+    while time.monotonic() < deadline:
         before = await read(nodes, key)
         if before is None:
             raise missing()
         if not conditions.hold(before.tag):
-            raise _changed(conditions, True)
+            raise _precondition_failed(conditions, True)
         if before.kind != "string":
             raise Problem(
                 409,
-                f"The key holds a {before.kind}, and PATCH merges into JSON. Change it by "
-                "POST /command, or replace it by PUT",
-                title="The key holds another type",
+                f"The key holds a {before.kind}, but PATCH needs a JSON string. Modify it with "
+                "POST /command, or replace it with PUT",
+                title="Wrong type",
             )
         data = await aside(patched, before.data, patch)
         expiry = _expiry(ttl_ms) if ttl_ms else ("KEEPTTL",)
         written = await _write.run(nodes, key, before.tag, "", "SET", data, *expiry)
         if written > 0:
             return Stored("string", tag_of(data), data)
-    raise unavailable("Others keep changing this key")
+    raise unavailable("The key keeps being modified concurrently")
 
 
 async def delete(nodes: Nodes, key: bytes, conditions: Conditions = ALWAYS) -> None:
-    """Remove a key.
+    """Delete a key.
 
     Raises:
-        Problem: it is not there, a condition does not hold, and whatever `Nodes.call` raises.
+        Problem: the key is missing, or a precondition failed; also the errors of `Nodes.call`.
     """
     if conditions is ALWAYS:
-        was_there = await nodes.call("DEL", key)
+        existed = await nodes.call("DEL", key)
     else:
-        was_there = await _write.run(nodes, key, conditions.match, conditions.none_match, "DEL")
-    if was_there in (0, -2):
+        existed = await _write.run(nodes, key, conditions.match, conditions.none_match, "DEL")
+    if existed in (0, -2):
         raise missing()
-    if was_there == -1:
-        raise _changed(conditions, True)
+    if existed == -1:
+        raise _precondition_failed(conditions, True)
 
 
 def missing() -> Problem:
-    """There is no such key."""
-    return Problem(404, "There is no such key. PUT stores one, and GET /kv lists those there are")
+    """Return the 404 for a missing key."""
+    return Problem(404, "Key not found. PUT creates a key, and GET /kv lists the existing keys")
 
 
 def _expiry(ttl_ms: int) -> tuple[str | int, ...]:
     return ("PX", ttl_ms) if ttl_ms else ()
 
 
-def _changed(conditions: Conditions, is_there: bool) -> Problem:
-    if conditions.none_match and is_there and not conditions.match:
-        detail = "If-None-Match: the key is there, with a value that you excluded"
-    elif is_there:
-        detail = "If-Match: the key holds another value by now. Read it again, then write"
+def _precondition_failed(conditions: Conditions, exists: bool) -> Problem:
+    if conditions.none_match and exists and not conditions.match:
+        detail = "If-None-Match: the key exists and its value matches"
+    elif exists:
+        detail = "If-Match: the value has changed. Read the key again, then retry"
     else:
-        detail = "If-Match: there is no such key. Write without If-Match to make it"
-    return Problem(412, f"{detail}. Nothing was done")
+        detail = "If-Match: the key does not exist. Omit If-Match to create it"
+    return Problem(412, f"{detail}. Nothing was changed")

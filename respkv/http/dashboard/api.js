@@ -1,8 +1,8 @@
-// Requests to the server that sent this page. An error carries the sentence that it answered.
+// HTTP client for the dashboard's own server. Errors carry the `detail` of the response.
 
 function exactly(_, value, context) {
   const isRounded = Number.isInteger(value) && !Number.isSafeInteger(value);
-  return isRounded && context?.source ? BigInt(context.source) : value; // Redis counts to 2 ** 63
+  return isRounded && context?.source ? BigInt(context.source) : value; // Redis integers have 64 bits
 }
 
 export async function request(path, options = {}) {
@@ -10,12 +10,12 @@ export async function request(path, options = {}) {
   try {
     response = await fetch(path, options);
   } catch {
-    throw new Error("The server of this page is not reached");
+    throw new Error("The dashboard's server is unreachable");
   }
   const text = await response.text();
   const isJson = /json/.test(response.headers.get("content-type") ?? "");
   const body = isJson ? JSON.parse(text, exactly) : text;
-  if (!response.ok) throw new Error(body.detail ?? body.title ?? `The server answered ${response.status}`);
+  if (!response.ok) throw new Error(body.detail ?? body.title ?? `The server returned HTTP ${response.status}`);
   return body;
 }
 
@@ -28,8 +28,8 @@ export function post(path, body) {
 }
 
 // --- bytes ---------------------------------------------------------------------------------------
-// Keys and values are texts here. A byte that is no UTF-8 is a lone surrogate, U+DC80 to U+DCFF, as
-// Python's surrogateescape has it; the server writes a text with such bytes as {"base64": ...}.
+// Keys and values are JavaScript strings. A byte that is not UTF-8 becomes a lone surrogate, U+DC80 to
+// U+DCFF, as with Python's surrogateescape. The server encodes such values as {"base64": ...}.
 
 function fromBytes(bytes) {
   let text = "";
@@ -55,7 +55,7 @@ function toBytes(text) {
   return parts.flat();
 }
 
-/** Return what the server has sent for texts, in lists too, as texts. */
+/** Decode a reply recursively, converting {"base64": ...} and {"error": ...} to strings. */
 export function asText(value) {
   if (Array.isArray(value)) return value.map(asText);
   if (typeof value?.base64 !== "string") return value?.error ? `(error) ${value.error}` : value;
@@ -68,13 +68,13 @@ function asArgument(value) {
   return { base64: btoa(toBytes(text).map((byte) => String.fromCharCode(byte)).join("")) };
 }
 
-/** Return text for use in a path; any byte may be there. */
+/** Percent-encode a string, which may contain arbitrary bytes, for use in a URL path. */
 export const inPath = (text) =>
   text.isWellFormed()
     ? encodeURIComponent(text)
     : toBytes(text).map((byte) => `%${byte.toString(16).padStart(2, "0")}`).join("");
 
-/** Run a Redis command wherever its keys are, and return the reply. */
+/** Run a Redis command and return the reply. */
 export async function command(...argv) {
   return asText((await post("command", argv.map(asArgument))).result);
 }

@@ -1,4 +1,4 @@
-// The frame around the pages: which one is shown, the state in the header, light or dark.
+// The application shell: page routing, the status badge and the theme toggle.
 
 import * as data from "./data.js";
 import * as diagnose from "./diagnose.js";
@@ -26,9 +26,9 @@ function show() {
       else link.removeAttribute("aria-current");
     }
     page.enter(main);
-    if (!live.overview && page.update) main.firstChild.append(h("p", { class: "wait" }, "Asking the nodes …"));
+    if (!live.overview && page.update) main.firstChild.append(h("p", { class: "wait" }, "Loading …"));
     scrollTo(0, 0);
-    if (!isFirst) main.focus({ preventScroll: true }); // a screen reader begins at the new page
+    if (!isFirst) main.focus({ preventScroll: true }); // move screen readers to the new page
   }
   page.follow?.(location.hash.slice(1).split("/").slice(1).join("/"));
   if (live.overview) page.update?.(main);
@@ -39,10 +39,10 @@ function showState() {
   const age = duration((Date.now() - live.at) / 1000);
   document.body.classList.toggle("old", live.isOld && live.at > 0);
   const name = live.isOld ? "" : live.overview.state;
-  const text = !live.isOld ? words[name] : live.at ? `no news for ${age}` : "connecting";
+  const text = !live.isOld ? words[name] : live.at ? `no update for ${age}` : "connecting";
   state.className = `pill ${name}`;
   if (state.textContent !== text) state.textContent = text;
-  if (live.overview) document.getElementById("footer").textContent = `As of ${clock(live.overview.time)}`;
+  if (live.overview) document.getElementById("footer").textContent = `Updated ${clock(live.overview.time)}`;
 }
 
 document.getElementById("theme").onclick = () => {
@@ -53,12 +53,12 @@ document.getElementById("theme").onclick = () => {
   try {
     localStorage.setItem("respkv-theme", root.dataset.theme);
   } catch {
-    // Storage may be forbidden: then the choice lasts until the page is left.
+    // Storage may be disabled; the choice then lasts until the next reload.
   }
 };
 
 document.querySelector(".skip").onclick = (event) => {
-  event.preventDefault(); // the address names the page
+  event.preventDefault(); // the URL fragment is used for routing
   main.focus();
 };
 addEventListener("hashchange", show);

@@ -1,16 +1,16 @@
-// Any Redis command, typed as in redis-cli, and its reply in the same form.
+// The command console: input and replies in the syntax of redis-cli.
 
 import { command } from "./api.js";
 import { ask, h } from "./dom.js";
 import { escape, unescape } from "./format.js";
 
 const LINES_MAX = 200;
-const ASKED = /^(flushall|flushdb|shutdown|debug|config (set|rewrite)|script flush|cluster (reset|failover)|respkv\.)/i;
+const NEEDS_CONFIRMATION = /^(flushall|flushdb|shutdown|debug|config (set|rewrite)|script flush|cluster (reset|failover)|respkv\.)/i;
 
-const typed = []; // what was entered before, also on an earlier visit of the page
+const typed = []; // command history, preserved across page switches
 const docs = new Map();
 
-/** Return the words of a line: "with \n escapes", 'as they are', or plain; null if a quote is open. */
+/** Split a line into arguments: "with \n escapes", 'literal' or bare. Returns null if a quote is unbalanced. */
 export function words(line) {
   const found = [];
   const word = /\s*(?:"((?:\\.|[^"\\])*)"|'((?:\\'|[^'])*)'|([^\s"']\S*))(?=\s|$)/sy;
@@ -39,7 +39,7 @@ export function reply(value, indent = "") {
     .join("\n");
 }
 
-// INFO and the like are pages of text, and OK is a word.
+// Multi-line replies such as INFO, and status replies, are printed without quotes.
 const shown = (value) => (typeof value === "string" && (value === "OK" || value === "PONG" || value.includes("\r\n")) ? value : reply(value));
 
 async function summary(name) {
@@ -49,7 +49,7 @@ async function summary(name) {
       const [, facts] = await command("COMMAND", "DOCS", name);
       docs.set(name, `${name.toUpperCase()}: ${facts[facts.indexOf("summary") + 1]}`);
     } catch {
-      // No such command, or not yet typed to its end.
+      // Unknown command, or the name is still incomplete.
     }
   }
   return docs.get(name);
@@ -62,7 +62,7 @@ export function makeConsole(onChange) {
   const input = h("input", { "aria-label": "Command", placeholder: "SET balance 100", autocomplete: "off", autocapitalize: "off", spellcheck: "false" });
   let at = typed.length;
 
-  const say = (...lines) => {
+  const print = (...lines) => {
     log.append(...lines);
     while (log.children.length > LINES_MAX) log.firstChild.remove();
     log.scrollTop = log.scrollHeight;
@@ -72,14 +72,14 @@ export function makeConsole(onChange) {
     const line = input.value.trim();
     if (!line) return;
     const argv = words(line);
-    if (!argv) return say(h("pre", { class: "bad" }, "A quote is not closed, or text follows it"));
-    if (ASKED.test(argv.join(" ")) && !(await ask("Run this on the whole cluster?", line, "Run"))) return input.focus();
+    if (!argv) return print(h("pre", { class: "bad" }, "Unbalanced quotes, or no space after a closing quote"));
+    if (NEEDS_CONFIRMATION.test(argv.join(" ")) && !(await ask("Run this administrative command?", line, "Run"))) return input.focus();
     typed.push(line);
     at = typed.length;
     input.value = "";
     hint.textContent = "";
     const answer = h("pre", null, "…");
-    say(h("p", null, line), answer);
+    print(h("p", null, line), answer);
     try {
       answer.textContent = shown(await command(...argv));
     } catch (error) {

@@ -1,4 +1,4 @@
-// Browse the keys of all partitions, look into one, and run commands.
+// The Data page: key browser, value editor and console.
 
 import { asText, request } from "./api.js";
 import { makeConsole } from "./console.js";
@@ -9,17 +9,17 @@ import { newKey, showValue } from "./values.js";
 
 export const title = "Data";
 
-const PAGE = 100; // keys at once
-const PAUSE_MS = 200; // after the last letter
-const WRITER = "respkv:dev-writer:"; // the keys of the writer on Overview, for those who look for them
+const PAGE = 100; // keys per request
+const PAUSE_MS = 200; // debounce of the filter
+const WRITER = "respkv:dev-writer:"; // the demo writer's keys, listed only when a filter is set
 const natural = new Intl.Collator("en", { numeric: true }).compare;
 
 let filter = "";
-let list = null; // elements of the page that is open
+let list = null; // elements of the current page
 let pane = null;
 let more = null;
 let cursor = null;
-let question = 0; // the number of the last one: what an earlier one finds is dropped
+let lastRequest = 0; // responses to earlier requests are dropped
 
 export function enter(main) {
   const search = h("input", { type: "search", placeholder: "Filter: user: or *:cart", "aria-label": "Filter keys", autocomplete: "off", spellcheck: "false" });
@@ -38,7 +38,7 @@ export function enter(main) {
     h(
       "div",
       { class: "page data" },
-      h("div", { class: "title" }, h("h1", null, "Data"), h("p", null, "All keys, whichever node has them")),
+      h("div", { class: "title" }, h("h1", null, "Data"), h("p", null, "Browse and edit the keys of all nodes")),
       h("section", { class: "card keys", "aria-label": "Keys" }, h("div", { class: "row" }, search, fresh), list, more),
       pane,
       makeConsole(load),
@@ -54,7 +54,7 @@ function create() {
   });
 }
 
-/** Show the key that the address names. */
+/** Show the key named in the URL fragment. */
 export function follow(name) {
   for (const link of list.querySelectorAll("a")) mark(link);
   if (name) {
@@ -66,10 +66,10 @@ export function follow(name) {
     showValue(pane, unescape(decodeURIComponent(name)), onGone).then(() => {
       if (isChosen) pane.querySelector("h2")?.focus({ preventScroll: true });
     });
-    if (innerWidth <= 1000) pane.scrollIntoView(); // there it is below the list
+    if (innerWidth <= 1000) pane.scrollIntoView(); // on narrow screens the pane is below the list
   } else {
     delete pane.dataset.key;
-    pane.replaceChildren(empty("Choose a key", "Its value is shown here, and can be changed."));
+    pane.replaceChildren(empty("No key selected", "Select a key to view or edit its value."));
   }
 }
 
@@ -79,13 +79,13 @@ function mark(link) {
 }
 
 async function load(isMore = false) {
-  const number = ++question;
+  const number = ++lastRequest;
   const query = new URLSearchParams({ limit: PAGE });
   if (filter) query.set(/[*?[]/.test(filter) ? "match" : "prefix", filter);
   if (isMore === true && cursor) query.set("cursor", cursor);
   try {
     const found = await request(`kv?${query}`);
-    if (number !== question) return;
+    if (number !== lastRequest) return;
     const names = found.items.map((item) => asText(item.key)).filter((key) => filter || !key.startsWith(WRITER));
     const links = names.sort(natural).map((key) => {
       const link = h("a", { href: addressOf(key), title: visible(key) }, visible(key));
@@ -96,10 +96,10 @@ async function load(isMore = false) {
     else list.replaceChildren(...links);
     cursor = found.cursor;
     more.hidden = !cursor;
-    if (!list.children.length && cursor) return load(true); // an answer may have none before the end
+    if (!list.children.length && cursor) return load(true); // a page may be empty before the end
     if (!list.children.length)
-      list.append(h("li", null, filter ? empty("Nothing fits", `No key begins with or matches ${visible(filter)}.`) : empty("No keys yet", "Create the first with New, or in the console: SET balance 100")));
+      list.append(h("li", null, filter ? empty("No matches", `No key starts with or matches ${visible(filter)}.`) : empty("No keys yet", "Create one with New, or in the console: SET balance 100")));
   } catch (error) {
-    if (number === question) list.replaceChildren(h("li", null, empty("The keys cannot be read", error.message, h("div", { class: "row" }, h("button", { type: "button", onclick: () => load() }, "Try again")))));
+    if (number === lastRequest) list.replaceChildren(h("li", null, empty("Cannot list keys", error.message, h("div", { class: "row" }, h("button", { type: "button", onclick: () => load() }, "Try again")))));
   }
 }

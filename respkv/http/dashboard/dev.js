@@ -1,7 +1,7 @@
-// For a cluster to play with: stop a node, and watch that no acknowledged write is lost.
+// Fault injection for a dev-cluster: kill or pause a node, and count lost writes.
 
 import { post, request } from "./api.js";
-import { h, tell } from "./dom.js";
+import { h, toast } from "./dom.js";
 import { count } from "./format.js";
 import { live } from "./live.js";
 import { chip } from "./parts.js";
@@ -9,41 +9,41 @@ import { chip } from "./parts.js";
 let writer = null; // {acknowledged, lost}
 let asked = 0;
 
-const paused = new Set(); // numbers of nodes; a killed one looks the same
+const paused = new Set(); // node numbers; the overview cannot distinguish paused from killed
 
-async function order(node, verb) {
+async function control(node, action) {
   try {
-    await post(`dev/nodes/${node.number}/${verb}`);
-    if (verb === "pause") paused.add(node.number);
+    await post(`dev/nodes/${node.number}/${action}`);
+    if (action === "pause") paused.add(node.number);
     else paused.delete(node.number);
   } catch (error) {
-    if (verb === "start") return order(node, "resume"); // it was paused elsewhere
-    tell(error.message, "bad");
+    if (action === "start") return control(node, "resume"); // the node was paused from elsewhere
+    toast(error.message, "bad");
   }
   return undefined;
 }
 
-/** The server writes as long as somebody asks for these figures. */
+/** Poll the demo writer's counters; it runs only while it is being polled. */
 async function askWriter() {
   if (Date.now() - asked < 900) return;
   asked = Date.now();
   try {
     writer = await request("dev/writer");
   } catch {
-    // The figures of the last second stay.
+    // Keep the previous counters.
   }
 }
 
 /** Return the buttons that stop a node, or start it again. */
 export function devButtons(node) {
-  const button = (verb, text, hint) =>
+  const button = (action, text, hint) =>
     h(
       "button",
       {
         type: "button",
         title: hint,
         "aria-label": `${text} ${node.name}`,
-        onclick: () => order(node, verb),
+        onclick: () => control(node, action),
       },
       text,
     );
@@ -51,8 +51,8 @@ export function devButtons(node) {
     "div",
     { class: "row buttons" },
     node.up
-      ? [button("kill", "Kill", "kill -9"), button("pause", "Pause", "It hangs, its connections stay")]
-      : button(paused.has(node.number) ? "resume" : "start", "Start", "It goes on with its data"),
+      ? [button("kill", "Kill", "kill -9"), button("pause", "Pause", "Freeze the process; its connections stay open")]
+      : button(paused.has(node.number) ? "resume" : "start", "Start", "Start or resume the node with its data"),
   );
 }
 
@@ -60,12 +60,12 @@ export function devPanel() {
   askWriter();
   return h(
     "section",
-    { class: "card dev", "aria-label": "Break it" },
+    { class: "card dev", "aria-label": "Fault injection" },
     h(
       "div",
       { class: "promise" },
-      h("h2", null, "Try to break it"),
-      h("p", null, "A writer runs while you look. Kill a node: what was acknowledged stays."),
+      h("h2", null, "Test failover"),
+      h("p", null, "A test writer runs while this page is open. Kill a node: no acknowledged write is lost."),
     ),
     live.nodes.map((node) => h("div", { class: "dev-node" }, chip(node), devButtons(node))),
     writer &&

@@ -1,7 +1,7 @@
-// What takes time, who is connected, and which keys are large.
+// The Diagnose page: command latency, clients and the largest keys.
 
 import { asText, request } from "./api.js";
-import { ask, draw, h, s, tell } from "./dom.js";
+import { ask, draw, h, s, toast } from "./dom.js";
 import { addressOf, bytes, count, duration, milliseconds, visible } from "./format.js";
 import { live } from "./live.js";
 import { chip, empty } from "./parts.js";
@@ -11,13 +11,13 @@ export const title = "Diagnose";
 const PERIOD_MS = 3000;
 
 let timer = 0;
-let by = "mean_ms"; // what commands are sorted by
+let by = "mean_ms"; // sort column of the command table
 let commands = null;
 let clients = null;
-let keys = new Map(); // the largest of those seen since the page was opened
+let keys = new Map(); // the largest keys sampled since the page was opened
 let seen = 0;
 let isSampled = false;
-let cursor = ""; // where the next ones begin
+let cursor = ""; // continues the sampling
 let failure = "";
 
 export function enter(main) {
@@ -52,7 +52,7 @@ export function leave() {
 function show(page) {
   draw(
     page,
-    h("div", { class: "title" }, h("h1", null, "Diagnose"), h("p", { role: "status" }, failure || "What takes time, who is connected, which keys are large")),
+    h("div", { class: "title" }, h("h1", null, "Diagnose"), h("p", { role: "status" }, failure || "Command latency, clients and the largest keys")),
     commandCard(page),
     clientCard(page),
     keyCard(page),
@@ -87,12 +87,12 @@ function commandCard(page) {
   return h(
     "section",
     { class: "card" },
-    h("header", null, h("h2", null, "Slow commands"), h("div", { class: "choice" }, choose("mean_ms", "One call"), choose("total_ms", "All calls"))),
-    commands && !rows.length && empty("No commands yet", "Each command that a client sends is timed, and listed here."),
+    h("header", null, h("h2", null, "Command latency"), h("div", { class: "choice" }, choose("mean_ms", "By mean"), choose("total_ms", "By total"))),
+    commands && !rows.length && empty("No commands yet", "Statistics appear here once clients send commands."),
     rows.length > 0 &&
       table(
         "Commands",
-        [column("Command"), column("Calls", "number"), column("One takes", "number"), column("All took", "number"), column("", "hide-small"), column("Failed", "number hide-small")],
+        [column("Command"), column("Calls", "number"), column("Mean", "number"), column("Total", "number"), column("", "hide-small"), column("Failed", "number hide-small")],
         rows.slice(0, 50).map((row) =>
           h(
             "tr",
@@ -111,12 +111,12 @@ function commandCard(page) {
 
 async function closeClient(client) {
   const who = visible(client.name || client.address);
-  if (!(await ask("Close this connection?", `${who}. Most clients connect again at once.`, "Close"))) return;
+  if (!(await ask("Close this connection?", `${who}. Most clients reconnect immediately.`, "Close"))) return;
   try {
     await request(`diagnose/clients/${encodeURIComponent(client.node)}/${client.id}`, { method: "DELETE" });
-    tell(`Closed ${who}`);
+    toast(`Closed ${who}`);
   } catch (error) {
-    tell(error.message, "bad");
+    toast(error.message, "bad");
   }
 }
 
@@ -126,11 +126,11 @@ function clientCard() {
     "section",
     { class: "card" },
     h("header", null, h("h2", null, "Clients"), h("p", { class: "hint" }, clients && `${count(rows.length)} connected`)),
-    clients && !rows.length && empty("Nobody is connected", "Connections of applications are listed here."),
+    clients && !rows.length && empty("No clients", "Client connections are listed here."),
     rows.length > 0 &&
       table(
         "Connections",
-        [column("Client"), column("Node"), column("Last command", "hide-small"), column("Idle", "number"), column("Connected", "number hide-small"), column("")],
+        [column("Client"), column("Node"), column("Last command", "hide-small"), column("Idle", "number"), column("Age", "number hide-small"), column("")],
         rows.slice(0, 200).map((client) =>
           h(
             "tr",
@@ -156,7 +156,7 @@ async function sample(page) {
     isSampled = true;
     keys = new Map([...keys].sort(([, a], [, b]) => b.memory_bytes - a.memory_bytes).slice(0, 50));
   } catch (error) {
-    tell(error.message, "bad");
+    toast(error.message, "bad");
   }
   if (page.isConnected) show(page);
 }
@@ -166,8 +166,8 @@ function keyCard(page) {
   return h(
     "section",
     { class: "card" },
-    h("header", null, h("h2", null, "Biggest keys"), h("div", { class: "row" }, h("p", { class: "hint" }, `of ${count(seen)} that were looked at`), cursor && h("button", { type: "button", onclick: () => sample(page) }, "Look at more"))),
-    !rows.length && (isSampled ? empty("No keys yet", "The largest are listed here.") : h("p", { class: "hint" }, "Looking at some …")),
+    h("header", null, h("h2", null, "Largest keys"), h("div", { class: "row" }, h("p", { class: "hint" }, `${count(seen)} sampled`), cursor && h("button", { type: "button", onclick: () => sample(page) }, "Sample more"))),
+    !rows.length && (isSampled ? empty("No keys yet", "The largest keys are listed here.") : h("p", { class: "hint" }, "Sampling …")),
     rows.length > 0 &&
       table(
         "Keys",

@@ -1,9 +1,9 @@
-// Elements out of data. Children that are not elements become text nodes, so a key that contains
-// HTML is shown as it is. Nothing here or in any other module parses HTML.
+// DOM helpers. Children that are not elements become text nodes, so HTML in a key is displayed
+// literally. No module of the dashboard parses HTML.
 
 const SVG = "http://www.w3.org/2000/svg";
 
-// What is missing is left out, so that `condition && element` works.
+// Drop falsy children other than 0, so that `condition && element` works.
 const shown = (children) => children.flat(Infinity).filter((child) => child || child === 0);
 
 function make(element, attributes, children) {
@@ -33,9 +33,9 @@ const HANDLERS = ["onclick", "onsubmit", "onkeydown", "oninput", "onchange"];
 const idOf = (element) => element?.dataset?.id ?? "";
 
 /**
- * Make `parent` show `children`, and keep the elements that are there already: the page is drawn
- * anew each second, while focus, selection, scrolling and what is being typed stay. Rows that come
- * and go have a `data-id`, so that the others keep their elements.
+ * Update `parent` to show `children`, reusing the existing elements. Pages are redrawn every second,
+ * and must preserve focus, selection, scroll position and input. Rows that are added and removed
+ * need a `data-id`, so that the remaining rows keep their elements.
  */
 export function draw(parent, ...children) {
   const wanted = shown(children);
@@ -67,7 +67,7 @@ function match(now, next) {
   return draw(now, ...next.childNodes);
 }
 
-/** Ask before something that cannot be undone; resolves to whether it was confirmed. */
+/** Show a confirmation dialog; resolves to true if the user confirms. */
 export function ask(title, text, action) {
   return new Promise((resolve) => {
     const dialog = h(
@@ -95,10 +95,10 @@ export function ask(title, text, action) {
   });
 }
 
-/** Say something for a moment, also to a screen reader. */
-export function tell(text, kind = "") {
+/** Show a toast message, which screen readers announce too. */
+export function toast(text, kind = "") {
   document.querySelector(".toast")?.remove();
-  const toast = h("p", { class: `toast ${kind}`, role: kind === "bad" ? "alert" : "status" }, text);
-  document.body.append(toast);
-  setTimeout(() => toast.remove(), Math.max(5000, text.length * 80)); // as long as it takes to read
+  const element = h("p", { class: `toast ${kind}`, role: kind === "bad" ? "alert" : "status" }, text);
+  document.body.append(element);
+  setTimeout(() => element.remove(), Math.max(5000, text.length * 80)); // long enough to read
 }

@@ -1,15 +1,15 @@
-// Numbers, times and names as people read them.
+// Formatting of numbers, times, keys and node names.
 
-const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const integer = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const one = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
 const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
 
-export const count = (number) => whole.format(number);
-export const rate = (number) => (number < 10 ? one.format(number) : number < 1e5 ? whole.format(number) : short.format(number));
+export const count = (number) => integer.format(number);
+export const rate = (number) => (number < 10 ? one.format(number) : number < 1e5 ? integer.format(number) : short.format(number));
 
 export function bytes(number) {
   for (const unit of ["B", "KB", "MB", "GB"]) {
-    if (number < 1000) return `${number < 10 && unit !== "B" ? one.format(number) : whole.format(number)} ${unit}`;
+    if (number < 1000) return `${number < 10 && unit !== "B" ? one.format(number) : integer.format(number)} ${unit}`;
     number /= 1000;
   }
   return `${one.format(number)} TB`;
@@ -17,7 +17,7 @@ export function bytes(number) {
 
 export function milliseconds(number) {
   if (number < 0.1) return number > 0 ? number.toFixed(3) : "0";
-  return number < 10 ? number.toFixed(2) : whole.format(number);
+  return number < 10 ? number.toFixed(2) : integer.format(number);
 }
 
 export function duration(seconds) {
@@ -43,13 +43,13 @@ function escaped(character) {
   return code < 128 ? `\\x${code.toString(16).padStart(2, "0")}` : `\\u{${code.toString(16)}}`;
 }
 
-/** Return text with an escape for each character that cannot be seen, so that a line stays a line. */
+/** Escape control and other invisible characters, so that the string fits on one line. */
 export const visible = (text) => String(text).replace(HIDDEN, escaped);
 
-/** Return `visible` text that `unescape` turns back into the same. */
+/** Like `visible`, but also escapes backslashes, so that `unescape` restores the original. */
 export const escape = (text) => visible(text.replaceAll("\\", "\\\\"));
 
-/** Return the address of a key on the Data page; what cannot be seen is escaped in it. */
+/** Return the URL fragment of a key on the Data page. */
 export const addressOf = (key) => `#data/${encodeURIComponent(escape(key))}`;
 
 export function unescape(text) {
@@ -60,7 +60,7 @@ export function unescape(text) {
   });
 }
 
-/** Return the nodes in a lasting order, each with a short `name`, its `number` and a `colour` from 1 to 8. */
+/** Return the nodes in a stable order, each with a short `name`, a `number` and a `colour` from 1 to 8. */
 export function named(nodes) {
   const hosts = new Set(nodes.map((node) => node.host));
   return [...nodes]
@@ -69,7 +69,7 @@ export function named(nodes) {
       ...node,
       name: hosts.size === 1 ? `:${node.port}` : hosts.size === nodes.length ? node.host : `${node.host}:${node.port}`,
       address: `${node.host}:${node.port}`,
-      number: index + 1, // as a dev-cluster counts them
+      number: index + 1, // matches the numbering of a dev-cluster
       colour: (index % 8) + 1,
     }));
 }

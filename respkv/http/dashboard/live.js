@@ -1,10 +1,10 @@
-// The overview of each second, as `/events` sends it, and the last minutes of its figures.
+// Live state: the latest overview from `/events`, and two minutes of history for the sparklines.
 
 import { named } from "./format.js";
 
 const HISTORY = 120; // seconds
-const OLD_MS = 3500; // one second may be late on a busy machine
-const AGAIN_MS = 1000;
+const OLD_MS = 3500; // the data is stale after this; allows for late events on a busy machine
+const RECONNECT_MS = 1000;
 
 export const live = { overview: null, nodes: [], history: [], isOld: true, at: 0 };
 
@@ -12,7 +12,7 @@ const listeners = new Set();
 let source = null;
 let retry = 0;
 
-/** Call `listener` after every change; returns what ends that. */
+/** Call `listener` after every change; returns a function that unsubscribes. */
 export function watch(listener) {
   listeners.add(listener);
   return () => listeners.delete(listener);
@@ -22,7 +22,7 @@ function changed() {
   for (const listener of listeners) listener();
 }
 
-function take(overview) {
+function receive(overview) {
   live.overview = overview;
   live.nodes = named(overview.nodes);
   live.at = Date.now();
@@ -41,10 +41,10 @@ function take(overview) {
 function open() {
   close();
   source = new EventSource("events");
-  source.onmessage = (message) => take(JSON.parse(message.data));
+  source.onmessage = (message) => receive(JSON.parse(message.data));
   source.onerror = () => {
-    // A browser reconnects after a broken connection, but gives up after an answer like 503.
-    if (source?.readyState === EventSource.CLOSED) retry = setTimeout(open, AGAIN_MS);
+    // Browsers reconnect after a lost connection, but not after an error status such as 503.
+    if (source?.readyState === EventSource.CLOSED) retry = setTimeout(open, RECONNECT_MS);
   };
 }
 
@@ -54,7 +54,7 @@ function close() {
   source = null;
 }
 
-/** Begin; a hidden tab asks for nothing, as browsers allow six connections to one server. */
+/** Start streaming. A hidden tab disconnects, because browsers allow only six connections per server. */
 export function start() {
   open();
   document.addEventListener("visibilitychange", () => (document.hidden ? close() : open()));

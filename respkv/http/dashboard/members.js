@@ -1,40 +1,40 @@
-// Who is to be in the cluster: nodes that wait, duties, and copies on their way.
+// Membership on the Nodes page: joining nodes, drain and remove, replica moves, replication factor.
 
 import { post, request } from "./api.js";
-import { ask, h, tell } from "./dom.js";
+import { ask, h, toast } from "./dom.js";
 import { bytes, plural } from "./format.js";
 import { live } from "./live.js";
 import { chip } from "./parts.js";
 
-const PERIOD_MS = 900; // the page is drawn anew each second
+const PERIOD_MS = 900; // the page is redrawn every second
 
-let members = null; // what /cluster/nodes says
+let members = null; // the latest response of /cluster/nodes
 let asked = 0;
-let total = 0; // partitions to move when the most were
+let total = 0; // peak number of moving partitions, for the progress bar
 
-function take(told) {
-  members = told;
-  total = told.moving && Math.max(total, told.moving);
+function setMembers(response) {
+  members = response;
+  total = response.moving && Math.max(total, response.moving);
 }
 
-/** Ask who there is, unless it was asked just now; `changed` is called with the answer. */
+/** Fetch the member list, at most once per period, and then call `changed`. */
 export async function askMembers(changed) {
   if (!live.overview.can_grow || Date.now() - asked < PERIOD_MS) return;
   asked = Date.now();
   try {
-    take(await request("cluster/nodes"));
+    setMembers(await request("cluster/nodes"));
     changed();
   } catch {
-    // What was known a second ago stays.
+    // Keep the previous member list.
   }
 }
 
-async function order(path, options) {
+async function submit(path, options) {
   try {
-    const told = await (options ? request(path, options) : post(path));
-    if (told.members) take(told);
+    const response = await (options ? request(path, options) : post(path));
+    if (response.members) setMembers(response);
   } catch (error) {
-    tell(error.message, "bad");
+    toast(error.message, "bad");
   }
 }
 
@@ -44,33 +44,33 @@ const send = (method, body) => ({
   body: body && JSON.stringify(body),
 });
 
-/** Return what a node does as a member, null while nobody has said. */
+/** Return a node's entry in the member list; undefined until the list is loaded. */
 export const memberOf = (node) => members?.members.find((member) => member.id === node.id);
 
-/** Return the word for a duty other than holding copies and leading. */
+/** Return the badge of a draining, drained or leaving member; null for an active one. */
 export function dutyPill(member) {
   if (!member || member.duty === "holding") return null;
-  const word = member.duty === "drained" && member.copies ? "being drained" : member.duty;
+  const word = member.duty === "drained" && member.copies ? "draining" : member.duty;
   return h("span", { class: "pill degraded", "data-id": "duty" }, word);
 }
 
-// --- what can be done to a member ----------------------------------------------------------------
+// --- actions on a member -------------------------------------------------------------------------
 
 async function drain(node, member) {
   const text =
-    `Other nodes take its copies of ${plural(member.copies, "partition")} and lead in its place. ` +
-    "It stays a member without data, until you take it back or remove it.";
+    `Other nodes take over its ${plural(member.copies, "replica")} and the partitions it leads. ` +
+    "It remains a member without data until you reactivate or remove it.";
   if (await ask(`Drain ${node.name}?`, text, "Drain"))
-    await order(`cluster/nodes/${node.id}`, send("PATCH", { duty: "drained" }));
+    await submit(`cluster/nodes/${node.id}`, send("PATCH", { duty: "drained" }));
 }
 
 async function remove(node, member) {
   const isReplaced = members.waiting.some((other) => other.address === member.address);
   const text = member.up
-    ? `Other nodes take its copies of ${plural(member.copies, "partition")}. Then it leaves the cluster for good, and its process ends.`
-    : "It is not reached, so it is given up for good, with its data: the cluster refuses it if it comes back. " +
-      (isReplaced ? "The new node that waits at its address takes its place." : "Other nodes copy from each other what it had.");
-  if (await ask(`Remove ${node.name}?`, text, "Remove")) await order(`cluster/nodes/${node.id}`, send("DELETE"));
+    ? `Other nodes take over its ${plural(member.copies, "replica")}. It then leaves the cluster permanently, and its process exits.`
+    : "The node is unreachable, so it is removed immediately and its data is abandoned. It cannot rejoin. " +
+      (isReplaced ? "The new node waiting at its address replaces it." : "Its replicas are rebuilt from the remaining nodes.");
+  if (await ask(`Remove ${node.name}?`, text, "Remove")) await submit(`cluster/nodes/${node.id}`, send("DELETE"));
 }
 
 export function memberButtons(node) {
@@ -78,16 +78,16 @@ export function memberButtons(node) {
   if (!member) return null;
   const button = (text, onclick) =>
     h("button", { type: "button", "data-id": text, "aria-label": `${text} ${node.name}`, onclick }, text);
-  const takeBack = () => order(`cluster/nodes/${node.id}`, send("PATCH", { duty: "holding" }));
+  const reactivate = () => submit(`cluster/nodes/${node.id}`, send("PATCH", { duty: "holding" }));
   return h(
     "div",
     { class: "row buttons", "data-id": "member" },
-    member.duty === "holding" ? button("Drain", () => drain(node, member)) : button("Take back", takeBack),
+    member.duty === "holding" ? button("Drain", () => drain(node, member)) : button("Reactivate", reactivate),
     member.duty !== "leaving" && button("Remove", () => remove(node, member)),
   );
 }
 
-// --- nodes that wait -----------------------------------------------------------------------------
+// --- joining nodes -------------------------------------------------------------------------------
 
 export function waitingCard() {
   if (!members?.waiting.length) return null;
@@ -106,21 +106,21 @@ export function waitingCard() {
             type: "button",
             class: "main",
             "aria-label": `Add ${node.address}`,
-            onclick: () => order("cluster/nodes", send("POST", { id: node.id })),
+            onclick: () => submit("cluster/nodes", send("POST", { id: node.id })),
           },
           "Add",
         ),
       ),
     ),
-    h("p", { class: "hint" }, "A node that is added gets its share of the copies while the cluster is used."),
+    h("p", { class: "hint" }, "A new node receives its share of the replicas while the cluster stays online."),
   );
 }
 
 // --- moves ---------------------------------------------------------------------------------------
 
 async function stop() {
-  const text = "Copies that have moved stay where they are now. Nodes that are drained or leaving hold copies again.";
-  if (await ask("Stop moving copies?", text, "Stop")) await order("cluster/moves", send("DELETE"));
+  const text = "Replicas that have already moved stay where they are. Drained and leaving nodes become active again.";
+  if (await ask("Stop moving replicas?", text, "Stop")) await submit("cluster/moves", send("DELETE"));
 }
 
 function names(ids) {
@@ -136,7 +136,7 @@ function moveRow(move) {
     "li",
     { "data-id": `move${move.partition}` },
     h("span", null, `Partition ${move.partition}`),
-    h("span", { class: "way" }, names(move.from), isGone ? "gives it up" : "→", names(move.to)),
+    h("span", { class: "way" }, names(move.from), isGone ? "drops its replica" : "→", names(move.to)),
     move.bytes > 0 && h("small", null, `${bytes(move.sent_bytes)} of ${bytes(move.bytes)}`),
   );
 }
@@ -144,48 +144,48 @@ function moveRow(move) {
 export function movesCard() {
   if (!members || members.is_settled) return null;
   const done = total - members.moving;
-  const text = members.moving ? `${done} of ${plural(total, "partition")} done` : "What has moved is being deleted where it was";
+  const text = members.moving ? `${done} of ${plural(total, "partition")} done` : "Deleting the old replicas";
   return h(
     "section",
     { class: "card moves", "data-id": "moves" },
-    h("header", null, h("h2", null, "Copies are moving"), h("button", { type: "button", onclick: stop }, "Stop")),
+    h("header", null, h("h2", null, "Moving replicas"), h("button", { type: "button", onclick: stop }, "Stop")),
     h("progress", { "aria-label": "Partitions moved", max: total || 1, value: total ? done : 1 }),
     h("p", { class: "hint", role: "status" }, text),
     h("ul", null, members.moves.map(moveRow)),
   );
 }
 
-// --- copies --------------------------------------------------------------------------------------
+// --- replication factor --------------------------------------------------------------------------
 
-/** Return how many nodes of a partition may be down: a majority has to be left. */
-function spare(copies) {
-  const nodes = Math.floor((copies - 1) / 2);
-  return nodes ? plural(nodes, "node") : "No node";
+/** Return a sentence on the fault tolerance of a replication factor: each partition needs a majority. */
+function tolerance(replicas) {
+  const failures = Math.floor((replicas - 1) / 2);
+  const outcome = failures ? `all keys stay available after ${plural(failures, "node failure")}` : "any node failure makes some keys unavailable";
+  return `With ${plural(replicas, "replica")}, ${outcome}.`;
 }
 
 async function setCopies(copies) {
-  const text = `Each of them is on another node. ${spare(copies)} may be down at once then, and every key is still served.`;
-  if (await ask(`Have ${plural(copies, "copy")} of each partition?`, text, "Change"))
-    await order("cluster/copies", send("PUT", { copies }));
+  if (await ask(`Set the replication factor to ${copies}?`, tolerance(copies), "Change"))
+    await submit("cluster/copies", send("PUT", { copies }));
 }
 
 async function rebalance() {
   try {
     const { moves } = await request("cluster/rebalance");
-    if (!moves.length) return tell("Every copy is where the ring places it");
-    const text = `Copies of ${plural(moves.length, "partition")} move to where the ring places them, also those that were moved one by one.`;
-    if (await ask("Place the copies anew?", text, "Rebalance")) await order("cluster/rebalance");
+    if (!moves.length) return toast("The cluster is already balanced");
+    const text = `Replicas of ${plural(moves.length, "partition")} move to their positions on the hash ring. This undoes manual moves.`;
+    if (await ask("Rebalance the cluster?", text, "Rebalance")) await submit("cluster/rebalance");
   } catch (error) {
-    tell(error.message, "bad");
+    toast(error.message, "bad");
   }
   return undefined;
 }
 
 export function copiesCard() {
-  if (!members || live.overview.partitions.length === 1) return null; // like one server, each node has all
+  if (!members || live.overview.partitions.length === 1) return null; // replicated mode: every node has all data
   const { copies } = members;
   const holding = members.members.filter((member) => member.duty === "holding");
-  const areUp = members.members.every((member) => member.up); // else the copies that stay may be those of a lost node
+  const areUp = members.members.every((member) => member.up); // otherwise the remaining replicas could be on a lost node
   const button = (text, isPossible, onclick) => h("button", { type: "button", disabled: !isPossible, onclick }, text);
   return h(
     "section",
@@ -193,14 +193,14 @@ export function copiesCard() {
     h(
       "p",
       null,
-      h("b", null, `${plural(copies, "copy")} of each partition`),
-      h("span", { class: "hint" }, ` ${spare(copies)} may be down at once`),
+      h("b", null, `Replication factor ${copies}`),
+      h("span", { class: "hint" }, ` ${tolerance(copies)}`),
     ),
     h(
       "div",
       { class: "row buttons" },
-      button("Fewer", copies > 1 && areUp, () => setCopies(copies - 1)),
-      button("More", copies < holding.length, () => setCopies(copies + 1)),
+      button("Decrease", copies > 1 && areUp, () => setCopies(copies - 1)),
+      button("Increase", copies < holding.length, () => setCopies(copies + 1)),
       button("Rebalance", true, rebalance),
     ),
   );

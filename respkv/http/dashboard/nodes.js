@@ -1,4 +1,4 @@
-// Each node: what it leads and holds, how busy it is, and what is to become of it.
+// The Nodes page: one card per node, with its statistics and membership actions.
 
 import { devButtons } from "./dev.js";
 import { draw, h } from "./dom.js";
@@ -46,30 +46,30 @@ function card(node, overview) {
       null,
       h("h2", null, chip(node)),
       dutyPill(member),
-      h("span", { class: `pill ${node.up ? "ok" : "down"}` }, node.up ? "up" : "not reached"),
+      h("span", { class: `pill ${node.up ? "ok" : "down"}` }, node.up ? "up" : "unreachable"),
     ),
-    h("p", { class: "figure" }, node.up ? rate(node.calls_per_second) : "–", h("small", null, "commands a second")),
-    sparkline(calls, "Commands a second, the last minutes", `n${node.colour}`),
+    h("p", { class: "figure" }, node.up ? rate(node.calls_per_second) : "–", h("small", null, "commands/s")),
+    sparkline(calls, "Commands per second, last two minutes", `n${node.colour}`),
     node.up
       ? facts([
-          ["Leads partitions", `${node.leads} of ${overview.partitions.length}`],
-          ["Has copies of", copiesOf(node, member)],
+          ["Partitions led", `${node.leads} of ${overview.partitions.length}`],
+          ["Replicas", replicaCount(node, member)],
           ["Keys", count(node.keys)],
           ["Memory", bytes(node.memory_bytes)],
-          ["Log", bytes(node.log_bytes)],
+          ["WAL", bytes(node.log_bytes)],
           ["Clients", count(node.clients)],
-          ["Up for", duration(node.uptime_seconds)],
+          ["Uptime", duration(node.uptime_seconds)],
           ["Version", node.version],
           ...(member?.zone ? [["Zone", member.zone]] : []),
         ])
-      : h("p", { class: "hint" }, "Nobody answers at this address. The others keep serving while they are a majority; it catches up by itself once it runs again."),
+      : h("p", { class: "hint" }, "This node is unreachable. Its partitions stay available while a majority of their replicas is up. It catches up automatically when it returns."),
     h("p", { class: "address" }, h("code", null, node.address), h("code", { title: node.id }, node.id.slice(0, 8))),
     memberButtons(node),
     overview.is_dev && devButtons(node),
   );
 }
 
-function copiesOf(node, member) {
+function replicaCount(node, member) {
   if (!member) return count(node.copies);
-  return `${count(member.copies)}${member.coming ? `, ${count(member.coming)} to come` : ""}`;
+  return `${count(member.copies)}${member.coming ? `, ${count(member.coming)} incoming` : ""}`;
 }

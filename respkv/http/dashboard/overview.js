@@ -1,4 +1,4 @@
-// Is it fine, is the data safe, is it fast?
+// The Overview page: health, throughput, latency, the hash ring, partitions and events.
 
 import { inPath, request } from "./api.js";
 import { devPanel } from "./dev.js";
@@ -10,15 +10,15 @@ import { drawRing } from "./ring.js";
 
 export const title = "Overview";
 
-const SAYS = {
-  ok: ["All is well", "M6 12.5l4 4 8-9"],
-  degraded: ["It works, with less in reserve", "M12 6.5v7M12 17v.5"],
-  down: ["Some keys cannot be reached", "M7.5 7.5l9 9M16.5 7.5l-9 9"],
+const ICONS = {
+  ok: "M6 12.5l4 4 8-9",
+  degraded: "M12 6.5v7M12 17v.5",
+  down: "M7.5 7.5l9 9M16.5 7.5l-9 9",
 };
 
-let ring = null; // what /cluster/ring says; it changes only when a node is replaced
+let ring = null; // the response of /cluster/ring, refetched when the members change
 let ringOf = "";
-let owner = null; // the answer to the last question who owns a key
+let owner = null; // the result of the latest key lookup
 
 export function enter(main) {
   main.replaceChildren(h("div", { class: "page live" }));
@@ -44,17 +44,31 @@ export function update(main) {
   );
 }
 
-/** Return text with nodes called as everywhere on the page. */
+/** Replace node addresses in a message with the short names used on the page. */
 const shortened = (text) =>
   live.nodes.reduce((shorter, node) => shorter.replaceAll(node.address, node.name), text);
 
+const isUnavailable = (overview) => overview.partitions.every((row) => !row.leader);
+
+function headline(overview) {
+  if (overview.state === "ok") return "Healthy";
+  const total = overview.nodes.length;
+  const down = overview.nodes.filter((node) => !node.up).length;
+  if (overview.state === "degraded") return down ? `Degraded: ${down} of ${total} nodes down` : "Degraded";
+  if (!isUnavailable(overview)) return "Some keys are unavailable";
+  return down > 0 && down < total ? "Quorum lost: no keys are available" : "No keys are available";
+}
+
 function hero(overview) {
-  const [says, mark] = SAYS[overview.state] ?? SAYS.down;
-  const copies = 1 + (overview.partitions[0]?.followers.length ?? 0);
+  const mark = ICONS[overview.state] ?? ICONS.down;
+  const replicas = 1 + (overview.partitions[0]?.followers.length ?? 0);
+  const total = live.nodes.length;
   const safe =
-    copies > 1
-      ? `All ${live.nodes.length} nodes are up. Every partition has ${copies} copies, and ${Math.floor(copies / 2) + 1} are enough to go on.`
-      : "The server is up, and has the only copy of the data.";
+    replicas > 1
+      ? `All ${total} nodes are up. Each partition has ${replicas} replicas and needs a quorum of ${Math.floor(replicas / 2) + 1}.`
+      : total > 1
+        ? `All ${total} nodes are up. The data is not replicated.`
+        : "The server is up. The data is not replicated.";
   return h(
     "section",
     { class: `hero ${overview.state}` },
@@ -64,28 +78,28 @@ function hero(overview) {
       s("circle", { cx: 12, cy: 12, r: 12 }),
       s("path", { d: mark }),
     ),
-    h("div", null, h("h1", null, says), h("p", null, overview.state === "ok" ? safe : shortened(overview.reason))),
+    h("div", null, h("h1", null, headline(overview)), h("p", null, overview.state === "ok" ? safe : shortened(overview.reason))),
   );
 }
 
-const took = (mean) => (mean ? milliseconds(mean) : "–"); // nothing was asked in the last second
+const latency = (mean) => (mean ? milliseconds(mean) : "–"); // no requests in the last second
 
 function tiles(overview) {
   const series = (name) => live.history.map((second) => second[name]);
   const one = (name, figure, unit, key, colour) =>
-    tile(name, figure, unit, sparkline(series(key), `${name}, the last minutes`, colour));
+    tile(name, figure, unit, sparkline(series(key), `${name}, last two minutes`, colour));
   return h(
     "section",
-    { class: "tiles", "aria-label": "Figures" },
-    one("Writes", rate(overview.writes_per_second), "a second", "writes", "write"),
-    one("Reads", rate(overview.reads_per_second), "a second", "reads", "read"),
-    one("A write takes", took(overview.write_ms), "ms until its answer", "write_ms", "write"),
-    one("A read takes", took(overview.read_ms), "ms until its answer", "read_ms", "read"),
+    { class: "tiles", "aria-label": "Statistics" },
+    one("Writes", rate(overview.writes_per_second), "per second", "writes", "write"),
+    one("Reads", rate(overview.reads_per_second), "per second", "reads", "read"),
+    one("Write latency", latency(overview.write_ms), "ms", "write_ms", "write"),
+    one("Read latency", latency(overview.read_ms), "ms", "read_ms", "read"),
     h(
       "div",
       { class: "tile plain" },
       [
-        ["Keys", count(overview.keys)],
+        ["Keys", isUnavailable(overview) ? "unknown" : count(overview.keys)],
         ["Memory", bytes(overview.memory_bytes)],
         ["Clients", count(overview.clients)],
       ].map(([name, value]) => h("p", null, h("span", null, name), h("b", null, value))),
@@ -102,9 +116,9 @@ async function askRing(overview, main) {
   const page = main.firstChild;
   try {
     ring = await request("cluster/ring");
-    if (page.isConnected) update(main); // another page may be shown by now
+    if (page.isConnected) update(main); // the user may have switched pages
   } catch {
-    ringOf = ""; // again with the next second
+    ringOf = ""; // retry on the next update
   }
 }
 
@@ -112,16 +126,16 @@ function ringCard(overview, main) {
   const leaders = new Map(overview.partitions.map((row) => [row.partition, row.leader]));
   const node = live.nodes.find((other) => other.id === leaders.get(owner?.partition));
   const middle = owner
-    ? [node ? node.name : "nobody", `partition ${owner.partition}`, `slot ${owner.slot}`]
+    ? [node ? node.name : "no leader", `partition ${owner.partition}`, `slot ${owner.slot}`]
     : [plural(live.nodes.length, "node"), plural(overview.partitions.length, "partition")];
   return h(
     "section",
     { class: "card ring-card" },
-    h("h2", null, "Who owns a key"),
+    h("h2", null, "Hash ring"),
     h(
       "form",
       { class: "row", onsubmit: (event) => findOwner(event, main) },
-      h("input", { name: "key", placeholder: "A key, such as balance", "aria-label": "Key", autocomplete: "off", spellcheck: "false" }),
+      h("input", { name: "key", placeholder: "Find a key's leader", "aria-label": "Key", autocomplete: "off", spellcheck: "false" }),
       h("button", null, "Find"),
     ),
     drawRing(ring, leaders, live.nodes, owner?.partition, middle),
@@ -132,8 +146,8 @@ function ringCard(overview, main) {
 
 function ownerSentence(node) {
   if (owner?.error) return owner.error;
-  if (!owner) return "Each line is a virtual node, each dot a partition in the colour of its leader.";
-  return `${visible(owner.key)} is in slot ${owner.slot}, which ${node ? `${node.address} leads` : "nobody leads now"}.`;
+  if (!owner) return "Lines are virtual nodes. Dots are partitions, in the colour of their leader.";
+  return `${visible(owner.key)} is in slot ${owner.slot}, ${node ? `led by ${node.address}` : "which has no leader"}.`;
 }
 
 async function findOwner(event, main) {
@@ -178,7 +192,7 @@ function partitionCard(overview) {
         h(
           "thead",
           null,
-          h("tr", null, ["No.", "Slots", "Leader", "Followers, entries behind"].map((name) => h("th", { scope: "col" }, name))),
+          h("tr", null, ["No.", "Slots", "Leader", "Followers (lag in entries)"].map((name) => h("th", { scope: "col" }, name))),
         ),
         h("tbody", null, rows),
       ),
@@ -187,7 +201,7 @@ function partitionCard(overview) {
 }
 
 function followerChip(node, follower) {
-  const lag = follower.up ? (follower.lag_entries ?? "?") : "away";
+  const lag = follower.up ? (follower.lag_entries ?? "?") : "down";
   const behind = !follower.up ? "away" : follower.lag_entries > 1000 ? "late" : "";
   return h("span", { class: `follower ${behind}` }, chip(node && { ...node, up: follower.up }), h("b", null, String(lag)));
 }
@@ -198,7 +212,7 @@ function eventCard(overview) {
     "section",
     { class: "card" },
     h("h2", null, "Events"),
-    events.length === 0 && empty("Nothing has happened", "Elections, and nodes that come and go, are listed here."),
+    events.length === 0 && empty("No events yet", "Leader changes and node failures are listed here."),
     events.length > 0 &&
       h(
         "ol",

@@ -1,12 +1,12 @@
-// What several pages show: tiles with a sparkline, a node's name, a row of facts.
+// Shared components: sparklines, tiles, node chips, fact lists and empty states.
 
 import { h, s } from "./dom.js";
 
 const WIDTH = 240;
 const HEIGHT = 44;
-const SECONDS_MIN = 30; // a line that has just begun does not fill the width at once
+const SECONDS_MIN = 30; // minimum time span, so that a short history is not stretched
 
-/** Return the last minutes of one figure as a line over a soft area; now is at the right. */
+/** Return an area chart of a metric's recent history, newest value on the right. */
 export function sparkline(values, label, colour = "") {
   const top = Math.max(...values, 1e-9) * 1.1;
   const seconds = Math.max(SECONDS_MIN, values.length) - 1;
@@ -39,9 +39,9 @@ export function tile(title, figure, unit, below) {
   );
 }
 
-/** Return a node's name with the dot of its colour; hollow when it is down. */
+/** Return a node's name with a dot in its colour, hollow if the node is down. */
 export function chip(node) {
-  if (!node) return h("span", { class: "chip none" }, "nobody");
+  if (!node) return h("span", { class: "chip none" }, "none");
   const state = node.up ? "" : " down";
   return h("span", { class: `chip n${node.colour}${state}`, title: node.address }, h("i"), node.name);
 }

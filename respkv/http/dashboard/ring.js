@@ -1,4 +1,4 @@
-// The ring that places partitions on nodes: each thin line is a virtual node, each dot a partition.
+// The consistent hash ring: each thin line is a virtual node, and each dot a partition.
 
 import { s } from "./dom.js";
 
@@ -13,8 +13,8 @@ const at = (place, radius) => [
 ];
 
 /**
- * Draw what /cluster/ring says, null before it has: places are from 0 to 1, clockwise. `leaders` are
- * those of now, by partition; `found` is a partition that somebody asked for.
+ * Draw the response of /cluster/ring (null until loaded); positions run clockwise from 0 to 1. `leaders`
+ * maps partitions to their current leaders, and `found` is the partition to highlight.
  */
 export function drawRing(ring, leaders, nodes, found, middle) {
   const known = new Map(nodes.map((node) => [node.id, node]));
@@ -23,7 +23,7 @@ export function drawRing(ring, leaders, nodes, found, middle) {
   const size = partitions.length > 64 ? 3 : partitions.length > 16 ? 6 : 11;
   return s(
     "svg",
-    { class: "ring", viewBox: "0 0 360 360", role: "img", "aria-label": "Which node leads which partition" },
+    { class: "ring", viewBox: "0 0 360 360", role: "img", "aria-label": "Hash ring with the leader of each partition" },
     nodes.map((node) => {
       const lines = (places.get(node.id) ?? []).map(
         (place) => `M${at(place, INNER).join(" ")}L${at(place, OUTER).join(" ")}`,
@@ -41,7 +41,7 @@ export function drawRing(ring, leaders, nodes, found, middle) {
         isFound && s("path", { class: "needle", d: `M${at(place, 70).join(" ")}L${at(place, INNER).join(" ")}` }),
         s("circle", { cx: x, cy: y, r: isFound ? size + 3 : size }),
         size > 10 && s("text", { x, y, dy: "0.35em" }, String(partition)),
-        s("title", null, `partition ${partition}: ${node ? node.name : "nobody leads it"}`),
+        s("title", null, `partition ${partition}: ${node ? node.name : "no leader"}`),
       );
     }),
     middle.map((line, index) =>

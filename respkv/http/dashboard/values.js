@@ -1,14 +1,14 @@
-// One key: its value in the form of its type, and every way to change it.
+// The value editor: displays and edits one key according to its type.
 //
-// What is shown may be old when somebody saves. Each change therefore says what it replaces, and is
-// refused when that is no longer there.
+// The displayed value may be stale when the user saves. Edits are therefore compare-and-set: they
+// carry the old value, and are refused if it has changed.
 
 import { command } from "./api.js";
-import { ask, h, tell } from "./dom.js";
+import { ask, h, toast } from "./dom.js";
 import { bytes, duration, escape, plural, unescape, visible } from "./format.js";
 
-const PAGE = 100; // members at once
-const TEXT_BYTES_MAX = 256 * 1024; // of a string that is edited here
+const PAGE = 100; // members per request
+const TEXT_BYTES_MAX = 256 * 1024; // longer strings are read-only
 
 const SAVE_STRING = `if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
 redis.call('SET', KEYS[1], ARGV[2], 'KEEPTTL') return 1`;
@@ -22,7 +22,7 @@ redis.call('LSET', KEYS[1], ARGV[1], ARGV[3]) return redis.call('LREM', KEYS[1],
 const pairs = (flat) => flat.flatMap((name, index) => (index % 2 ? [] : [[name, flat[index + 1]]]));
 const unique = () => `removed ${[...crypto.getRandomValues(new Uint32Array(4))].join(" ")}`;
 
-// A row is [name, value]. `next` is where the following rows begin, null at the end.
+// A row is [name, value]. `read` returns the rows and the next position, which is null at the end.
 const KINDS = {
   hash: {
     size: "HLEN",
@@ -46,7 +46,7 @@ const KINDS = {
     save: (key, [index, old], value) => command("EVAL", SAVE_ITEM, 1, key, index, old, value),
     remove: (key, [index, old]) => command("EVAL", REMOVE_ITEM, 1, key, index, old, unique()),
     add: (key, value) => command("RPUSH", key, value),
-    inputs: ["Value, at the end"],
+    inputs: ["Value to append"],
   },
   set: {
     size: "SCARD",
@@ -93,7 +93,7 @@ function scanned([cursor, flat], rows) {
 
 const nameOf = (element) => element.ariaLabel ?? element.textContent;
 
-/** Replace what `pane` shows; who had the focus there has it again, for those who use no mouse. */
+/** Replace the content of `pane`, preserving the focus for keyboard users. */
 function fill(pane, ...children) {
   const focused = document.activeElement;
   const wasHere = pane.contains(focused);
@@ -112,7 +112,7 @@ export async function showValue(pane, key, onGone) {
     const kind = await command("TYPE", key);
     if (!isShown()) return;
     if (kind === "none") {
-      fill(pane, heading(key), h("p", { class: "hint" }, "There is no such key, or no longer."));
+      fill(pane, heading(key), h("p", { class: "hint" }, "This key does not exist."));
       return;
     }
     const [ttl, memory, size] = await Promise.all([
@@ -153,13 +153,13 @@ export async function showValue(pane, key, onGone) {
 const heading = (key, ...more) =>
   h("header", null, h("h2", { class: "mono", tabindex: "-1" }, visible(key)), ...more);
 
-/** Run a change, and show the key as it then is. */
+/** Run an edit, then reload the key. */
 async function change(action, again) {
   try {
-    if ((await action()) === 0) tell("It has changed meanwhile, so nothing was written. This is how it is now", "bad");
+    if ((await action()) === 0) toast("Not saved: the value was changed concurrently. Showing the current value", "bad");
     await again();
   } catch (error) {
-    tell(error.message, "bad");
+    toast(error.message, "bad");
   }
 }
 
@@ -169,7 +169,7 @@ async function remove(key, onGone) {
 }
 
 function expiry(key, ttl, again) {
-  const input = h("input", { "aria-label": "Seconds until it expires", placeholder: "seconds", inputmode: "numeric", required: true, pattern: "[0-9]+" });
+  const input = h("input", { "aria-label": "Time to live in seconds", placeholder: "seconds", inputmode: "numeric", required: true, pattern: "[0-9]+" });
   const submit = (event) => {
     event.preventDefault();
     change(() => command("EXPIRE", key, input.value), again);
@@ -180,11 +180,11 @@ function expiry(key, ttl, again) {
     h("span", null, ttl < 0 ? "never expires" : `expires in ${duration(ttl / 1000)}`),
     input,
     h("button", null, "Set"),
-    ttl >= 0 && h("button", { type: "button", onclick: () => change(() => command("PERSIST", key), again) }, "Keep"),
+    ttl >= 0 && h("button", { type: "button", onclick: () => change(() => command("PERSIST", key), again) }, "Persist"),
   );
 }
 
-// A text box turns \r into \n and cannot show a zero byte: what has such characters is edited escaped.
+// A text box turns \r into \n and cannot show NUL, so values with control characters are edited escaped.
 function box(tag, value, attributes) {
   const isEscaped = /[^\P{C}\n\t]/u.test(value);
   const element = h(tag, { spellcheck: "false", autocomplete: "off", ...attributes });
@@ -202,7 +202,7 @@ async function text(key, size, again) {
   if (size > TEXT_BYTES_MAX) {
     const start = await command("GETRANGE", key, 0, 4095);
     return [
-      h("p", { class: "hint" }, `It has ${bytes(size)}, too much to edit here. It begins with:`),
+      h("p", { class: "hint" }, `This value is too large to edit here (${bytes(size)}). It starts with:`),
       h("pre", { class: "mono cut" }, visible(start)),
     ];
   }
@@ -230,7 +230,7 @@ function indented(value) {
   if (!/^\s*[[{]/.test(value)) return null;
   try {
     const pretty = JSON.stringify(JSON.parse(value), null, 2);
-    // Numbers that JavaScript rounds would come out changed.
+    // Offer this only if it is lossless: JavaScript rounds large numbers.
     return pretty.replace(/\s/g, "") === value.replace(/\s/g, "") && pretty !== value ? pretty : null;
   } catch {
     return null;
@@ -248,7 +248,7 @@ async function members(kind, key, again) {
     body.append(...rows.map((row) => member(kind, key, row, again)));
     more.hidden = next === null;
   };
-  more.onclick = () => load().catch((error) => tell(error.message, "bad"));
+  more.onclick = () => load().catch((error) => toast(error.message, "bad"));
   await load();
   const inputs = kind.inputs.map((name) => h("input", { placeholder: name, "aria-label": name, autocomplete: "off", spellcheck: "false" }));
   const add = (event) => {
@@ -294,8 +294,8 @@ function member(kind, key, row, again) {
   );
 }
 
-/** Ask for a new key in `pane`; `onMade` is called with its name. */
-export function newKey(pane, onMade) {
+/** Show the form for a new key in `pane`; `onCreated` is called with the key. */
+export function newKey(pane, onCreated) {
   delete pane.dataset.key;
   const key = h("input", { placeholder: "Key", "aria-label": "Key", required: true, autocomplete: "off", spellcheck: "false" });
   const kind = h("select", { "aria-label": "Type" }, ["string", ...Object.keys(KINDS)].map((name) => h("option", null, name)));
@@ -311,15 +311,15 @@ export function newKey(pane, onMade) {
     const name = unescape(key.value);
     const values = [...first.children].map((input) => unescape(input.value));
     try {
-      const isThere =
+      const exists =
         kind.value === "string"
           ? (await command("SET", name, values[0], "NX")) === null
           : (await command("EXISTS", name)) > 0;
-      if (isThere) return tell("There is a key of this name already", "bad");
+      if (exists) return toast("This key already exists", "bad");
       if (kind.value !== "string") await KINDS[kind.value].add(name, ...values);
-      return onMade(name);
+      return onCreated(name);
     } catch (error) {
-      return tell(error.message, "bad");
+      return toast(error.message, "bad");
     }
   };
   pane.replaceChildren(

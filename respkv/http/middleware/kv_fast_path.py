@@ -1,4 +1,4 @@
-"""The way of `/kv/KEY`, the hot route: past the router, which costs as much as the data does."""
+"""The fast path for `/kv/KEY`: bypasses the router, which costs as much as the data access."""
 
 from collections.abc import Awaitable, Callable
 from typing import Final
@@ -22,13 +22,13 @@ _BY_METHOD: Final[dict[str, Callable[[Request], Awaitable[Response]]]] = {
 
 
 class Shortcut:
-    """ASGI middleware that calls the functions which the router would find."""
+    """ASGI middleware that calls the `/kv/KEY` handlers directly."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Answer `/kv/KEY`, and leave the rest to the router."""
+        """Handle `/kv/KEY`, and pass other requests on to the router."""
         if (
             scope["type"] != "http"
             or not scope["path"].startswith("/kv/")

@@ -1,4 +1,4 @@
-"""How much may be under way: large bodies are answered 413, too many requests 429."""
+"""Admission control: 413 for an oversized body, 429 for too many requests or bytes in flight."""
 
 from typing import Final
 
@@ -7,13 +7,13 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from respkv.http.problems import Problem, refuse
 
 BODY_BYTES_MAX: Final = 32 << 20
-BODIES_BYTES_MAX: Final = 256 << 20  # of all requests under way
+BODIES_BYTES_MAX: Final = 256 << 20  # total over all requests in flight
 REQUESTS_MAX: Final = 2_000
-NOT_COUNTED: Final = ("/health/", "/events")  # probes always get an answer; a stream stays open
+NOT_COUNTED: Final = ("/health/", "/events")  # probes must get through; the stream stays open
 
 
 class Limits:
-    """ASGI middleware that counts what requests hold, and refuses what would be too much."""
+    """ASGI middleware that limits the number and body size of requests in flight."""
 
     def __init__(
         self,
@@ -28,7 +28,7 @@ class Limits:
         self._bytes = 0
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Let a request through, or answer it with a problem."""
+        """Pass the request on, or refuse it with 413 or 429."""
         if scope["type"] != "http" or scope["path"].startswith(NOT_COUNTED):
             await self._app(scope, receive, send)
             return
@@ -70,9 +70,9 @@ def _length_of(scope: Scope) -> int:
 def _too_large() -> Problem:
     return Problem(
         413,
-        f"A request has {BODY_BYTES_MAX >> 20} MiB at most. Send less at once, or use a Redis client",
+        f"The request body exceeds {BODY_BYTES_MAX >> 20} MiB. Split it up, or use a Redis client",
     )
 
 
 def _full() -> Problem:
-    return Problem(429, "Too much is under way. Wait for answers, then go on", {"Retry-After": "1"})
+    return Problem(429, "Too many requests in flight. Try again shortly", {"Retry-After": "1"})

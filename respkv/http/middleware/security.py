@@ -1,4 +1,4 @@
-"""Who may ask: the password of the node, and no page that somebody else serves."""
+"""Access control: password authentication, protected mode, CSRF and DNS rebinding protection."""
 
 import base64
 import binascii
@@ -12,13 +12,13 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from respkv.http.problems import Problem, refuse
 
-OPEN_TO_ALL: Final = ("/health/",)  # for load balancers and kubelets, which know no password
+PUBLIC_PATHS: Final = ("/health/",)  # load balancers and kubelets send no password
 SAFE_METHODS: Final = frozenset(("GET", "HEAD", "OPTIONS"))
 _PORT: Final = re.compile(r":[0-9]*$")
 
 
 class Guard:
-    """ASGI middleware in front of every route."""
+    """ASGI middleware that applies the access checks to every route except the health probes."""
 
     def __init__(self, app: ASGIApp, password: str, protected: bool) -> None:
         self._app = app
@@ -26,8 +26,8 @@ class Guard:
         self._protected = protected
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Let a request through, or answer it with a problem."""
-        if scope["type"] == "http" and not scope["path"].startswith(OPEN_TO_ALL):
+        """Pass the request on, or refuse it with 401 or 403."""
+        if scope["type"] == "http" and not scope["path"].startswith(PUBLIC_PATHS):
             try:
                 self._check(Request(scope))
             except Problem as problem:
@@ -36,42 +36,42 @@ class Guard:
         await self._app(scope, receive, send)
 
     def _check(self, request: Request) -> None:
-        _refuse_other_pages(request)
+        _refuse_cross_site(request)
         if self._password:
             if not hmac.compare_digest(_password_of(request), self._password):
                 raise Problem(
                     401,
-                    "Send the password of the node, as Basic (any user) or Bearer",
+                    "Send the node's password with Basic (any user name) or Bearer authentication",
                     {"WWW-Authenticate": 'Basic realm="respkv", charset="UTF-8"'},
                 )
             return
-        # Not `request.url`, which has this server's address in place of a name that it cannot read.
+        # Not `request.url`: it substitutes this server's address for a Host that it cannot parse.
         if not _is_address_or_local(request.headers.get("host", "localhost")):
-            # Else a page could name its own host here, once that resolves to this machine.
-            raise Problem(403, "Ask by an IP address or localhost, or set a password (requirepass)")
-        client = request.client  # None: it has reset the connection already
+            # DNS rebinding: a web page could make its own host name resolve to this machine.
+            raise Problem(403, "Use an IP address or localhost as the host, or set requirepass")
+        client = request.client  # None if the client has already reset the connection
         if self._protected and (client is None or not _is_loopback(client.host)):
             raise Problem(
                 403,
-                "Protected mode: without a password only this machine is served. Set requirepass, "
-                "or protected-mode no if nobody else can reach this port",
+                "Protected mode: without a password, only local clients are accepted. Set "
+                "requirepass, or protected-mode no if this port is on a trusted network",
             )
 
 
-def _refuse_other_pages(request: Request) -> None:
-    """Refuse what a browser sends for a page of another site.
+def _refuse_cross_site(request: Request) -> None:
+    """Refuse cross-site browser requests, except for plain navigation.
 
     Raises:
-        Problem: it does.
+        Problem: the request is cross-site.
     """
     origin = request.headers.get("origin")
     is_own = origin is None or origin == f"{request.url.scheme}://{request.headers.get('host')}"
     site = request.headers.get("sec-fetch-site", "none")
-    is_visit = (
+    is_navigation = (
         request.method in SAFE_METHODS and request.headers.get("sec-fetch-mode") == "navigate"
     )
-    if not is_own or (site not in ("none", "same-origin") and not is_visit):
-        raise Problem(403, "A page of another site may not use this one")
+    if not is_own or (site not in ("none", "same-origin") and not is_navigation):
+        raise Problem(403, "Cross-site requests are not allowed")
 
 
 def _password_of(request: Request) -> bytes:

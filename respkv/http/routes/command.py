@@ -49,22 +49,22 @@ _ARGUMENT: Final = {
             {"type": "array", "minItems": 1, "items": _ARGUMENT},
             {
                 "add a field to a hash": ["HSET", "users:7", "name", "Ada"],
-                "the three best": ["ZRANGE", "scores", 0, 2, "REV", "WITHSCORES"],
-                "an argument of bytes": ["SET", "blob", {"base64": "/wD/"}],
+                "top three scores": ["ZRANGE", "scores", 0, 2, "REV", "WITHSCORES"],
+                "a binary argument": ["SET", "blob", {"base64": "/wD/"}],
             },
         )
     },
 )
 async def run_command(request: Request) -> Response:
-    """Run a command wherever its keys are, and return `{"result": ...}`.
+    """Run a command on the node that leads its keys, and return `{"result": ...}`.
 
-    Bytes that are no text stand as `{"base64": "..."}`, in arguments and replies. What needs a
-    connection of its own is refused: SUBSCRIBE, MULTI, BLPOP and the like.
+    Binary data is written as `{"base64": "..."}` in arguments and replies. Commands that need a
+    dedicated connection, such as SUBSCRIBE, MULTI and BLPOP, are refused.
     """
     options_of(request)
     words = commands.words_of(await json_of(request), _from_object)
-    told = await commands.run(nodes_of(request), words)
-    return Response(await aside(reply, told), media_type=JSON)
+    result = await commands.run(nodes_of(request), words)
+    return Response(await aside(reply, result), media_type=JSON)
 
 
 def _from_object(argument: Any) -> bytes:
@@ -73,4 +73,4 @@ def _from_object(argument: Any) -> bytes:
             return from_base64(argument["base64"])
         except ValueError as error:
             raise Problem(400, str(error)) from None
-    raise Problem(400, 'An argument is a text, a number or {"base64": "..."}')
+    raise Problem(400, 'An argument must be a string, a number or {"base64": "..."}')

@@ -1,4 +1,4 @@
-"""What the routes for data share: keys out of paths, bodies, options, and how OpenAPI shows them."""
+"""Helpers for routes: parsing of paths, queries, headers and bodies, and OpenAPI descriptions."""
 
 import re
 from collections.abc import Callable, Coroutine
@@ -21,16 +21,16 @@ JSON: Final = "application/json"
 
 
 class RestOfPath(Convertor[str]):
-    """Anything, lines and slashes included."""
+    """A path convertor that matches anything, including slashes and newlines."""
 
     regex = r"[\s\S]*"
 
     def convert(self, value: str) -> str:
-        """Return it as it is; `rest_of_path` has the bytes."""
+        """Return the value unchanged; handlers get the raw bytes from `rest_of_path`."""
         return value
 
     def to_string(self, value: str) -> str:
-        """Return it as it is."""
+        """Return the value unchanged."""
         return value
 
 
@@ -38,44 +38,44 @@ register_url_convertor("rest", RestOfPath())
 
 
 class PlainRoute(APIRoute):
-    """A route that FastAPI documents and leaves alone: its function reads the request itself.
+    """A route that FastAPI documents but does not wrap: the handler parses the request itself.
 
-    On the way of /kv models and dependencies would cost more than the data does.
+    For `/kv`, model validation and dependency injection would cost more than the data access.
     """
 
     def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
-        """Return the function as it is."""
+        """Return the handler unwrapped."""
         return self.endpoint
 
 
 def nodes_of(request: Request) -> Nodes:
-    """Return the way to the data."""
+    """Return the application's Redis client."""
     nodes: Nodes = request.app.state.nodes
     return nodes
 
 
 def rest_of_path(request: Request, prefix: str) -> bytes:
-    """Return what stands behind `prefix`, unescaped: bytes that no text can hold as well."""
-    whole = unquote_to_bytes(request.scope["raw_path"])
-    return whole[len(request.scope.get("root_path", "") + prefix) :]
+    """Return the path after `prefix`, percent-decoded to bytes, which need not be UTF-8."""
+    path = unquote_to_bytes(request.scope["raw_path"])
+    return path[len(request.scope.get("root_path", "") + prefix) :]
 
 
 def segments_of(request: Request) -> list[bytes]:
-    """Return what stands behind the first name in the path, unescaped piece by piece."""
+    """Return the path segments after the first one, each percent-decoded separately."""
     first = 2 + request.scope.get("root_path", "").count("/")
     return [unquote_to_bytes(each) for each in request.scope["raw_path"].split(b"/")[first:]]
 
 
 def path_of(key: bytes) -> str:
-    """Return where a key is read."""
+    """Return the URL path of a key."""
     return "/kv/" + quote_from_bytes(key)
 
 
 def options_of(request: Request, *known: str) -> dict[str, bytes]:
-    """Return the query's options.
+    """Return the query parameters.
 
     Raises:
-        Problem: there are others, or one stands there twice.
+        Problem: a parameter is not in `known`, or is repeated.
     """
     query = request.scope["query_string"]
     if not query:
@@ -83,33 +83,35 @@ def options_of(request: Request, *known: str) -> dict[str, bytes]:
     options: dict[str, bytes] = {}
     for name, value in parse_qsl(query.decode("latin-1"), True, encoding="latin-1"):
         if name not in known:
-            raise Problem(400, f"There is no option {name!r} here, only {', '.join(known) or '-'}")
+            raise Problem(400, f"Unknown parameter {name!r}; allowed: {', '.join(known) or 'none'}")
         if name in options:
-            raise Problem(400, f"The option {name} stands there twice")
+            raise Problem(400, f"The parameter {name} is given more than once")
         options[name] = value.encode("latin-1")
     return options
 
 
-def ttl_ms_of(text: bytes | str | None) -> int:
-    """Return a time to live in milliseconds, 0 for none.
+def ttl_ms_of(ttl: bytes | str | None) -> int:
+    """Convert a TTL in seconds to milliseconds; 0 if none is given.
 
     Raises:
-        Problem: it is no number of seconds above 0.
+        Problem: the TTL is not a positive number within range.
     """
-    if text is None:
+    if ttl is None:
         return 0
-    shown = text.decode("latin-1") if isinstance(text, bytes) else text
+    shown = ttl.decode("latin-1") if isinstance(ttl, bytes) else ttl
     if _TTL.fullmatch(shown):
         ttl_ms = round(float(shown) * 1000)
         if 0 < ttl_ms <= TTL_SECONDS_MAX * 1000:
             return ttl_ms
-    raise Problem(400, "ttl: write seconds above 0, such as 60 or 0.5, and a billion at most")
+    raise Problem(
+        400, "ttl: expected a positive number of seconds up to a billion, such as 60 or 0.5"
+    )
 
 
 def tags_of(request: Request, header: str) -> str:
-    """Return the tags of If-Match or If-None-Match, separated by spaces; "" without the header.
+    """Return the ETags of If-Match or If-None-Match, space-separated; "" without the header.
 
-    They may stand without quotes, as in JSON. What no key can have becomes "-".
+    Quotes are optional, as JSON responses omit them. A tag that can never match becomes "-".
     """
     text = request.headers.get(header)
     if text is None:
@@ -126,10 +128,10 @@ def tags_of(request: Request, header: str) -> str:
 
 
 def content_type(request: Request) -> str:
-    """Return the media type of the body, "" if none is named.
+    """Return the media type of the body, or "" if none is given.
 
     Raises:
-        Problem: it is compressed.
+        Problem: the body has a Content-Encoding.
     """
     if request.headers.get("content-encoding", "identity").lower() != "identity":
         raise Problem(415, "Send the body without Content-Encoding")
@@ -137,10 +139,10 @@ def content_type(request: Request) -> str:
 
 
 async def json_of(request: Request, *also: str) -> Any:
-    """Return the JSON that was sent.
+    """Return the parsed JSON body; `also` lists further accepted media types.
 
     Raises:
-        Problem: it is none, or named otherwise.
+        Problem: the Content-Type is wrong, or the body is not JSON.
     """
     if content_type(request) not in (JSON, *also):
         raise Problem(415, f"Send JSON, with the header Content-Type: {JSON}")
@@ -148,10 +150,10 @@ async def json_of(request: Request, *also: str) -> Any:
 
 
 def parsed(body: bytes) -> Any:
-    """Return the JSON that a body is.
+    """Parse a request body as JSON.
 
     Raises:
-        Problem: it is none.
+        Problem: the body is not JSON.
     """
     try:
         return parse_body(body)
@@ -160,7 +162,7 @@ def parsed(body: bytes) -> Any:
 
 
 def problems(*statuses: int) -> dict[int | str, dict[str, Any]]:
-    """Return how OpenAPI shows errors."""
+    """Return the OpenAPI description of error responses."""
     return {
         status: {
             "description": TITLES[status],
@@ -171,7 +173,7 @@ def problems(*statuses: int) -> dict[int | str, dict[str, Any]]:
 
 
 def answer(description: str, example: Any, **headers: str) -> dict[str, Any]:
-    """Return how OpenAPI shows an answer in JSON."""
+    """Return the OpenAPI description of a JSON response."""
     return {
         "description": description,
         "content": {JSON: {"schema": {}, "example": example}},
@@ -180,12 +182,12 @@ def answer(description: str, example: Any, **headers: str) -> dict[str, Any]:
 
 
 def bare_answer(description: str, **headers: str) -> dict[str, Any]:
-    """Return how OpenAPI shows an answer without a body."""
+    """Return the OpenAPI description of a response without a body."""
     return {"description": description, "headers": _headers(headers)}
 
 
 def body(schema: dict[str, Any], examples: dict[str, Any], *raw: str) -> dict[str, Any]:
-    """Return how OpenAPI shows what is sent; `raw` are media types that are taken as bytes."""
+    """Return the OpenAPI description of a request body; `raw` lists binary media types."""
     shown = {name: {"value": example} for name, example in examples.items()}
     content: dict[str, Any] = {JSON: {"schema": schema, "examples": shown}}
     for media_type in raw:
@@ -196,7 +198,7 @@ def body(schema: dict[str, Any], examples: dict[str, Any], *raw: str) -> dict[st
 def option(
     name: str, description: str, schema: dict[str, Any], where: str = "query", **more: Any
 ) -> dict[str, Any]:
-    """Return how OpenAPI shows a parameter."""
+    """Return the OpenAPI description of a parameter."""
     return {"name": name, "in": where, "description": description, "schema": schema, **more}
 
 
@@ -213,6 +215,6 @@ _PROBLEM: Final = {
         "type": {"type": "string"},
         "title": {"type": "string"},
         "status": {"type": "integer"},
-        "detail": {"type": "string", "description": "what to do"},
+        "detail": {"type": "string", "description": "The cause, and what to do next"},
     },
 }

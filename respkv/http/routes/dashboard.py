@@ -1,4 +1,4 @@
-"""The dashboard's files: each compressed once, and loaded from nowhere else."""
+"""Serves the dashboard's static files, compressed once and under a same-origin CSP."""
 
 import gzip
 import hashlib
@@ -18,7 +18,7 @@ TYPES: Final = {
     ".svg": "image/svg+xml",
 }
 HEADERS: Final = {
-    "Cache-Control": "no-cache",  # kept, and asked for again by its ETag: a new version shows at once
+    "Cache-Control": "no-cache",  # revalidate by ETag, so that an upgrade shows at once
     "Content-Security-Policy": "default-src 'self'; base-uri 'none'; form-action 'none'; "
     "frame-ancestors 'none'; object-src 'none'",
     "Referrer-Policy": "no-referrer",
@@ -29,8 +29,8 @@ HEADERS: Final = {
 router: Final = APIRouter(include_in_schema=False)
 
 
-class Page:
-    """A file as it is sent."""
+class StaticFile:
+    """A static file, with its gzip form and ETag."""
 
     def __init__(self, suffix: str, content: bytes) -> None:
         self.type = TYPES[suffix]
@@ -40,38 +40,38 @@ class Page:
 
 
 @cache
-def pages() -> dict[str, Page]:
+def static_files() -> dict[str, StaticFile]:
     """Return every file of the dashboard by its name."""
     folder = resources.files("respkv.http") / "dashboard"
     found = {}
     for file in folder.iterdir():
         suffix = "." + file.name.rpartition(".")[2]
         if suffix in TYPES:
-            found[file.name] = Page(suffix, file.read_bytes())
+            found[file.name] = StaticFile(suffix, file.read_bytes())
     return found
 
 
 @router.get("/")
 async def dashboard(request: Request) -> Response:
-    """Return the page that people see first."""
+    """Serve the dashboard's HTML page."""
     return _answer(request, "index.html")
 
 
 @router.get("/dashboard/{name}")
 async def dashboard_file(request: Request, name: str) -> Response:
-    """Return what the page loads."""
+    """Serve a script, style sheet or icon of the dashboard."""
     return _answer(request, name)
 
 
 def _answer(request: Request, name: str) -> Response:
-    page = pages().get(name)
-    if page is None:
-        raise Problem(404, "The dashboard is at /")
-    headers = HEADERS | {"ETag": page.etag}
-    if page.etag in request.headers.get("if-none-match", ""):
+    file = static_files().get(name)
+    if file is None:
+        raise Problem(404, "File not found. The dashboard is at /")
+    headers = HEADERS | {"ETag": file.etag}
+    if file.etag in request.headers.get("if-none-match", ""):
         return Response(status_code=304, headers=headers)
     if "gzip" in request.headers.get("accept-encoding", ""):
         return Response(
-            page.compressed, headers=headers | {"Content-Encoding": "gzip"}, media_type=page.type
+            file.compressed, headers=headers | {"Content-Encoding": "gzip"}, media_type=file.type
         )
-    return Response(page.plain, headers=headers, media_type=page.type)
+    return Response(file.plain, headers=headers, media_type=file.type)

@@ -1,4 +1,4 @@
-"""A dev-cluster's nodes may be killed for a look, while a writer counts that nothing gets lost."""
+"""Routes of a dev-cluster: fault injection, and a demo writer that detects lost writes."""
 
 from enum import StrEnum
 from typing import Any
@@ -14,7 +14,7 @@ router = APIRouter(prefix="/dev", tags=["dev-cluster"])
 
 
 class Verb(StrEnum):
-    """What can be done to a node, as `respkv dev-cluster` does it."""
+    """An action on a node, as in `respkv dev-cluster`."""
 
     kill = "kill"
     pause = "pause"
@@ -22,24 +22,25 @@ class Verb(StrEnum):
     start = "start"
 
 
+# The names `Verb`, `verb` and `give_order` are part of the OpenAPI document.
 @router.post("/nodes/{number}/{verb}", responses=problems(400, 409, 503))
 def give_order(request: Request, number: int, verb: Verb) -> dict[str, Any]:
-    """Kill (-9), pause, resume or start a node of the dev-cluster; `number` counts from 1."""
+    """Kill (SIGKILL), pause, resume or start a node of the dev-cluster; `number` starts at 1."""
     try:
         answer = order(request.app.state.dev_control, verb.value, str(number))
     except DevError as error:
-        raise Problem(409, str(error), title="The node cannot do this now") from None
+        raise Problem(409, str(error), title="Invalid action for the node's state") from None
     except OSError:
-        raise unavailable("The dev-cluster does not answer") from None
+        raise unavailable("The dev-cluster is unreachable") from None
     node: dict[str, Any] = answer["node"]
     return node
 
 
 @router.get("/writer")
 async def writer(request: Request) -> dict[str, int]:
-    """How many writes were acknowledged, and how many of them are gone.
+    """Return how many writes of the demo writer were acknowledged, and how many were lost.
 
-    The writer begins when it is first asked, and stops 10 s after it was last asked.
+    The writer starts with the first request, and stops 10 seconds after the last one.
     """
     dev_writer: DevWriter = request.app.state.dev_writer
     return dev_writer.ask()

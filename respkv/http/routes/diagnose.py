@@ -1,10 +1,10 @@
-"""What takes time, who is connected, and which keys are large, over all nodes that answer."""
+"""`/diagnose`: command statistics, clients and the largest keys, across all reachable nodes."""
 
 import asyncio
 from typing import Any, Final
 
 from fastapi import APIRouter, Request
-from typing_extensions import TypedDict  # pydantic reads that of `typing` from Python 3.12 on
+from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
 from respkv.cluster.client_ids import may_be_of
 from respkv.cluster.info_parser import fields_told, parts_of
@@ -14,17 +14,17 @@ from respkv.http.backend.overview import NodeRow
 from respkv.http.json_values import text_or_base64
 from respkv.http.problems import Problem, unavailable
 
-ANSWER_SECONDS: Final = 3.0  # of a node; one that takes longer is left out
-SAMPLE: Final = 200  # keys of each node
+REPLY_TIMEOUT_SECONDS: Final = 3.0  # a slower node is left out
+SAMPLE: Final = 200  # keys sampled per node and request
 SCANS: Final = 8
-AT_ONCE: Final = 8  # questions to a node
-KEYS_MAX: Final = 50  # of them are returned
+CONCURRENCY: Final = 8  # requests in flight per node
+KEYS_MAX: Final = 50  # keys returned
 
 router = APIRouter(prefix="/diagnose", tags=["diagnose"])
 
 
 class CommandRow(TypedDict):
-    """What a command has cost since the nodes started."""
+    """Statistics of one command since the nodes started."""
 
     command: str
     calls: int
@@ -34,19 +34,19 @@ class CommandRow(TypedDict):
 
 
 class ClientRow(TypedDict):
-    """A connection; `node` is the id of the node that has it."""
+    """A client connection; `node` is the ID of the node it is connected to."""
 
     node: str
     id: int
     name: str
     address: str
-    command: str  # the last
+    command: str  # the most recent one
     idle_seconds: int
     age_seconds: int
 
 
 class KeyRow(TypedDict):
-    """A key and the memory it takes; one that is no text is {"base64": ...}."""
+    """A key and its memory usage; a binary key is given as `{"base64": ...}`."""
 
     key: str | dict[str, str]
     type: str
@@ -54,7 +54,7 @@ class KeyRow(TypedDict):
 
 
 class Sample(TypedDict):
-    """The largest of some keys; `cursor` leads to others, and is empty once all were seen."""
+    """The largest keys of a sample. `cursor` continues the scan, and is empty at the end."""
 
     seen: int
     keys: list[KeyRow]
@@ -63,8 +63,8 @@ class Sample(TypedDict):
 
 @router.get("/commands")
 async def commands(request: Request) -> list[CommandRow]:
-    """What each command has cost on all nodes, the slowest first."""
-    names = ("calls", "usec", "failed_calls", "rejected_calls")  # the last are not among the first
+    """Return per-command statistics summed over all nodes, highest mean latency first."""
+    names = ("calls", "usec", "failed_calls", "rejected_calls")  # calls excludes rejected calls
     sums: dict[str, list[int]] = {}
     for _, info in await _ask_all(request, "INFO", "commandstats"):
         for name, value in fields_told(info.decode()).items():
@@ -90,7 +90,7 @@ async def commands(request: Request) -> list[CommandRow]:
 
 @router.get("/clients")
 async def clients(request: Request) -> list[ClientRow]:
-    """Who is connected, but for processes like this one; by node in the order in which they came."""
+    """List client connections by node, oldest first. Those of `respkv http` are left out."""
     rows = []
     for node, listed in await _ask_all(request, "CLIENT", "LIST"):
         for line in listed.decode(errors="replace").splitlines():
@@ -112,7 +112,7 @@ async def clients(request: Request) -> list[ClientRow]:
 
 @router.delete("/clients/{node}/{client}")
 async def close_client(request: Request, node: str, client: int) -> dict[str, int]:
-    """Close a client's connection with a node, named by its id."""
+    """Close a client connection, given the node ID and the client ID."""
     for row in await _nodes_up(request):
         if row["id"] == node:
             nodes: Nodes = request.app.state.nodes
@@ -124,17 +124,17 @@ async def close_client(request: Request, node: str, client: int) -> dict[str, in
                 raise unavailable(str(error)) from None
             if closed:
                 return {"closed": closed}
-            raise Problem(404, "This client has gone already")
-    raise Problem(404, "No node of this id answers: GET /overview lists them")
+            raise Problem(404, "The client has already disconnected")
+    raise Problem(404, "No reachable node has this ID; GET /overview lists the nodes")
 
 
 @router.get("/keys")
 async def keys(request: Request, cursor: str = "") -> Sample:
-    """The largest among some hundred keys; `cursor` of the last answer goes on from there."""
+    """Sample about 200 keys per node and return the largest. Pass `cursor` to continue."""
     nodes = {row["id"]: row for row in await _nodes_up(request)}
     begins = dict(part.partition(":")[::2] for part in cursor.split(",") if part)
     if not all(at.isdecimal() for at in begins.values()):
-        raise Problem(400, "cursor: leave it out, or send that of the last answer")
+        raise Problem(400, "cursor: omit it, or pass the cursor of the previous response")
     found = await asyncio.gather(
         *(
             _largest(request, node, begins.get(node_id, "0"))
@@ -148,9 +148,9 @@ async def keys(request: Request, cursor: str = "") -> Sample:
 
 
 async def _largest(request: Request, node: NodeRow, begin: str) -> tuple[str, list[KeyRow]]:
-    """Return where a node's next keys begin, empty at their end, and what some keys take."""
+    """Sample one node's keys; return the next cursor (empty at the end) and their sizes."""
     names: list[bytes] = []
-    for _ in range(SCANS):  # each ends with the partition it is in
+    for _ in range(SCANS):  # each SCAN stops at the end of a partition
         reply = await _ask(request, node, "SCAN", begin, "COUNT", SAMPLE)
         if reply is None:
             return "", []
@@ -161,15 +161,15 @@ async def _largest(request: Request, node: NodeRow, begin: str) -> tuple[str, li
     rows: list[KeyRow] = []
     left = iter(names)
 
-    async def weigh() -> None:
+    async def measure() -> None:
         for name in left:
             kind = await _ask(request, node, "TYPE", name)
             size = await _ask(request, node, "MEMORY", "USAGE", name)
-            if kind and size:  # else it has just gone
+            if kind and size:  # otherwise the key was just deleted
                 key = text_or_base64(name)
                 rows.append(KeyRow(key=key, type=kind.decode(), memory_bytes=size))
 
-    await asyncio.gather(*(weigh() for _ in range(AT_ONCE)))
+    await asyncio.gather(*(measure() for _ in range(CONCURRENCY)))
     return "" if begin == "0" else f"{node['id']}:{begin}", rows
 
 
@@ -179,20 +179,20 @@ async def _nodes_up(request: Request) -> list[NodeRow]:
 
 
 async def _ask(request: Request, node: NodeRow, *argv: bytes | str | int) -> Any:
-    """Return a node's reply, None when it refuses or gives none in time."""
+    """Return a node's reply, or None on an error or timeout."""
     nodes: Nodes = request.app.state.nodes
-    return await nodes.ask_in_time(ANSWER_SECONDS, node["host"], node["port"], *argv)
+    return await nodes.ask_in_time(REPLY_TIMEOUT_SECONDS, node["host"], node["port"], *argv)
 
 
 async def _ask_all(request: Request, *argv: bytes | str | int) -> list[tuple[NodeRow, Any]]:
-    """Return the replies of the nodes that answer.
+    """Return the replies of all reachable nodes.
 
     Raises:
-        Problem: none does.
+        Problem: no node replied.
     """
     rows = await _nodes_up(request)
     replies = await asyncio.gather(*(_ask(request, row, *argv) for row in rows))
     answered = [(row, reply) for row, reply in zip(rows, replies, strict=True) if reply is not None]
     if not answered:
-        raise unavailable("No node answers")
+        raise unavailable("No node is reachable")
     return answered

@@ -39,7 +39,7 @@ FORMS: Final = ("application/x-www-form-urlencoded", "multipart/form-data")
 
 _KEY: Final = option(
     "key",
-    "Any text, slashes included. Bytes that are no UTF-8 are percent-escaped.",
+    "The key, which may contain slashes. Percent-encode bytes that are not UTF-8.",
     {"type": "string"},
     "path",
     required=True,
@@ -47,18 +47,18 @@ _KEY: Final = option(
 )
 _TTL: Final = option(
     "ttl",
-    "Seconds until the key is removed. Without it a key stays",
+    "Time to live in seconds. By default the key does not expire",
     {"type": "number", "exclusiveMinimum": 0, "maximum": TTL_SECONDS_MAX, "multipleOf": 0.001},
 )
 _IF_MATCH: Final = option(
     "If-Match",
-    "Only if the key holds the value with this `ETag`; `*`: only if it is there",
+    "Proceed only if the value has this `ETag`; with `*`, only if the key exists",
     {"type": "string"},
     "header",
 )
 _IF_NONE_MATCH: Final = option(
     "If-None-Match",
-    "Only if the key does not hold the value with this `ETag`; `*`: only if it is not there",
+    "Proceed only if the value does not have this `ETag`; with `*`, only if the key does not exist",
     {"type": "string"},
     "header",
 )
@@ -80,11 +80,11 @@ _VALUE: Final = {
 }
 _VALUES: Final = {
     "an object": {"value": {"name": "Ada", "tags": ["admin"]}},
-    "a text": {"value": "hello"},
+    "a string": {"value": "hello"},
     "a number": {"value": 42},
     "bytes": {"base64": "/wD/"},
 }
-_TAG: Final = "of this value, for If-Match and If-None-Match"
+_TAG: Final = "Entity tag of the value, for If-Match and If-None-Match"
 
 
 @router.get(
@@ -92,16 +92,16 @@ _TAG: Final = "of this value, for If-Match and If-None-Match"
     summary="Read a key",
     responses={
         200: answer("The value", {"value": {"name": "Ada"}}, ETag=_TAG),
-        304: bare_answer("It still has the value of If-None-Match", ETag=_TAG),
+        304: bare_answer("Not modified: the value matches If-None-Match", ETag=_TAG),
         **problems(400, 401, 404, 412, 503),
     },
     openapi_extra={"parameters": [_KEY, _IF_NONE_MATCH, _IF_MATCH]},
 )
 async def read_key(request: Request) -> Response:
-    """Return `{"value": ...}`, or the bytes as they are with `Accept: application/octet-stream`.
+    """Return `{"value": ...}`, or the raw bytes with `Accept: application/octet-stream`.
 
-    A hash, list, set, sorted set or stream comes with its `"type"`. Bytes that are no text come as
-    `{"base64": ...}`.
+    For a hash, list, set, sorted set or stream, the response also has `"type"`. A string that is
+    not UTF-8 is returned as `{"base64": ...}`.
     """
     options_of(request)
     conditions = _conditions(request)
@@ -111,7 +111,7 @@ async def read_key(request: Request) -> Response:
     headers = _headers(stored.tag)
     if conditions is not ALWAYS and not conditions.hold(stored.tag):
         if not Conditions(conditions.match).hold(stored.tag):
-            raise Problem(412, "If-Match: the key holds another value by now")
+            raise Problem(412, "If-Match: the value has changed")
         return Response(status_code=304, headers=headers)
     media_type = _accepted(request.headers.get("accept", ""))
     if media_type != JSON and stored.kind == "string":
@@ -126,8 +126,8 @@ router.head("/kv/{key:rest}", include_in_schema=False)(read_key)
     "/kv/{key:rest}",
     summary="Store a key",
     responses={
-        200: answer("It was replaced", {"key": "users/7", "created": False}, ETag=_TAG),
-        201: answer("It is new", {"key": "users/7", "created": True}, ETag=_TAG),
+        200: answer("The key was replaced", {"key": "users/7", "created": False}, ETag=_TAG),
+        201: answer("The key was created", {"key": "users/7", "created": True}, ETag=_TAG),
         **problems(400, 401, 412, 413, 415, 429, 503, 504),
     },
     openapi_extra={
@@ -136,10 +136,10 @@ router.head("/kv/{key:rest}", include_in_schema=False)(read_key)
     },
 )
 async def put_key(request: Request) -> Response:
-    """Store a value, whatever the key holds now.
+    """Create a key or replace its value.
 
-    Send `{"value": ...}` with any JSON. With another Content-Type, or none, the body itself is stored.
-    With `If-Match` and the `ETag` that you have read, nobody's change in between gets lost.
+    Send `{"value": ...}` with any JSON. With another Content-Type, or none, the raw body is stored.
+    To avoid lost updates, send the `ETag` that you read in `If-Match`.
     """
     key = rest_of_path(request, "/kv/")
     ttl_ms = ttl_ms_of(options_of(request, "ttl").get("ttl"))
@@ -154,26 +154,26 @@ async def put_key(request: Request) -> Response:
     summary="Create a key",
     status_code=201,
     responses={
-        201: answer("It is stored", {"key": "users/7", "created": True}, ETag=_TAG),
+        201: answer("The key was created", {"key": "users/7", "created": True}, ETag=_TAG),
         **problems(400, 401, 409, 413, 415, 429, 503, 504),
     },
     openapi_extra={"parameters": [_KEY, _TTL], "requestBody": body(_VALUE, _VALUES, RAW)},
 )
 async def create_key(request: Request) -> Response:
-    """Store a value unless the key is there: then the answer is 409."""
+    """Create a key. The response is 409 if the key already exists."""
     key = rest_of_path(request, "/kv/")
     ttl_ms = ttl_ms_of(options_of(request, "ttl").get("ttl"))
     data = await _value(request)
     if not await store.create(nodes_of(request), key, data, ttl_ms):
-        raise Problem(409, "The key is there. PUT replaces it, and PATCH changes it")
+        raise Problem(409, "The key already exists. PUT replaces it, and PATCH modifies it")
     return _stored(key, data, True)
 
 
 @router.patch(
     "/kv/{key:rest}",
-    summary="Change a part of a key",
+    summary="Patch a JSON value",
     responses={
-        200: answer("The value after the change", {"value": {"name": "Ada", "age": 36}}, ETag=_TAG),
+        200: answer("The patched value", {"value": {"name": "Ada", "age": 36}}, ETag=_TAG),
         **problems(400, 401, 404, 409, 412, 413, 415, 429, 503, 504),
     },
     openapi_extra={
@@ -184,29 +184,29 @@ async def create_key(request: Request) -> Response:
     },
 )
 async def patch_key(request: Request) -> Response:
-    """Merge JSON into what the key holds (RFC 7396): null removes a member, the others stay.
+    """Apply a JSON merge patch (RFC 7396): null removes a member, and omitted members remain.
 
-    The time to live stays as well, unless `ttl` is given.
+    The time to live is preserved unless `ttl` is given.
     """
     key = rest_of_path(request, "/kv/")
     ttl_ms = ttl_ms_of(options_of(request, "ttl").get("ttl"))
     conditions = _conditions(request)
     patch = await json_of(request, MERGE_PATCH)
     if not isinstance(patch, dict) or patch.keys() != {"value"}:
-        raise Problem(400, 'Send {"value": ...} with what is to change')
+        raise Problem(400, 'Send {"value": ...} with the members to change')
     stored = await store.merge(nodes_of(request), key, patch["value"], ttl_ms, conditions)
     return Response(b"{%b}" % await stored.members(), headers=_headers(stored.tag), media_type=JSON)
 
 
 @router.delete(
     "/kv/{key:rest}",
-    summary="Remove a key",
+    summary="Delete a key",
     status_code=204,
-    responses={204: bare_answer("It is gone"), **problems(400, 401, 404, 412, 503, 504)},
+    responses={204: bare_answer("The key was deleted"), **problems(400, 401, 404, 412, 503, 504)},
     openapi_extra={"parameters": [_KEY, _IF_MATCH, _IF_NONE_MATCH]},
 )
 async def delete_key(request: Request) -> Response:
-    """Remove a key of any type."""
+    """Delete a key of any type."""
     options_of(request)
     key = rest_of_path(request, "/kv/")
     await store.delete(nodes_of(request), key, _conditions(request))
@@ -215,13 +215,13 @@ async def delete_key(request: Request) -> Response:
 
 @router.post(
     "/kv",
-    summary="Store under a new id",
+    summary="Store a value under a generated key",
     status_code=201,
     responses={
         201: answer(
-            "It is stored",
+            "The key was created",
             {"key": "0b0c3a5e-6d0b-4a50-9c51-3f6f4f1f5a10", "created": True},
-            Location="where it is read",
+            Location="URL of the new key",
             ETag=_TAG,
         ),
         **problems(400, 401, 413, 415, 429, 503, 504),
@@ -229,31 +229,31 @@ async def delete_key(request: Request) -> Response:
     openapi_extra={"parameters": [_TTL], "requestBody": body(_VALUE, _VALUES, RAW)},
 )
 async def add_key(request: Request) -> Response:
-    """Store a value under an id that nothing else has, and return the id."""
+    """Store a value under a random UUID, and return that key."""
     ttl_ms = ttl_ms_of(options_of(request, "ttl").get("ttl"))
     data = await _value(request)
     key = str(uuid.uuid4()).encode()
     if not await store.create(nodes_of(request), key, data, ttl_ms):
-        raise Problem(409, "The new id is taken. Send the request again")
+        raise Problem(409, "The generated key already exists. Send the request again")
     return _stored(key, data, True)
 
 
 async def _value(request: Request) -> bytes:
-    """Return the bytes that the body asks to store.
+    """Return the bytes to store for the request body.
 
     Raises:
-        Problem: it is a form, or no JSON where it says so.
+        Problem: the body is a form, is missing, or is declared as JSON but invalid.
     """
     media_type = content_type(request)
     if media_type in FORMS:
         raise Problem(
             415,
-            f'A form is not stored. Send {{"value": ...}} with Content-Type: {JSON}, or any bytes '
+            f'Forms are refused. Send {{"value": ...}} with Content-Type: {JSON}, or raw bytes '
             f"with Content-Type: {RAW}",
         )
     data = await request.body()
     if not data and not media_type:
-        raise Problem(400, f"Nothing was sent. For an empty value send Content-Type: {RAW}")
+        raise Problem(400, f"The body is empty. To store an empty value, send Content-Type: {RAW}")
     return await aside(taken_from, data) if media_type == JSON else data
 
 
@@ -263,7 +263,7 @@ def _conditions(request: Request) -> Conditions:
 
 
 def _headers(tag: str) -> dict[str, str]:
-    # A browser must not take what was stored for a page, and no cache an old value for the new one.
+    # Browsers must not render a stored value as HTML, and caches must not serve a stale one.
     return {
         "ETag": f'"{tag}"',
         "Cache-Control": "no-store",
@@ -276,12 +276,12 @@ def _stored(key: bytes, data: bytes, is_new: bool) -> Response:
     headers = {"ETag": f'"{store.tag_of(data)}"'}
     if is_new:
         headers["Location"] = path_of(key)
-    told: dict[str, Any] = {"key": text_or_base64(key), "created": is_new}
-    return Response(dumps(told).encode(), 201 if is_new else 200, headers, JSON)
+    result: dict[str, Any] = {"key": text_or_base64(key), "created": is_new}
+    return Response(dumps(result).encode(), 201 if is_new else 200, headers, JSON)
 
 
 def _accepted(accept: str) -> str:
-    """Return the media type that a client likes best of JSON, bytes and text; JSON if in doubt."""
+    """Negotiate the response type among JSON, raw bytes and plain text; JSON is the default."""
     if accept in ("", "*/*", JSON):
         return JSON
     best, best_quality = JSON, 0.0

@@ -1,4 +1,4 @@
-"""Many keys at once: `GET /kv` lists them, `POST /kv:batch` reads and writes them."""
+"""Multi-key routes: `GET /kv` lists keys, and `POST /kv:batch` reads and writes them."""
 
 import json
 import re
@@ -36,13 +36,13 @@ router = APIRouter(route_class=PlainRoute, tags=["keys"])
 
 LIMIT: Final = 100
 LIMIT_MAX: Final = 1_000
-VISITED: Final = 1_000  # keys in one step, of which a pattern may leave few
-VISITED_MAX: Final = 50_000  # in one answer, which then may have no keys and goes on
+VISITED: Final = 1_000  # SCAN COUNT when a pattern may filter out most keys
+VISITED_MAX: Final = 50_000  # keys scanned per request, even if none of them matches
 OPERATIONS_MAX: Final = 1_000
 
 _CURSOR: Final = re.compile(rb"([0-9]{1,5})-([0-9]{1,12})")
 _GLOB_SPECIAL: Final = re.compile(rb"([*?\[\]\\])")
-_VERBS: Final = ("get", "put", "create", "patch", "delete")
+_ACTIONS: Final = ("get", "put", "create", "patch", "delete")
 
 
 @router.get(
@@ -50,34 +50,34 @@ _VERBS: Final = ("get", "put", "create", "patch", "delete")
     summary="List keys",
     responses={
         200: answer(
-            "Some keys, and where to go on: `cursor` is null at the end",
+            "A page of keys; `cursor` is null on the last page",
             {"items": [{"key": "users/7"}, {"key": "users/8"}], "cursor": "0-120"},
         ),
         **problems(400, 401, 503),
     },
     openapi_extra={
         "parameters": [
-            option("prefix", "Only keys that begin with this text", {"type": "string"}),
+            option("prefix", "Only keys with this prefix", {"type": "string"}),
             option(
                 "match",
-                "Only keys that match this pattern, as for KEYS: `*` `?` `[a-z]`",
+                "Only keys that match this glob pattern, as in KEYS: `*` `?` `[a-z]`",
                 {"type": "string"},
             ),
             option(
                 "limit",
-                "So many keys at most",
+                "Maximum number of keys to return",
                 {"type": "integer", "minimum": 1, "maximum": LIMIT_MAX, "default": LIMIT},
             ),
-            option("cursor", "What the answer before returned", {"type": "string"}),
-            option("values", "1: with their values", {"type": "integer", "enum": [0, 1]}),
+            option("cursor", "The cursor of the previous page", {"type": "string"}),
+            option("values", "1 to include the values", {"type": "integer", "enum": [0, 1]}),
         ]
     },
 )
 async def list_keys(request: Request) -> Response:
-    """List the keys of the whole cluster, in no order.
+    """List the keys of the whole cluster, in no particular order.
 
-    Go on with `cursor` until it is null; an answer may hold few keys, or none, before that. A key that
-    is there from the first answer to the last is listed at least once, also when leaders change.
+    Repeat the request with `cursor` until it is null; a page may be short or empty before the end.
+    A key that exists throughout the scan is listed at least once, even across leader changes.
     """
     options = options_of(request, "prefix", "match", "limit", "cursor", "values")
     nodes = nodes_of(request)
@@ -98,17 +98,17 @@ async def list_keys(request: Request) -> Response:
 async def _page(
     nodes: Nodes, prefix: bytes, match: bytes | None, limit: int, cursor: bytes
 ) -> tuple[list[bytes], str | None]:
-    """Return up to `limit` keys, and where to go on.
+    """Return up to `limit` keys and the next cursor.
 
-    A cursor is a partition and the positions still to visit there (see `Keyspace.scan`), which are
-    the same whoever leads it.
+    A cursor is a partition and the number of positions left to visit (see `Keyspace.scan`).
+    Positions are equal on all replicas, so a cursor survives a leader change.
     """
     partitions = await nodes.partitions()
     partition, position = 0, 0
     if cursor:
         given = _CURSOR.fullmatch(cursor)
         if given is None or int(given[1]) >= partitions:
-            raise Problem(400, "cursor: send what the answer before returned, or leave it out")
+            raise Problem(400, "cursor: omit it, or pass the cursor of the previous page")
         partition, position = int(given[1]), int(given[2])
     matches = _matcher(match)
     pattern = _GLOB_SPECIAL.sub(rb"\\\1", prefix) + b"*" if prefix else match or b"*"
@@ -118,14 +118,16 @@ async def _page(
     while partition < partitions and len(found) < limit and visited < VISITED_MAX:
         count = max(count, limit - len(found))
         while True:
-            then, keys = await nodes.scan(partition, position, "MATCH", pattern, "COUNT", count)
+            next_position, keys = await nodes.scan(
+                partition, position, "MATCH", pattern, "COUNT", count
+            )
             keys = [key for key in keys if matches is None or matches(key)]
             if len(keys) <= limit - len(found):
                 break
-            count = max(count // 4, limit - len(found))  # as many positions never have more keys
+            count = max(count // 4, limit - len(found))  # each position has at most one key
         found += keys
         visited += count
-        partition, position = (partition, then) if then else (partition + 1, 0)
+        partition, position = (partition, next_position) if next_position else (partition + 1, 0)
     if partition == partitions:
         return found, None
     return found, f"{partition}-{position}"
@@ -146,11 +148,11 @@ def _number(options: dict[str, bytes], name: str, default: int, least: int, most
         return default
     if re.fullmatch(rb"[0-9]{1,9}", text) and least <= int(text) <= most:
         return int(text)
-    raise Problem(400, f"{name}: write a number from {least} to {most}")
+    raise Problem(400, f"{name}: expected a number from {least} to {most}")
 
 
 async def _item(nodes: Nodes, key: bytes) -> bytes:
-    """Return a key as it is listed with its value, nothing if it has gone."""
+    """Return the JSON list item for a key and its value; empty if the key was deleted."""
     stored = await store.read(nodes, key)
     if stored is None:
         return b""
@@ -167,9 +169,9 @@ _BATCH: Final = {
     "maxItems": OPERATIONS_MAX,
     "items": {
         "type": "object",
-        "description": f"one of {', '.join(_VERBS)} with a key, and what it needs",
+        "description": f"Exactly one of {', '.join(_ACTIONS)} with the key, plus its arguments",
         "properties": {
-            **dict.fromkeys(_VERBS, _KEY),
+            **dict.fromkeys(_ACTIONS, _KEY),
             "value": {"description": "any JSON, for put, create and patch"},
             "ttl": {"type": "number", "description": "seconds"},
             "if_match": {"type": "string", "description": "the etag that the key must have"},
@@ -183,11 +185,11 @@ _BATCH: Final = {
     summary="Read and write many keys",
     responses={
         200: answer(
-            "A result for each, with the status that it would have alone",
+            "One result per operation, each with its own HTTP status",
             [
                 {"status": 201, "etag": "356a192b7913b04c54574d18c28d46e6395428ab"},
                 {"status": 200, "etag": "356a192b7913b04c54574d18c28d46e6395428ab", "value": 1},
-                {"status": 404, "detail": "There is no such key"},
+                {"status": 404, "detail": "Key not found"},
             ],
         ),
         **problems(400, 401, 413, 415, 429),
@@ -208,18 +210,18 @@ _BATCH: Final = {
     },
 )
 async def run_batch(request: Request) -> Response:
-    """Do many things in one request. Each succeeds or fails by itself.
+    """Run several operations in one request. Each succeeds or fails independently.
 
-    Those on one key are done in the order in which they stand; others at the same time.
+    Operations on the same key run in order; those on different keys run concurrently.
     """
     options_of(request)
     operations = await json_of(request)
     if not isinstance(operations, list):
         raise Problem(400, 'Send an array, such as [{"get": "a"}, {"put": "b", "value": 1}]')
     if len(operations) > OPERATIONS_MAX:
-        raise Problem(400, f"Send {OPERATIONS_MAX} operations at most, and the rest in others")
+        raise Problem(400, f"A batch can have at most {OPERATIONS_MAX} operations; split it up")
     nodes = nodes_of(request)
-    # All are read before the first is done, so that a mistake in the last stops a batch, not half of it.
+    # Validate all operations first, so that a malformed one rejects the whole batch.
     prepared = [_prepared(nodes, number, each) for number, each in enumerate(operations)]
     results = await in_order([(key, _settled(run)) for key, run in prepared])
     return Response(b"[%b]" % b",".join(results), media_type=JSON)
@@ -228,10 +230,10 @@ async def run_batch(request: Request) -> Response:
 def _prepared(
     nodes: Nodes, number: int, operation: Any
 ) -> tuple[bytes, Callable[[], Awaitable[bytes]]]:
-    """Return the key of an operation, and what does it.
+    """Validate an operation; return its key and a function that runs it.
 
     Raises:
-        Problem: it is not complete.
+        Problem: the operation is malformed.
     """
     try:
         return _operation(nodes, operation)
@@ -242,41 +244,43 @@ def _prepared(
 
 
 def _operation(nodes: Nodes, operation: Any) -> tuple[bytes, Callable[[], Awaitable[bytes]]]:
-    verbs = [verb for verb in _VERBS if isinstance(operation, dict) and verb in operation]
-    if len(verbs) != 1:
-        raise Problem(400, f"write an object with one of {', '.join(_VERBS)} and its key")
-    verb = verbs[0]
+    actions = [action for action in _ACTIONS if isinstance(operation, dict) and action in operation]
+    if len(actions) != 1:
+        raise Problem(400, f"expected an object with exactly one of {', '.join(_ACTIONS)}")
+    action = actions[0]
     rest = dict(operation)
-    key = _key(rest.pop(verb))
-    ttl = rest.pop("ttl", None) if verb in ("put", "create", "patch") else None
+    key = _key(rest.pop(action))
+    ttl = rest.pop("ttl", None) if action in ("put", "create", "patch") else None
     ttl_ms = ttl_ms_of(None if ttl is None else str(ttl))
-    match = rest.pop("if_match", "") if verb in ("put", "patch", "delete") else ""
+    match = rest.pop("if_match", "") if action in ("put", "patch", "delete") else ""
     if not isinstance(match, str) or not (match == "*" or match.isalnum() or match == ""):
-        raise Problem(400, "if_match: write an etag as it was returned, or *")
+        raise Problem(400, "if_match: expected an etag from an earlier response, or *")
     conditions = Conditions(match) if match else ALWAYS
-    if rest if verb in ("get", "delete") else verb == "patch" and rest.keys() != {"value"}:
-        raise Problem(400, f"{verb} does not go with {', '.join(sorted(rest)) or 'no value'}")
-    if verb in ("put", "create"):
+    if rest if action in ("get", "delete") else action == "patch" and rest.keys() != {"value"}:
+        raise Problem(
+            400, f"invalid {action} operation: {', '.join(sorted(rest)) or 'no value'} given"
+        )
+    if action in ("put", "create"):
         data = taken(rest)
 
     async def run() -> bytes:
-        if verb == "get":
+        if action == "get":
             stored = await store.read(nodes, key)
             if stored is None:
                 raise store.missing()
             return b'{"status":200,"etag":"%b",%b}' % (stored.tag.encode(), await stored.members())
-        if verb == "delete":
+        if action == "delete":
             await store.delete(nodes, key, conditions)
             return b'{"status":204}'
-        if verb == "patch":
+        if action == "patch":
             stored = await store.merge(nodes, key, rest["value"], ttl_ms, conditions)
             return b'{"status":200,"etag":"%b",%b}' % (stored.tag.encode(), await stored.members())
-        if verb == "put":
+        if action == "put":
             is_new = await store.put(nodes, key, data, ttl_ms, conditions)
         elif await store.create(nodes, key, data, ttl_ms):
             is_new = True
         else:
-            raise Problem(409, "The key is there. put replaces it, and patch changes it")
+            raise Problem(409, "The key already exists. put replaces it, and patch modifies it")
         status = 201 if is_new else 200
         return b'{"status":%d,"etag":"%b"}' % (status, store.tag_of(data).encode())
 
@@ -291,11 +295,11 @@ def _key(given: Any) -> bytes:
             return given.encode()
         except UnicodeEncodeError:
             pass
-    raise Problem(400, 'write the key as a text, or {"base64": "..."} for bytes')
+    raise Problem(400, 'the key must be a string, or {"base64": "..."} for bytes')
 
 
 def _settled(run: Callable[[], Awaitable[bytes]]) -> Callable[[], Awaitable[bytes]]:
-    """Return what does the same, and returns a problem as a result."""
+    """Wrap an operation so that it returns its error as a result instead of raising it."""
 
     async def settled() -> bytes:
         try:

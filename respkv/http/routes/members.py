@@ -1,6 +1,7 @@
-"""The members of a cluster: who they are, who waits to join, and orders that change them.
+"""`/cluster`: the member list and membership changes.
 
-Orders are those of `respkv cluster`. They are decided at once, and copies then move by themselves.
+The changes are those of `respkv cluster`. A request returns once the metadata group has committed
+it; replicas then move in the background.
 """
 
 import asyncio
@@ -12,7 +13,7 @@ from fastapi import APIRouter, Body, Request, Response
 from pydantic import BaseModel, Field
 from redis.exceptions import ResponseError
 from starlette.concurrency import run_in_threadpool
-from typing_extensions import TypedDict  # pydantic reads that of `typing` from Python 3.12 on
+from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
 from respkv.admin.client import Refused, Unreachable
 from respkv.admin.members import give
@@ -26,37 +27,42 @@ from respkv.http.routes.common import JSON, problems
 
 router = APIRouter(prefix="/cluster", tags=["cluster"])
 
-ANSWER_SECONDS: Final = 2.0  # of a node; one that takes longer is left out
-DECIDED_SECONDS: Final = 5.0
-_ASKED: Final = "RESPKV.MEMBERS"
-PLACE: Final = "/cluster/nodes"  # where to look how far it is
+REPLY_TIMEOUT_SECONDS: Final = 2.0  # a slower node is left out
+COMMIT_TIMEOUT_SECONDS: Final = 5.0
+_MEMBERS_COMMAND: Final = "RESPKV.MEMBERS"
+PROGRESS_PATH: Final = "/cluster/nodes"  # the Location at which clients poll for progress
 NODE_ID: Final = "^([0-9a-f]{40})?$"
-UNKNOWN: Final = ("no node of this cluster has the id", "there is no partition")
+# Prefixes of the nodes' error messages that map to 404.
+NOT_FOUND_PREFIXES: Final = ("no node of this cluster has the id", "there is no partition")
 
 
-# --- who there is --------------------------------------------------------------------------------
+# --- member list ---------------------------------------------------------------------------------
 
 
 class MemberRow(TypedDict):
-    """A member. `duty` is "holding", "drained" (others have or take its copies) or "leaving"."""
+    """A member node.
+
+    `duty` is its state: "holding" (active), "drained" (its replicas move or have moved to other
+    nodes) or "leaving". `copies` counts its replicas, and `coming` those being moved to it.
+    """
 
     id: str
     address: str
     zone: str
     duty: str
     up: bool
-    copies: int  # of partitions
-    coming: int  # copies that it is to get
+    copies: int
+    coming: int
 
 
 class WaitingRow(TypedDict):
-    """A node that waits to be added."""
+    """A node that is waiting to join the cluster."""
 
     id: str
     address: str
 
 
-# One partition on its way; the bytes are those of the copy that is being sent, 0 between two.
+# A partition being moved. The byte counts are for the snapshot in transfer; 0 if there is none.
 MoveRow = TypedDict(
     "MoveRow",
     {"partition": int, "from": list[str], "to": list[str], "sent_bytes": int, "bytes": int},
@@ -64,31 +70,35 @@ MoveRow = TypedDict(
 
 
 class Members(TypedDict):
-    """Who there is, and what changes. It is settled once nothing moves and nobody leaves."""
+    """The members, joining nodes and replica moves of the cluster.
+
+    `copies` is the replication factor. `is_settled` is true if no replica is moving and no node
+    is leaving.
+    """
 
     is_settled: bool
-    copies: int  # of each partition
+    copies: int
     moving: int  # partitions
     members: list[MemberRow]
     waiting: list[WaitingRow]
-    moves: list[MoveRow]  # those whose leader answers
+    moves: list[MoveRow]  # only partitions whose leader is reachable
 
 
 class PlannedRow(TypedDict):
-    """A partition that would move. Nobody gets it where there are too many copies."""
+    """A partition that would move. `to` is empty if it would only lose a surplus replica."""
 
     partition: int
     to: list[str]
 
 
 class Plan(TypedDict):
-    """What would move."""
+    """The moves that a rebalance would make."""
 
     moves: list[PlannedRow]
 
 
 class Replacement(TypedDict):
-    """How far it is that a new node takes the place of an old one."""
+    """The progress of replacing a lost node with a new one, in partitions."""
 
     old: str
     new: str
@@ -128,21 +138,21 @@ _MOVING: Final = {
 _REPLACING: Final = {"old": _OLD, "new": _NEW, "partitions": 16, "done": 4}
 
 
-def _shown(description: str, model: Any, **examples: Any) -> dict[str, Any]:
-    """Return how OpenAPI shows an answer."""
+def _response(description: str, model: Any, **examples: Any) -> dict[str, Any]:
+    """Return the OpenAPI description of a response, with examples."""
     values = {name: {"value": value} for name, value in examples.items()}
     return {"description": description, "model": model, "content": {JSON: {"examples": values}}}
 
 
-def _orders(model: Any = Members, **more: Any) -> dict[int | str, dict[str, Any]]:
-    """Return how OpenAPI shows the answers to an order."""
-    under_way = _shown("It is decided, and copies move", model, moving=_MOVING, **more)
-    under_way["headers"] = {
-        "Location": {"description": "where to see how far it is", "schema": {"type": "string"}}
+def _change_responses(model: Any = Members, **more: Any) -> dict[int | str, dict[str, Any]]:
+    """Return the OpenAPI description of the responses to a membership change."""
+    accepted = _response("Accepted; replicas are moving", model, moving=_MOVING, **more)
+    accepted["headers"] = {
+        "Location": {"description": "URL to poll for progress", "schema": {"type": "string"}}
     }
     return {
-        200: _shown("It is done", model, settled=_SETTLED),
-        202: under_way,
+        200: _response("The change is complete", model, settled=_SETTLED),
+        202: accepted,
         **problems(400, 401, 404, 409, 503, 504),
     }
 
@@ -150,52 +160,59 @@ def _orders(model: Any = Members, **more: Any) -> dict[int | str, dict[str, Any]
 @router.get(
     "/nodes",
     responses={
-        200: _shown("The members", Members, settled=_SETTLED, moving=_MOVING),
+        200: _response("The members", Members, settled=_SETTLED, moving=_MOVING),
         **problems(401, 409, 503),
     },
 )
 async def list_nodes(request: Request) -> Members:
-    """The members with their duties and copies, the nodes that wait to join, and what moves."""
+    """List the members with their states and replica counts, joining nodes, and active moves."""
     collector: Collector = request.app.state.collector
     nodes: Nodes = request.app.state.nodes
     rows = [row for row in (await collector.latest())["nodes"] if row["up"]]
     replies = await asyncio.gather(
-        *(nodes.ask_in_time(ANSWER_SECONDS, row["host"], row["port"], _ASKED) for row in rows)
+        *(
+            nodes.ask_in_time(REPLY_TIMEOUT_SECONDS, row["host"], row["port"], _MEMBERS_COMMAND)
+            for row in rows
+        )
     )
-    told = [json.loads(reply) for reply in replies if reply is not None]
-    return _merged(told or [await _told_by_own_node(nodes)])
+    reports = [json.loads(reply) for reply in replies if reply is not None]
+    return _merged(reports or [await _own_node_report(nodes)])
 
 
-async def _told_by_own_node(nodes: Nodes) -> dict[str, Any]:
-    """Return what the node of this process says.
+async def _own_node_report(nodes: Nodes) -> dict[str, Any]:
+    """Return the member list as reported by this HTTP server's own node.
 
     Raises:
-        Problem: it refuses, as one that is in no cluster does, or does not answer.
+        Problem: the node is unreachable, or refuses because it is not in a cluster.
     """
     try:
-        told: dict[str, Any] = json.loads(await nodes.ask_node(nodes.host, nodes.port, _ASKED))
+        report: dict[str, Any] = json.loads(
+            await nodes.ask_node(nodes.host, nodes.port, _MEMBERS_COMMAND)
+        )
     except ResponseError as error:
         raise _refusal(text_of(error)) from None
     except NOT_REACHED:
-        raise unavailable("The node does not answer") from None
-    return told
+        raise unavailable("The node is unreachable") from None
+    return report
 
 
-def _merged(told: list[dict[str, Any]]) -> Members:
-    """Return what all nodes say together: some hear of a change later than others."""
-    newest = max(told, key=lambda each: int(each["version"]))
+def _merged(reports: list[dict[str, Any]]) -> Members:
+    """Merge the nodes' reports, using the newest topology since some nodes lag behind."""
+    newest = max(reports, key=lambda each: int(each["version"]))
     members: list[MemberRow] = newest["members"]
     known = {row["id"] for row in members}
-    # Who waits is heard of by one node after another; all of them, so that it can be added now.
-    heard_of = set.intersection(*[{row["id"] for row in each["waiting"]} for each in told]) - known
-    moves = {int(number): move for each in told for number, move in each["moves"].items()}
+    # List a joining node only once all nodes know it, so that any of them can add it.
+    known_to_all = (
+        set.intersection(*[{row["id"] for row in each["waiting"]} for each in reports]) - known
+    )
+    moves = {int(number): move for each in reports for number, move in each["moves"].items()}
     moves.pop(METADATA, None)
     return Members(
         is_settled=not newest["moving"] and all([row["duty"] != LEAVING for row in members]),
         copies=newest["copies"],
         moving=newest["moving"],
         members=members,
-        waiting=[row for row in newest["waiting"] if row["id"] in heard_of],
+        waiting=[row for row in newest["waiting"] if row["id"] in known_to_all],
         moves=[_move_row(number, moves[number]) for number in sorted(moves)],
     )
 
@@ -203,141 +220,145 @@ def _merged(told: list[dict[str, Any]]) -> Members:
 def _move_row(partition: int, move: dict[str, Any]) -> MoveRow:
     return {
         "partition": partition,
-        "from": [node_id for node_id in move["from"] if node_id],  # without those given up
+        "from": [node_id for node_id in move["from"] if node_id],  # skip nodes that were removed
         "to": move["to"],
         "sent_bytes": move["sent_bytes"],
         "bytes": move["bytes"],
     }
 
 
-# --- orders --------------------------------------------------------------------------------------
+# --- membership changes --------------------------------------------------------------------------
 
 
 class NewNode(BaseModel):
-    """A node that is to come into the cluster."""
+    """A node to add to the cluster."""
 
     id: str = Field(
         "",
         pattern=NODE_ID,
-        description="of the new node; a replacement without it is who waits at the old address",
+        description="ID of the new node. A replacement defaults to the node at the old address",
     )
     replaces: str = Field(
-        "", pattern=NODE_ID, description="id of the node whose data is lost for ever"
+        "", pattern=NODE_ID, description="ID of the node whose data is permanently lost"
     )
 
 
 class Duty(BaseModel):
-    """What a member is to do."""
+    """The desired state of a member: "holding" (active) or "drained"."""
 
     duty: Literal["holding", "drained"]
 
 
 class Copies(BaseModel):
-    """How many copies each partition is to have."""
+    """The replication factor: the number of replicas of each partition."""
 
     copies: int = Field(ge=1, le=1000)
 
 
 class Move(BaseModel):
-    """One copy that is to be on another node."""
+    """A request to move one replica of a partition to another node."""
 
     partition: int = Field(ge=0, lt=METADATA)
-    to: str = Field(min_length=1, pattern=NODE_ID, description="id of the node that gets it")
+    to: str = Field(min_length=1, pattern=NODE_ID, description="ID of the destination node")
 
 
 def _examples(**values: Any) -> Any:
     return Body(openapi_examples={name: {"value": value} for name, value in values.items()})
 
 
-@router.post("/nodes", responses=_orders(Members | Replacement, replacing=_REPLACING))
+@router.post("/nodes", responses=_change_responses(Members | Replacement, replacing=_REPLACING))
 async def add_node(
     request: Request,
     response: Response,
     node: Annotated[NewNode, _examples(add={"id": _NEW}, replace={"replaces": _OLD})],
 ) -> Members | Replacement:
-    """Add a node that waits to join, or have it take the place of one whose data is lost.
+    """Add a node that is waiting to join, or let it replace a node whose data is lost.
 
-    Start it first, with `--cluster-join`. 202 says that it is decided and that data is being copied;
-    asked again, 200 that all is done.
+    Start the node with `--cluster-join` first. 202 means that the change is committed and data is
+    being copied. Repeating the request returns 200 once the change is complete.
     """
     if node.replaces:
         return await _replace(request, response, node.replaces, node.id)
     if not node.id:
-        raise _refusal("name the node that is to join in `id`: GET /cluster/nodes lists who waits")
-    return await _order(request, response, "ADD", node.id)
+        raise _refusal("`id` is required; GET /cluster/nodes lists the nodes waiting to join")
+    return await _submit(request, response, "ADD", node.id)
 
 
-@router.delete("/nodes/{node_id}", responses=_orders(Members | Replacement, replacing=_REPLACING))
+@router.delete(
+    "/nodes/{node_id}", responses=_change_responses(Members | Replacement, replacing=_REPLACING)
+)
 async def remove_node(request: Request, response: Response, node_id: str) -> Members | Replacement:
-    """Remove a node for good: it leaves once others have its copies, and its process ends.
+    """Remove a node permanently. Its replicas move to other nodes, and then its process exits.
 
-    One that is not reached is given up at once, with its data. If a new node waits at its address,
-    that one takes its place.
+    An unreachable node is removed immediately and its data is abandoned. If a new node is waiting
+    to join at the same address, it replaces the old one.
     """
     seen = await list_nodes(request)
     if any(row["id"] == node_id and row["up"] for row in seen["members"]):
-        return await _order(request, response, "REMOVE", node_id)
+        return await _submit(request, response, "REMOVE", node_id)
     try:
         replacement = await _replace(request, response, node_id, "")
     except Problem as no_successor:
         if no_successor.status != 409:
             raise
         try:
-            return await _order(request, response, "REMOVE", node_id)
+            return await _submit(request, response, "REMOVE", node_id)
         except Problem as problem:
-            problem.detail = f"{no_successor.detail}. Without a new node: {problem.detail}"
+            problem.detail = (
+                f"{no_successor.detail}. Removal without a replacement: {problem.detail}"
+            )
             raise
-    return replacement if replacement["new"] else seen  # it was removed before
+    return replacement if replacement["new"] else seen  # already removed
 
 
-@router.patch("/nodes/{node_id}", responses=_orders())
+@router.patch("/nodes/{node_id}", responses=_change_responses())
 async def change_duty(
     request: Request,
     response: Response,
     node_id: str,
     duty: Annotated[Duty, _examples(drain={"duty": "drained"}, take_back={"duty": "holding"})],
 ) -> Members:
-    """Drain a node, so that others have its copies while it stays a member, or take it back."""
-    verb = "DRAIN" if duty.duty == "drained" else "ADD"
-    return await _order(request, response, verb, node_id)
+    """Drain a node, which moves its replicas away but keeps it a member, or reactivate it."""
+    subcommand = "DRAIN" if duty.duty == "drained" else "ADD"
+    return await _submit(request, response, subcommand, node_id)
 
 
-@router.put("/copies", responses=_orders())
+@router.put("/copies", responses=_change_responses())
 async def set_copies(
     request: Request, response: Response, copies: Annotated[Copies, _examples(three={"copies": 3})]
 ) -> Members:
-    """Have as many copies of each partition from now on, each on another node."""
-    return await _order(request, response, "COPIES", str(copies.copies))
+    """Set the replication factor. Each replica of a partition is on a different node."""
+    return await _submit(request, response, "COPIES", str(copies.copies))
 
 
-@router.post("/moves", responses=_orders())
+@router.post("/moves", responses=_change_responses())
 async def move_copy(
     request: Request,
     response: Response,
     move: Annotated[Move, _examples(one={"partition": 3, "to": _NEW})],
 ) -> Members:
-    """Move one copy of a partition to a node, until the next order that places all copies anew."""
-    return await _order(request, response, "MOVE", str(move.partition), move.to)
+    """Move one replica of a partition to a node. The next rebalance may move it back."""
+    return await _submit(request, response, "MOVE", str(move.partition), move.to)
 
 
-@router.delete("/moves", responses=_orders())
+@router.delete("/moves", responses=_change_responses())
 async def cancel_moves(request: Request, response: Response) -> Members:
-    """Leave all copies where they are. Nodes that were drained or to leave hold copies again."""
-    return await _order(request, response, "CANCEL")
+    """Cancel all replica moves. Drained and leaving nodes become active again."""
+    return await _submit(request, response, "CANCEL")
 
 
 @router.get(
     "/rebalance",
     responses={
-        200: _shown("What would move", Plan, plan={"moves": [{"partition": 3, "to": [_NEW]}]}),
+        200: _response("The planned moves", Plan, plan={"moves": [{"partition": 3, "to": [_NEW]}]}),
         **problems(401, 409, 503),
     },
 )
 async def plan_rebalance(request: Request) -> Plan:
-    """What a POST here would move; this changes nothing."""
+    """Return the moves that `POST /cluster/rebalance` would make, without making them."""
     target = await _target(request)
     try:
-        plan = await run_in_threadpool(target.ask, _ASKED, "PLAN")
+        plan = await run_in_threadpool(target.ask, _MEMBERS_COMMAND, "PLAN")
     except Refused as error:
         raise _refusal(str(error)) from None
     except Unreachable as error:
@@ -345,27 +366,27 @@ async def plan_rebalance(request: Request) -> Plan:
     return Plan(moves=[{"partition": int(each), "to": to} for each, to in plan["moves"].items()])
 
 
-@router.post("/rebalance", responses=_orders())
+@router.post("/rebalance", responses=_change_responses())
 async def rebalance(request: Request, response: Response) -> Members:
-    """Have every copy where the ring places it, after copies were moved one by one."""
-    return await _order(request, response, "REBALANCE")
+    """Move every replica to its position on the hash ring, undoing manual moves."""
+    return await _submit(request, response, "REBALANCE")
 
 
-async def _order(request: Request, response: Response, *order: str) -> Members:
-    """Have an order decided, and return what there is then."""
+async def _submit(request: Request, response: Response, *argv: str) -> Members:
+    """Submit an admin request, wait for its commit, and return the member list."""
     target = await _target(request)
     try:
-        await run_in_threadpool(give, target, time.monotonic() + DECIDED_SECONDS, *order)
+        await run_in_threadpool(give, target, time.monotonic() + COMMIT_TIMEOUT_SECONDS, *argv)
     except Refused as error:
         raise _refusal(str(error)) from None
     except NotDone as error:
         raise Problem(503, f"{error}. Try again", {"Retry-After": "1"}) from None
     except Unreachable as error:
         raise Problem(
-            504, f"{error}. GET /cluster/nodes tells whether it was decided; if not, try again"
+            504, f"{error}. Check GET /cluster/nodes, and try again if the change is not there"
         ) from None
     seen = await list_nodes(request)
-    _show_place(response, seen["is_settled"])
+    _accept_if_pending(response, seen["is_settled"])
     return seen
 
 
@@ -373,10 +394,10 @@ async def _replace(request: Request, response: Response, old_id: str, new_id: st
     target = await _target(request)
 
     def replace() -> Replacement:
-        newcomer = decide(target, old_id, new_id, time.monotonic() + DECIDED_SECONDS)
+        successor = decide(target, old_id, new_id, time.monotonic() + COMMIT_TIMEOUT_SECONDS)
         phases, partitions = progress(target, old_id)
         done = sum([phase == "done" for phase in phases.values()])
-        return Replacement(old=old_id, new=newcomer, partitions=partitions, done=done)
+        return Replacement(old=old_id, new=successor, partitions=partitions, done=done)
 
     try:
         found = await run_in_threadpool(replace)
@@ -384,12 +405,12 @@ async def _replace(request: Request, response: Response, old_id: str, new_id: st
         raise _refusal(str(error)) from None
     except (Unreachable, NotDone) as error:
         raise unavailable(str(error)) from None
-    _show_place(response, not found["new"] or 0 < found["partitions"] == found["done"])
+    _accept_if_pending(response, not found["new"] or 0 < found["partitions"] == found["done"])
     return found
 
 
 async def _target(request: Request) -> Target:
-    """Return the node of this process, or another one while that is not reached."""
+    """Return this HTTP server's own node, or another node if that one is unreachable."""
     nodes: Nodes = request.app.state.nodes
     collector: Collector = request.app.state.collector
     own = (nodes.host, nodes.port)
@@ -398,15 +419,15 @@ async def _target(request: Request) -> Target:
     return Target(host, port, nodes.password, tls=nodes.tls)
 
 
-def _show_place(response: Response, is_done: bool) -> None:
+def _accept_if_pending(response: Response, is_done: bool) -> None:
     if not is_done:
         response.status_code = 202
-        response.headers["Location"] = PLACE
+        response.headers["Location"] = PROGRESS_PATH
 
 
 def _refusal(text: str) -> Problem:
-    """Return the cluster's own reason, which says what to do."""
+    """Convert a node's refusal to a 404 or 409 with the node's message."""
     reason = text.removeprefix("ERR ")
-    if reason.startswith(UNKNOWN):
-        return Problem(404, f"{reason}: GET /cluster lists them")
-    return Problem(409, reason, title="The cluster cannot do this now")
+    if reason.startswith(NOT_FOUND_PREFIXES):
+        return Problem(404, f"{reason}; GET /cluster lists the nodes and partitions")
+    return Problem(409, reason, title="Conflict with the cluster's state")

@@ -1,7 +1,7 @@
-"""`GET /metrics`: the node that this process belongs to, as Prometheus reads it.
+"""`GET /metrics`: Prometheus metrics of this HTTP server's own node.
 
-Series have the names that redis_exporter gives them, so that dashboards and alerts made for it go on
-working. What only respkv has is called `respkv_*`.
+Series use redis_exporter's names, so that its dashboards and alerts work unchanged. Metrics
+specific to respkv are named `respkv_*`.
 """
 
 import time
@@ -15,10 +15,10 @@ from respkv.http.backend.client import Nodes
 
 router = APIRouter(tags=["monitoring"])
 
-ANSWER_SECONDS: Final = 5.0  # less than Prometheus waits
+REPLY_TIMEOUT_SECONDS: Final = 5.0  # below Prometheus' default scrape timeout
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
-# Fields of INFO and CLUSTER INFO, and how redis_exporter calls them behind "redis_".
+# Field of INFO or CLUSTER INFO -> redis_exporter's metric name, without the "redis_" prefix.
 GAUGES: Final = {
     "uptime_in_seconds": "uptime_in_seconds",
     "process_id": "process_id",
@@ -97,44 +97,56 @@ COUNTERS: Final = {
 }
 STATES: Final = {"ok": "1", "err": "0", "fail": "0"}
 
-# Fields of INFO, and how they are called here: the type, the name behind "respkv_", the meaning.
+# Field of INFO -> metric type, name without the "respkv_" prefix, and help text.
 OWN: Final = {
     "partitions": ("gauge", "partitions", "Partitions that the node votes in"),
     "partitions_led": ("gauge", "partitions_led", "Partitions that the node leads"),
-    "term": ("gauge", "raft_term", "The highest term of its partitions"),
+    "term": ("gauge", "raft_term", "Highest Raft term among the node's partitions"),
     "elections_started": ("counter", "raft_elections_total", "Elections that the node started"),
-    "transfers": ("counter", "raft_transfers_total", "Partitions that it handed to another leader"),
-    "commit_index": ("gauge", "raft_commit_index", "Entries committed, over its partitions"),
-    "applied_index": ("gauge", "raft_applied_index", "Entries applied, over its partitions"),
-    "snapshot_index": ("gauge", "snapshot_index", "Entries that its snapshots hold"),
-    "syncs": ("counter", "syncs_total", "Syncs of the log"),
-    "sync_seconds": ("counter", "sync_seconds_total", "Time that they took"),
-    "writes_waited": ("counter", "writes_waited_total", "Commands answered with a log entry"),
-    "write_wait_seconds": ("counter", "write_wait_seconds_total", "Time from arrival to answer"),
-    "reads_waited": ("counter", "reads_waited_total", "Reads answered once a majority had said"),
-    "read_wait_seconds": ("counter", "read_wait_seconds_total", "Time from arrival to answer"),
+    "transfers": ("counter", "raft_transfers_total", "Leadership transfers to other nodes"),
+    "commit_index": ("gauge", "raft_commit_index", "Sum of the commit indexes of all partitions"),
+    "applied_index": (
+        "gauge",
+        "raft_applied_index",
+        "Sum of the applied indexes of all partitions",
+    ),
+    "snapshot_index": ("gauge", "snapshot_index", "Sum of the snapshot indexes of all partitions"),
+    "syncs": ("counter", "syncs_total", "WAL fsyncs"),
+    "sync_seconds": ("counter", "sync_seconds_total", "Time spent in WAL fsyncs"),
+    "writes_waited": ("counter", "writes_waited_total", "Commands that waited for a log entry"),
+    "write_wait_seconds": (
+        "counter",
+        "write_wait_seconds_total",
+        "Total latency of logged commands",
+    ),
+    "reads_waited": ("counter", "reads_waited_total", "Reads that waited for a quorum"),
+    "read_wait_seconds": ("counter", "read_wait_seconds_total", "Total latency of quorum reads"),
     "ready": ("gauge", "ready", "1 while the node serves clients"),
-    "alarms": ("gauge", "alarms", "Conditions of the node that need an operator"),
-    "aof_current_size": ("gauge", "log_bytes", "Size of the log"),
-    "lease_reads": ("counter", "lease_reads_total", "Reads that asked no other node"),
-    "peer_queue_bytes": ("gauge", "peer_queue_bytes", "What waits to be sent to the slowest peer"),
-    "publications_sent": ("counter", "publications_sent_total", "Messages sent to other nodes"),
+    "alarms": ("gauge", "alarms", "Active alarms that need an operator"),
+    "aof_current_size": ("gauge", "log_bytes", "Size of the WAL"),
+    "lease_reads": ("counter", "lease_reads_total", "Reads served under a leader lease"),
+    "peer_queue_bytes": ("gauge", "peer_queue_bytes", "Bytes queued for the slowest peer"),
+    "publications_sent": ("counter", "publications_sent_total", "Pub/sub messages sent to peers"),
     "publications_received": (
         "counter",
         "publications_received_total",
-        "Messages that came from other nodes",
+        "Pub/sub messages received from peers",
     ),
     "publications_dropped": (
         "counter",
         "publications_dropped_total",
-        "Messages lost as a peer was too slow",
+        "Pub/sub messages dropped because a peer was too slow",
     ),
     "respkv_unknown_outcomes": (
         "counter",
         "unknown_outcomes_total",
-        "Connections closed as nobody knew if a command had been done",
+        "Connections closed because the outcome of a command was unknown",
     ),
-    "respkv_internal_errors": ("counter", "internal_errors_total", "Commands that met a bug"),
+    "respkv_internal_errors": (
+        "counter",
+        "internal_errors_total",
+        "Commands that hit an internal error",
+    ),
     "tls_server_cert_expires_in_seconds": (
         "gauge",
         "tls_server_certificate_seconds",
@@ -145,20 +157,20 @@ OWN: Final = {
         "tls_ca_certificate_seconds",
         "Time until tls-ca-cert-file expires",
     ),
-    "respkv_pending_bytes": ("gauge", "pending_bytes", "Writes that are not committed yet"),
+    "respkv_pending_bytes": ("gauge", "pending_bytes", "Bytes of uncommitted writes"),
 }
 
 
 class Page:
-    """Series by their names, as text."""
+    """Builds a page in the Prometheus text exposition format."""
 
     def __init__(self) -> None:
         self._series: dict[str, list[str]] = {}
 
-    def add(self, kind: str, name: str, value: str | float, meaning: str, **labels: str) -> None:
-        """Add one value; `kind` is Prometheus' name for its type."""
+    def add(self, kind: str, name: str, value: str | float, help_text: str, **labels: str) -> None:
+        """Add one sample; `kind` is the Prometheus metric type."""
         if name not in self._series:
-            self._series[name] = [f"# HELP {name} {meaning}", f"# TYPE {name} {kind}"]
+            self._series[name] = [f"# HELP {name} {help_text}", f"# TYPE {name} {kind}"]
         shown = ",".join([f'{label}="{_escaped(text)}"' for label, text in labels.items()])
         self._series[name].append(f"{name}{{{shown}}} {value}" if shown else f"{name} {value}")
 
@@ -173,12 +185,12 @@ def _escaped(text: str) -> str:
 
 @router.get("/metrics", response_class=PlainTextResponse)
 async def metrics(request: Request) -> PlainTextResponse:
-    """The node's figures for Prometheus: redis_exporter's names, and `respkv_*`."""
+    """Return the node's Prometheus metrics: redis_exporter's series, and `respkv_*`."""
     nodes: Nodes = request.app.state.nodes
     page = Page()
     began = time.monotonic()
     info = await _ask(nodes, "INFO", "all")
-    up = "Whether the node answers"
+    up = "Whether the node is reachable"
     page.add("gauge", "redis_up", int(info is not None), up)
     if info is not None:
         fields = fields_told(info)
@@ -191,48 +203,50 @@ async def metrics(request: Request) -> PlainTextResponse:
         "gauge",
         "redis_exporter_last_scrape_duration_seconds",
         round(time.monotonic() - began, 6),
-        "Time that it took to ask the node",
+        "Duration of this scrape",
     )
     return PlainTextResponse(page.text(), media_type=CONTENT_TYPE)
 
 
 async def _ask(nodes: Nodes, *argv: str) -> str | None:
-    reply: bytes | None = await nodes.ask_in_time(ANSWER_SECONDS, nodes.host, nodes.port, *argv)
+    reply: bytes | None = await nodes.ask_in_time(
+        REPLY_TIMEOUT_SECONDS, nodes.host, nodes.port, *argv
+    )
     return None if reply is None else reply.decode(errors="replace")
 
 
 async def _add_slow(page: Page, nodes: Nodes) -> None:
-    """Add what SLOWLOG has."""
+    """Add the SLOWLOG metrics."""
     length, latest = [
-        await nodes.ask_in_time(ANSWER_SECONDS, nodes.host, nodes.port, "SLOWLOG", *words)
+        await nodes.ask_in_time(REPLY_TIMEOUT_SECONDS, nodes.host, nodes.port, "SLOWLOG", *words)
         for words in (("LEN",), ("GET", "1"))
     ]
     number, _, microseconds, *_ = latest[0] if latest else (0, 0, 0)
     page.add("gauge", "redis_slowlog_length", length or 0, "Commands in the slow log")
-    page.add("gauge", "redis_slowlog_last_id", number, "Number of the last of them")
+    page.add("gauge", "redis_slowlog_last_id", number, "ID of the latest slow log entry")
     page.add(
         "gauge",
         "redis_last_slow_execution_duration_seconds",
         microseconds / 1e6,
-        "How long it took",
+        "Duration of the latest slow log entry",
     )
 
 
 def _add_redis(page: Page, fields: dict[str, str]) -> None:
-    """Add what redis_exporter tells of any Redis server."""
+    """Add the metrics that redis_exporter derives from INFO."""
     for kind, names in (("gauge", GAUGES), ("counter", COUNTERS)):
         for field, name in names.items():
             if field in fields:
                 value = STATES.get(fields[field], fields[field])
-                page.add(kind, f"redis_{name}", value, f"{field} of INFO")
+                page.add(kind, f"redis_{name}", value, f"INFO field {field}")
     started = int(time.time()) - int(fields["uptime_in_seconds"])
-    page.add("gauge", "redis_start_time_seconds", started, "When the server started")
+    page.add("gauge", "redis_start_time_seconds", started, "Server start time (Unix seconds)")
     about = (
         "role redis_version redis_build_id redis_mode os maxmemory_policy tcp_port run_id "
         "process_id master_replid"
     )
     labels = {name: fields.get(name, "") for name in about.split()}
-    page.add("gauge", "redis_instance_info", 1, "About the server", **labels)
+    page.add("gauge", "redis_instance_info", 1, "Server information", **labels)
     fields.setdefault("db0", "keys=0,expires=0,avg_ttl=0")
     for field, text in fields.items():
         if field.startswith("cmdstat_"):
@@ -244,51 +258,53 @@ def _add_redis(page: Page, fields: dict[str, str]) -> None:
                     "summary",
                     "redis_latency_percentiles_usec",
                     microseconds,
-                    "Time within which so many calls were done",
+                    "Latency percentiles by command",
                     cmd=name,
                     quantile=f"{float(percentile[1:]) / 100:g}",
                 )
         elif field.startswith("errorstat_"):
             name = field.removeprefix("errorstat_")
             count = parts_of(text)["count"]
-            page.add("counter", "redis_errors_total", count, "Error replies by name", err=name)
+            page.add("counter", "redis_errors_total", count, "Error replies by code", err=name)
         elif field.startswith("db") and field[2:].isdigit():
             parts = parts_of(text)
             page.add("gauge", "redis_db_keys", parts["keys"], "Keys", db=field)
-            page.add("gauge", "redis_db_keys_expiring", parts["expires"], "With a TTL", db=field)
+            page.add(
+                "gauge", "redis_db_keys_expiring", parts["expires"], "Keys with a TTL", db=field
+            )
         elif field.startswith("slave") and field[5:].isdigit():
             parts = parts_of(text)
             peer = {f"slave_{name}": parts[name] for name in ("ip", "port", "state")}
-            behind = "Seconds that a follower is behind"
+            behind = "Follower lag in seconds"
             page.add("gauge", "redis_connected_slave_lag_seconds", parts["lag"], behind, **peer)
-            holds = "Entries that a follower holds"
+            holds = "Log entries replicated to a follower"
             page.add("gauge", "redis_connected_slave_offset_bytes", parts["offset"], holds, **peer)
 
 
 def _add_command(page: Page, name: str, parts: dict[str, str]) -> None:
-    for series, value, meaning in (
+    for series, value, help_text in (
         ("total", parts["calls"], "Calls"),
-        ("duration_seconds_total", int(parts["usec"]) / 1e6, "Time that calls took"),
+        ("duration_seconds_total", int(parts["usec"]) / 1e6, "Time spent in calls"),
         ("rejected_calls_total", parts["rejected_calls"], "Calls refused before they ran"),
-        ("failed_calls_total", parts["failed_calls"], "Calls that answered an error"),
+        ("failed_calls_total", parts["failed_calls"], "Calls that returned an error"),
     ):
-        page.add("counter", f"redis_commands_{series}", value, meaning, cmd=name)
+        page.add("counter", f"redis_commands_{series}", value, help_text, cmd=name)
 
 
 def _add_own(page: Page, fields: dict[str, str], info: str) -> None:
-    """Add what only respkv has."""
+    """Add the `respkv_*` metrics."""
     version = fields.get("respkv_version", "")
-    page.add("gauge", "respkv_info", 1, "About the server", version=version)
-    for field, (kind, name, meaning) in OWN.items():
+    page.add("gauge", "respkv_info", 1, "respkv version", version=version)
+    for field, (kind, name, help_text) in OWN.items():
         if field in fields:
-            page.add(kind, f"respkv_{name}", fields[field], meaning)
+            page.add(kind, f"respkv_{name}", fields[field], help_text)
     partitions = partitions_told(info)
-    headless = sum([row["leader"] == 0 for row in partitions])
+    leaderless = sum([row["leader"] == 0 for row in partitions])
     page.add(
         "gauge",
         "respkv_partitions_without_leader",
-        headless,
-        "Partitions of the node whose leader it does not know",
+        leaderless,
+        "Partitions on this node without a known leader",
     )
     for row in partitions:
         page.add(
@@ -302,11 +318,16 @@ def _add_own(page: Page, fields: dict[str, str], info: str) -> None:
         if field.startswith("follower_"):
             peer = _name_of(fields, field.removeprefix("follower_"))
             parts = parts_of(text)
-            lacks, heard = "Entries that a follower lacks", "Seconds since a follower was heard"
-            page.add("gauge", "respkv_raft_lag_entries", parts["lag_entries"], lacks, peer=peer)
-            page.add("gauge", "respkv_raft_lag_seconds", parts["lag_seconds"], heard, peer=peer)
+            lag_help, silence_help = (
+                "Follower lag in log entries",
+                "Seconds since a follower last responded",
+            )
+            page.add("gauge", "respkv_raft_lag_entries", parts["lag_entries"], lag_help, peer=peer)
+            page.add(
+                "gauge", "respkv_raft_lag_seconds", parts["lag_seconds"], silence_help, peer=peer
+            )
 
 
 def _name_of(fields: dict[str, str], number: str) -> str:
-    """Return the id of the node with this number in the log."""
+    """Return the node ID for a Raft member number."""
     return parts_of(fields.get(f"node{number}", "")).get("id", number)

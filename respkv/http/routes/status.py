@@ -1,4 +1,4 @@
-"""Is it alive, is it ready, who is in the cluster, and who owns a key."""
+"""Health probes, cluster status, the hash ring and key ownership."""
 
 import asyncio
 from typing import Any, Final
@@ -19,7 +19,7 @@ from respkv.keyspace.slots import slot_of
 router = APIRouter(tags=["cluster"])
 
 READY_SECONDS: Final = 2.0
-RING: Final = 1 << 64  # where the ring begins anew
+RING: Final = 1 << 64  # size of the token space
 
 
 # --- health --------------------------------------------------------------------------------------
@@ -27,34 +27,35 @@ RING: Final = 1 << 64  # where the ring begins anew
 
 @router.get("/health/live", tags=["monitoring"])
 async def live() -> dict[str, str]:
-    """This process answers. It asks for no password."""
+    """Liveness probe: 200 while the HTTP process is running. No password is required."""
     return {"status": "alive"}
 
 
 @router.get("/health/ready", tags=["monitoring"], responses=problems(503))
 async def ready(request: Request) -> dict[str, str]:
-    """The node behind this process serves clients; 503 says why not. It asks for no password.
+    """Readiness probe: 200 if the node serves clients, or 503 with the reason.
 
-    A node that reaches a majority stays ready while any slot is served: clients need it for those.
+    A node that can reach a majority stays ready while any slot is served, because clients still
+    need it for those slots. No password is required.
     """
     nodes: Nodes = request.app.state.nodes
     try:
         async with asyncio.timeout(READY_SECONDS):
             await nodes.ask_node(nodes.host, nodes.port, "PING")
-            told = await nodes.ask_node(nodes.host, nodes.port, "INFO", "respkv")
-            fields = fields_told(told.decode(errors="replace"))
+            reply = await nodes.ask_node(nodes.host, nodes.port, "INFO", "respkv")
+            fields = fields_told(reply.decode(errors="replace"))
             if reason := not_ready_reason(fields):
-                raise _not_ready(f"The node does not serve: {reason}")
+                raise _not_ready(f"The node is not ready: {reason}")
             if "ready" not in fields and int(fields.get("nodes", 1)) > 1:  # release 0.2.0
-                told = await nodes.ask_node(nodes.host, nodes.port, "RESPKV.CLUSTER", "INFO")
-                if fields_told(told.decode())["cluster_slots_ok"] == "0":
-                    raise _not_ready("No slot has a leader: most nodes do not answer")
+                reply = await nodes.ask_node(nodes.host, nodes.port, "RESPKV.CLUSTER", "INFO")
+                if fields_told(reply.decode())["cluster_slots_ok"] == "0":
+                    raise _not_ready("No slot has a leader: a majority of the nodes is unreachable")
     except AuthenticationError:
-        raise _not_ready("The node does not take the password of this process") from None
+        raise _not_ready("The node rejected the password that `respkv http` uses") from None
     except BusyLoadingError:
         raise _not_ready("The node is still loading its data") from None
     except NOT_REACHED:
-        raise _not_ready("The node does not answer") from None
+        raise _not_ready("The node is unreachable") from None
     return {"status": "ready"}
 
 
@@ -62,7 +63,7 @@ def _not_ready(reason: str) -> Problem:
     return Problem(503, reason, {"Retry-After": "1"})
 
 
-# --- what there is -------------------------------------------------------------------------------
+# --- status --------------------------------------------------------------------------------------
 
 
 async def _latest(request: Request) -> Overview:
@@ -76,7 +77,7 @@ def _brief(node: NodeRow) -> dict[str, Any]:
 
 @router.get("/status", tags=["monitoring"])
 async def status(request: Request) -> dict[str, Any]:
-    """Whether all is well, in a few words. `/overview` has the details."""
+    """Return a short health summary. `/overview` has the details."""
     latest = await _latest(request)
     return {
         "state": latest["state"],
@@ -93,7 +94,7 @@ async def status(request: Request) -> dict[str, Any]:
 
 @router.get("/keys")
 async def keys(request: Request) -> dict[str, Any]:
-    """How many keys there are, in all and by the node that leads them; a second old at most."""
+    """Return the number of keys, in total and by leader node. At most one second old."""
     latest = await _latest(request)
     nodes = [{**_brief(node), "keys": node["keys"]} for node in latest["nodes"]]
     return {"keys": latest["keys"], "nodes": nodes}
@@ -101,18 +102,18 @@ async def keys(request: Request) -> dict[str, Any]:
 
 @router.get("/node-info", responses=problems(503))
 async def node_info(request: Request) -> dict[str, Any]:
-    """The node that this process belongs to."""
+    """Return details of the node that this HTTP server is attached to."""
     nodes: Nodes = request.app.state.nodes
     try:
         async with asyncio.timeout(READY_SECONDS):
-            told = await nodes.ask_node(nodes.host, nodes.port, "INFO")
-            fields = fields_told(told.decode(errors="replace"))
+            reply = await nodes.ask_node(nodes.host, nodes.port, "INFO")
+            fields = fields_told(reply.decode(errors="replace"))
             node_id = fields["run_id"]
             if fields["redis_mode"] == "cluster":
                 own = await nodes.ask_node(nodes.host, nodes.port, "CLUSTER", "MYID")
                 node_id = own.decode()
     except NOT_REACHED:
-        raise _not_ready("The node does not answer") from None
+        raise _not_ready("The node is unreachable") from None
     return {
         "id": node_id,
         "host": nodes.host,
@@ -138,7 +139,7 @@ async def node_info(request: Request) -> dict[str, Any]:
 
 @router.get("/cluster")
 async def cluster(request: Request) -> dict[str, Any]:
-    """The nodes and who leads what; a server that is no cluster is its only node."""
+    """List the nodes, and the partitions with their leaders. A standalone server is one node."""
     latest = await _latest(request)
     names = ("state", "reason", "is_cluster", "nodes", "partitions")
     return {name: latest[name] for name in names}  # type: ignore[literal-required]
@@ -146,16 +147,16 @@ async def cluster(request: Request) -> dict[str, Any]:
 
 @router.get("/cluster/ring")
 async def ring(request: Request) -> dict[str, Any]:
-    """Which slots each partition has, and where it and the nodes' virtual nodes lie on the ring.
+    """Return the hash ring: the positions of partitions and of each node's virtual nodes.
 
-    Places are from 0 to 1, clockwise. A partition belongs to the next nodes behind its own place,
-    unless they have their share already.
+    Positions run clockwise from 0 to 1. A partition is placed on the next nodes after its own
+    position, skipping nodes that already have their share of replicas.
     """
     latest = await _latest(request)
     collector: Collector = request.app.state.collector
     nodes = []
     for node in latest["nodes"]:
-        # A node that came in another's place has that one's virtual nodes.
+        # A replacement node inherits the virtual nodes of the node that it replaced.
         known_as = RingNode(collector.ring_ids.get(node["id"], node["id"]))
         places = [round(token / RING, 6) for token in sorted(tokens_of(known_as))]
         nodes.append({**_brief(node), "virtual_nodes": places})
@@ -174,8 +175,8 @@ async def ring(request: Request) -> dict[str, Any]:
 
 @router.get("/cluster/owner/{key:rest}")
 async def owner(request: Request, key: str) -> dict[str, Any]:
-    """The slot and partition of a key, who leads it and who follows; `owner` is null without one."""
-    slot = slot_of(rest_of_path(request, "/cluster/owner/"))  # it may be any bytes, escaped
+    """Return a key's slot, partition, leader (`owner`, null if there is none) and followers."""
+    slot = slot_of(rest_of_path(request, "/cluster/owner/"))  # keys may be binary
     latest = await _latest(request)
     nodes = {node["id"]: _brief(node) for node in latest["nodes"]}
     found = {"key": key, "slot": slot, "partition": None, "owner": None, "followers": []}

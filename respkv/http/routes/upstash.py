@@ -1,6 +1,6 @@
-"""`/upstash`: Redis commands as Upstash's REST interface has them, for its client libraries.
+"""`/upstash`: an Upstash-compatible REST API, for Upstash's client libraries.
 
-https://upstash.com/docs/redis/features/restapi says what they send and expect.
+The protocol is described at https://upstash.com/docs/redis/features/restapi.
 """
 
 import json
@@ -13,7 +13,7 @@ from redis.exceptions import ResponseError
 from starlette.requests import Request
 from starlette.responses import Response
 
-from respkv.http.backend import commands as any_command
+from respkv.http.backend.commands import run, run_all, words_of
 from respkv.http.json_values import dumps, upstash_answer
 from respkv.http.offload import aside
 from respkv.http.problems import Problem, refused, text_of
@@ -28,20 +28,20 @@ from respkv.http.routes.common import (
     segments_of,
 )
 
-COMMANDS_MAX: Final = 10_000  # of one pipeline
+COMMANDS_MAX: Final = 10_000  # per pipeline
 
 
 class UpstashRoute(PlainRoute):
-    """Tells of errors as Upstash does: {"error": "..."}."""
+    """A route that encodes results and errors in Upstash's format: {"error": "..."}."""
 
     def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
-        """Return what answers a request."""
+        """Return the handler, wrapped with the response encoding."""
 
         async def handle(request: Request) -> Response:
             in_base64 = request.headers.get("upstash-encoding") == "base64"
             try:
-                told = await aside(upstash_answer, await self.endpoint(request), in_base64)
-                return Response(told, media_type=JSON)
+                content = await aside(upstash_answer, await self.endpoint(request), in_base64)
+                return Response(content, media_type=JSON)
             except ResponseError as error:
                 return _refusal(text_of(error), refused(error).status)
             except Problem as problem:
@@ -60,17 +60,17 @@ _ERRORS: Final[dict[int | str, dict[str, Any]]] = {
         },
     }
     for status, description in {
-        400: "The command is refused",
-        401: "The token is not the password",
-        503: "Nothing was done: try again",
-        504: "It may or may not have been done",
+        400: "The command was refused",
+        401: "The token does not match the password",
+        503: "Unavailable; nothing was changed, so it is safe to retry",
+        504: "Outcome unknown: the command may or may not have been applied",
     }.items()
 }
 _COMMAND: Final = {"type": "array", "minItems": 1, "items": {}}
 _COMMANDS: Final = {"type": "array", "items": _COMMAND}
 _ENCODING: Final = option(
     "Upstash-Encoding",
-    "`base64`: texts of the reply come in base64",
+    "`base64` to receive the strings in the reply base64-encoded",
     {"type": "string"},
     "header",
 )
@@ -86,8 +86,8 @@ _ENCODING: Final = option(
     },
 )
 async def run_command(request: Request) -> Any:
-    """What `@upstash/redis` and `upstash-redis` send for a single command."""
-    words = any_command.words_of(parsed(await request.body()), _from_object)
+    """Run one command, as sent by the `@upstash/redis` and `upstash-redis` libraries."""
+    words = words_of(parsed(await request.body()), _from_object)
     return await _result(request, words)
 
 
@@ -96,9 +96,9 @@ router.post("/", include_in_schema=False)(run_command)
 
 @router.post(
     "/pipeline",
-    summary="Run many commands",
+    summary="Run a pipeline",
     responses={
-        200: answer("A reply for each", [{"result": "OK"}, {"error": "ERR syntax error"}]),
+        200: answer("One reply per command", [{"result": "OK"}, {"error": "ERR syntax error"}]),
         **_ERRORS,
     },
     openapi_extra={
@@ -107,33 +107,33 @@ router.post("/", include_in_schema=False)(run_command)
     },
 )
 async def run_pipeline(request: Request) -> Any:
-    """Each succeeds or fails by itself, and others may come between them."""
+    """Run several commands. Each succeeds or fails independently; a pipeline is not atomic."""
     nodes = nodes_of(request)
 
-    async def run(words: list[bytes]) -> dict[str, Any]:
+    async def run_one(words: list[bytes]) -> dict[str, Any]:
         try:
-            return {"result": await any_command.run(nodes, words)}
+            return {"result": await run(nodes, words)}
         except ResponseError as error:
             return {"error": text_of(error)}
         except Problem as problem:
             return {"error": problem.detail}
 
-    return await any_command.run_all(await _commands(request), run)
+    return await run_all(await _commands(request), run_one)
 
 
 @router.post(
     "/multi-exec",
     summary="Run a transaction",
-    responses={200: answer("A reply for each", [{"result": "OK"}, {"result": 2}]), **_ERRORS},
+    responses={200: answer("One reply per command", [{"result": "OK"}, {"result": 2}]), **_ERRORS},
     openapi_extra={
         "parameters": [_ENCODING],
         "requestBody": body(_COMMANDS, {"two": [["SET", "a", 1], ["INCR", "a"]]}),
     },
 )
 async def run_transaction(request: Request) -> Any:
-    """All are done, and nothing of others comes between them.
+    """Run several commands atomically, as MULTI/EXEC does.
 
-    In a cluster their keys have to be in one slot: give them a common part in braces, `{user:7}:name`.
+    In cluster mode all keys must be in one slot: use a hash tag, as in `{user:7}:name`.
     """
     commands = await _commands(request)
     replies = await nodes_of(request).transaction(commands) if commands else []
@@ -144,10 +144,10 @@ async def run_transaction(request: Request) -> Any:
 
 
 async def run_path(request: Request) -> Any:
-    """Run the command that the path spells; a body and the query are further arguments.
+    """Run the command given in the path. The body and the query supply further arguments.
 
-    It asks for the header `Authorization: Bearer`, with any token if there is no password: no link or
-    picture on a page can send that.
+    The header `Authorization: Bearer` is required, with any token if no password is set. This
+    prevents cross-site requests, because a link or an image cannot send that header.
     """
     if not request.headers.get("authorization", "").lower().startswith("bearer "):
         raise Problem(401, "Send Authorization: Bearer TOKEN; any token if there is no password")
@@ -158,7 +158,7 @@ async def run_path(request: Request) -> Any:
     query = request.scope["query_string"].decode("latin-1")
     for name, value in parse_qsl(query, True, encoding="latin-1"):
         words += [_Raw(part.encode("latin-1")) for part in (name, value) if part]
-    return await _result(request, any_command.words_of(words, bytes))
+    return await _result(request, words_of(words, bytes))
 
 
 for method in ("GET", "POST"):
@@ -166,7 +166,7 @@ for method in ("GET", "POST"):
         "/{command:rest}",
         run_path,
         methods=[method],
-        summary="Run the command that the path spells",
+        summary="Run a command given in the path",
         responses={200: answer("The reply", {"result": "hello"}), **_ERRORS},
         operation_id=f"run_path_{method.lower()}",
         openapi_extra={
@@ -186,11 +186,11 @@ for method in ("GET", "POST"):
 
 
 class _Raw(bytes):
-    """An argument that is taken as it is."""
+    """An argument that is passed through unchanged."""
 
 
 def _from_object(argument: Any) -> bytes:
-    """Return what Upstash stores for an object: its JSON."""
+    """Encode a non-scalar argument as JSON, as Upstash does."""
     return dumps(argument).encode() if argument is not None else b"null"
 
 
@@ -199,12 +199,12 @@ async def _commands(request: Request) -> list[list[bytes]]:
     if not isinstance(commands, list):
         raise Problem(400, 'Send an array of commands, such as [["GET", "a"], ["GET", "b"]]')
     if len(commands) > COMMANDS_MAX:
-        raise Problem(400, f"Send {COMMANDS_MAX:,} commands at most, and the rest in others")
-    return [any_command.words_of(command, _from_object) for command in commands]
+        raise Problem(400, f"A request can have at most {COMMANDS_MAX:,} commands; split it up")
+    return [words_of(command, _from_object) for command in commands]
 
 
 async def _result(request: Request, words: list[bytes]) -> dict[str, Any]:
-    return {"result": await any_command.run(nodes_of(request), words)}
+    return {"result": await run(nodes_of(request), words)}
 
 
 def _refusal(error: str, status: int, headers: dict[str, str] | None = None) -> Response:
