@@ -15,9 +15,9 @@ from bench.harness.processes import Build, die_with_parent
 from bench.harness.three_nodes import Node, RespkvNodes, cluster_directory, even_tags, running_nodes
 from bench.report import Figure, Goal, both_builds
 from respkv.admin.client import Refused, Unreachable
-from respkv.admin.members import give, members_seen, watch
+from respkv.admin.members import fetch_membership, submit_change, wait_for_moves
 from respkv.admin.target import Target
-from respkv.cluster.info_parser import partitions_told
+from respkv.cluster.info_parser import parse_partitions
 from respkv.wire.run import encode_command
 
 CLIENTS = 32
@@ -98,19 +98,19 @@ class ScalableNodes(RespkvNodes):
         deadline = time.monotonic() + ADMIN_TIMEOUT_SECONDS
         while True:
             try:
-                give(target, deadline, *argv)
+                submit_change(target, deadline, *argv)
                 break
             except Refused:  # the joining node has not contacted the cluster yet
                 if time.monotonic() > deadline:
                     raise
                 time.sleep(0.1)
         with contextlib.suppress(Unreachable):
-            watch(target, deadline, lambda _: None)
+            wait_for_moves(target, deadline, lambda _: None)
 
     def wait_bootstrapped(self) -> None:
         """Wait until the cluster accepts admin requests."""
         target = Target("127.0.0.1", self.nodes[0].port, "")
-        while not members_seen(target)["version"]:
+        while not fetch_membership(target)["version"]:
             time.sleep(0.05)
 
 
@@ -223,7 +223,7 @@ def _terms(nodes: list[Node]) -> dict[int, int]:
     for node in nodes:
         with Client(node.port) as client:
             info = client.call(b"INFO", b"partitions").decode()
-        for row in partitions_told(info):
+        for row in parse_partitions(info):
             terms[row["partition"]] = max(row["term"], terms.get(row["partition"], 0))
     return terms
 

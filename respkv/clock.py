@@ -24,7 +24,7 @@ class Clock:
         raise NotImplementedError
 
 
-class Chance(Protocol):
+class Rng(Protocol):
     """A source of random integers."""
 
     def below(self, bound: int) -> int:
@@ -32,7 +32,7 @@ class Chance(Protocol):
         ...
 
 
-class SeededChance:
+class SeededRng:
     """SplitMix64 (Steele, Lea and Flood 2014): small, fast, the same on every machine."""
 
     def __init__(self, seed: int) -> None:

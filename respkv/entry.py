@@ -15,7 +15,7 @@ FORWARDED: Final = 4  # commands forwarded by a follower; the payload starts wit
 # nodes store and exchange; see "Semantics" in replica/DESIGN.md. This is the newest supported
 # version.
 SEMANTICS: Final = 5
-UNTOLD_SEMANTICS: Final = 3  # assumed for a node of an older release, which announces none
+DEFAULT_SEMANTICS: Final = 3  # assumed for a node of an older release, which announces none
 VOID_SEMANTICS: Final = 4  # all members understand VOID entries
 CLOCK_OFFSET_SEMANTICS: Final = 5  # nodes compare their clocks, and leaders log RESPKV.CLOCK
 

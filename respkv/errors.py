@@ -66,7 +66,7 @@ class NotReady(Exception):
     """The leader has not yet committed an entry of its own term, so it cannot serve reads."""
 
 
-class TakesLong(Exception):
+class ScriptTooSlow(Exception):
     """A read-only script has exceeded its time slice and must let other clients run.
 
     It has changed nothing, so it is restarted in a batch, where it can be preempted.
@@ -180,7 +180,7 @@ class NotForSubscribers(CommandError):
         )
 
 
-class Huge(CommandError):
+class HugeCommand(CommandError):
     """A command would block other clients for too long, and `refuse-huge-commands` is on."""
 
     default_text = (
@@ -314,7 +314,7 @@ class LeadersChanged(CommandError):
     )
 
 
-class MapIsOld(CommandError):
+class StaleSlotMap(CommandError):
     """A master has rejoined that this client's slot map may lack, so its results would be partial.
 
     CLUSTERDOWN is the prefix that makes most cluster clients refresh the slot map and retry.

@@ -11,7 +11,7 @@ PROGRAM = r"""
 import os
 import respkv
 assert respkv.is_compiled == (os.environ["RESPKV_COMPILED"] == "yes"), "nothing is compiled here"
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.apply.replay import apply_entry
@@ -41,7 +41,7 @@ def commands(rng):
         [b"SORT", b"l" + key, b"ALPHA", b"STORE", b"o"],
     )
 
-rng = SeededChance(2026)
+rng = SeededRng(2026)
 keyspace = Keyspace(16)
 for index in range(1, 20_001):
     chosen = commands(rng)

@@ -24,7 +24,7 @@ from tests.commands.reference import Argv, RawConnection, Server, split
 from tests.commands.sessions import replies
 from tests.conftest import ServerProcess
 from tests.harness.local_cluster import Trio
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.node.clients.test_long_scripts import FOR_EVER, begin
 from tests.node.test_against_redis import SCRIPTS, play
 
@@ -223,7 +223,9 @@ def kill_script(build: Build) -> bytes:
 
 def shut_down(build: Build) -> bytes:
     """Return the (empty) reply to SHUTDOWN, followed by the exit code."""
-    return build.server.call([b"SHUTDOWN"]) + b"%d" % build.process.process.wait(PATIENCE_SECONDS)
+    return build.server.call([b"SHUTDOWN"]) + b"%d" % build.process.process.wait(
+        WAIT_TIMEOUT_SECONDS
+    )
 
 
 def cluster_calls(trio: Trio) -> Compared:

@@ -14,7 +14,7 @@ from hypothesis import HealthCheck, settings
 
 from tests.harness.ports import listening_port
 from tests.harness.reference_programs import prefer_unpacked, reference_server
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytest_plugins = ["pytester", "tests.tiers.plugin"]
 pytest.register_assert_rewrite("tests.commands.comparison")
@@ -91,7 +91,7 @@ class ServerProcess:
             return b"ready on" in logged or not {"--logfile", "--loglevel"}.isdisjoint(self.options)
         return reply == b"+PONG\r\n"
 
-    def ask(self, line: bytes, seconds: float = PATIENCE_SECONDS) -> bytes:
+    def ask(self, line: bytes, seconds: float = WAIT_TIMEOUT_SECONDS) -> bytes:
         """Send one inline command; return the reply, or nothing if the server is unreachable."""
         try:
             with socket.create_connection(("127.0.0.1", self.port), seconds) as connection:
@@ -111,7 +111,7 @@ class ServerProcess:
 
     def stop(self) -> int:
         self.process.send_signal(signal.SIGTERM)
-        return self.process.wait(PATIENCE_SECONDS)
+        return self.process.wait(WAIT_TIMEOUT_SECONDS)
 
     def __enter__(self) -> "ServerProcess":
         self.start()

@@ -26,7 +26,7 @@ def test_a_cluster_keeps_an_acknowledged_write_when_its_leader_is_killed(tmp_pat
         trio.leader_of(b"order:1").kill()
         trio.wait_ready()
         assert trio.at_leader(b"GET", b"order:1") == b"paid"
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def test_http_and_redis_clients_share_their_keys(server: ServerProcess) -> None:

@@ -8,7 +8,7 @@ import statistics
 import time
 from collections import deque
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.consensus.messages import Message
 from respkv.consensus.raft import LEADER, Raft
 
@@ -21,7 +21,7 @@ class Group:
 
     def __init__(self) -> None:
         self.nodes = {
-            number: Raft(number, VOTERS, 0, 0, 0, 0, [], SeededChance(number)) for number in VOTERS
+            number: Raft(number, VOTERS, 0, 0, 0, 0, [], SeededRng(number)) for number in VOTERS
         }
         self._messages: deque[Message] = deque()
         self.leader = self.nodes[1]

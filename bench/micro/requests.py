@@ -7,9 +7,9 @@ import time
 from collections.abc import Callable
 from statistics import median
 
-from respkv.wire.hiredis_fast_path import take_alike
+from respkv.wire.hiredis_fast_path import parse_with_hiredis
 from respkv.wire.run import Run, encode_command
-from respkv.wire.split import take_by_splitting
+from respkv.wire.split import parse_by_splitting
 
 CHUNKS = 500
 TURNS = 41
@@ -35,8 +35,8 @@ def main() -> None:
         chunks = [b"".join(gets[at : at + depth]) for at in range(0, len(gets), depth)]
         split, with_hiredis = [], []
         for _ in range(TURNS):
-            split.append(nanoseconds(take_by_splitting, chunks, depth))
-            with_hiredis.append(nanoseconds(take_alike, chunks, depth))
+            split.append(nanoseconds(parse_by_splitting, chunks, depth))
+            with_hiredis.append(nanoseconds(parse_with_hiredis, chunks, depth))
         ratio = median([after / before for before, after in zip(split, with_hiredis, strict=True)])
         print(
             f"GET at -P {depth:3}: split {min(split):5.0f} ns, hiredis {min(with_hiredis):5.0f} ns, "

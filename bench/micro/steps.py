@@ -18,7 +18,7 @@ from respkv.commands.table import resolve
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.node.process import FREE_ITEMS_PER_TURN
-from respkv.wire.streamed_reply import LongReply, encode_or_begin
+from respkv.wire.streamed_reply import StreamedReply, encode_or_begin
 
 Argv = list[bytes]
 
@@ -33,7 +33,7 @@ def fill(size: int, argv: Argv) -> Keyspace:
     return keyspace
 
 
-def next_part(reply: LongReply) -> bytes | None:
+def next_part(reply: StreamedReply) -> bytes | None:
     """Run one step of the reply, as a connection does."""
     try:
         return reply.next_part()
@@ -51,13 +51,13 @@ def measure(size: int, label: bytes, argv: Argv) -> None:
     handled = time.thread_time() - begun
     steps = [0.0]
     abandoned = [0.0]
-    if isinstance(reply, LongReply):
+    if isinstance(reply, StreamedReply):
         steps = durations(lambda: next_part(reply) is not None)
         half = encode_or_begin(handler(keyspace, argv.copy()), 2)
-        assert isinstance(half, LongReply)
+        assert isinstance(half, StreamedReply)
         for _ in range(len(steps) // 2):
             next_part(half)
-        giving_up = half.giving_up()
+        giving_up = half.discard()
         abandoned = durations(lambda: next(giving_up, None) is not None)
     freed = durations(lambda: keyspace.free_some(FREE_ITEMS_PER_TURN))
     figures = [handled, max(steps), max(abandoned), max(freed)]

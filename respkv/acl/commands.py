@@ -2,11 +2,11 @@
 
 from typing import Final
 
-from respkv.acl.file import Declared
+from respkv.acl.file import AclFile
 from respkv.acl.selector import BadRule
 from respkv.acl.user import Unmatched, User, joined_selectors
 from respkv.commands.common.effects import run_logged
-from respkv.commands.table import COMPUTED, INTERNAL, WRITE, Argv, command
+from respkv.commands.table import HOST_DEPENDENT, INTERNAL, WRITE, Argv, command
 from respkv.errors import CommandError, quoted
 from respkv.keyspace.cluster_wide.versioned import ALL, DROP, PUT
 from respkv.keyspace.keyspace import Keyspace
@@ -21,7 +21,7 @@ NEED_UPGRADE: Final = (
 ORDERED: Final = b"ORDERED"
 EDITED: Final = b"EDITED"
 STARTED: Final = b"STARTED"
-_FLAGS: Final = WRITE | INTERNAL | COMPUTED
+_FLAGS: Final = WRITE | INTERNAL | HOST_DEPENDENT
 
 
 def _change(keyspace: Keyspace, action: bytes, items: list[bytes]) -> str:
@@ -39,7 +39,7 @@ def set_user(keyspace: Keyspace, argv: Argv) -> str:
     name = argv[1]
     user = User(keyspace.users.rules.get(name, argv[2]))
     apply_rules(user, argv[3:])
-    return _change(keyspace, PUT, [name + b" " + user.text()])
+    return _change(keyspace, PUT, [name + b" " + user.describe()])
 
 
 @command(name="RESPKV.DELUSER", arity=-2, flags=_FLAGS, group="internal")
@@ -48,7 +48,7 @@ def delete_users(keyspace: Keyspace, argv: Argv) -> str:
     return _change(keyspace, DROP, [name for name in argv[1:] if name in keyspace.users.rules])
 
 
-def loading(file: Declared, reason: bytes) -> Argv:
+def load_command(file: AclFile, reason: bytes) -> Argv:
     """Return the RESPKV.LOADUSERS command for an ACL file."""
     items = [name + b" " + rules for name, rules in file.rules.items()]
     return [b"RESPKV.LOADUSERS", reason, file.digest, *items]
@@ -58,7 +58,7 @@ def loading(file: Declared, reason: bytes) -> Argv:
 def load_users(keyspace: Keyspace, argv: Argv) -> str:
     """Replace all users with those of an ACL file; see `load_command`."""
     reason, digest = argv[1:3]
-    if reason != ORDERED and keyspace.users.has_had(digest, reason == EDITED):
+    if reason != ORDERED and keyspace.users.is_known_file(digest, reason == EDITED):
         return OK
     return _change(keyspace, ALL, [*argv[3:], keyspace.users.files_with(digest, is_loaded=True)])
 

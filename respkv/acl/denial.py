@@ -13,14 +13,14 @@ _ERRORS: Final = {
 }
 
 
-class Refusal(NamedTuple):
+class Denial(NamedTuple):
     """A denied command name, key or channel (`target`), with its position in the arguments."""
 
     kind: int
     position: int
-    thing: bytes
+    target: bytes
 
-    def text(self) -> bytes:
+    def message(self) -> bytes:
         """Return the NOPERM error for the client."""
         message = _ERRORS[self.kind]
-        return message % self.thing if self.kind == COMMAND else message
+        return message % self.target if self.kind == COMMAND else message

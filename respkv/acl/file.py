@@ -3,13 +3,13 @@
 from hashlib import sha256
 from typing import Final
 
-from respkv.acl.selector import UNKNOWN, BadRule, has_blanks
+from respkv.acl.selector import UNKNOWN, BadRule, has_whitespace
 from respkv.acl.user import DEFAULT, Unmatched, User, joined_selectors
 
 _NO_USER: Final = b"%b should start with user keyword followed by the username. "
 
 
-class Declared:
+class AclFile:
     """The users of one file; unusable if it has `errors`, which never reveal a password."""
 
     def __init__(self) -> None:
@@ -36,7 +36,7 @@ class Declared:
             self.errors += _NO_USER % where
             return
         name = words[1]
-        if has_blanks(name):  # not echoed: with tabs, the name is the entire line
+        if has_whitespace(name):  # not echoed: with tabs, the name is the entire line
             self.errors += b"%b: username contains invalid characters. " % where
         elif name in self._words:
             self.errors += b"WARNING: Duplicate user '%b' found on line %d. " % (name, number)
@@ -44,8 +44,8 @@ class Declared:
             self._words[name] = words[2:]
             user = self._user(where, words[2:])
             # Such a line restates the defaults, and must not override `requirepass`.
-            if not (name == DEFAULT and user.is_open and user.may_do_all):
-                self.rules[name] = user.text()
+            if not (name == DEFAULT and user.is_open and user.is_unrestricted):
+                self.rules[name] = user.describe()
 
     def _user(self, where: bytes, words: list[bytes]) -> User:
         user = User()
@@ -59,7 +59,7 @@ class Declared:
             try:
                 user.apply(rule)
             except BadRule as bad:
-                if bad.reason == UNKNOWN and not has_blanks(rule):
+                if bad.reason == UNKNOWN and not has_whitespace(rule):
                     message = b"%b: Error in applying operation '%b': %b. "
                     self.errors += message % (where, rule, bad.reason)
                 elif not has_failed:
@@ -68,9 +68,9 @@ class Declared:
         return user
 
 
-def read_acl_text(name: bytes, content: bytes) -> Declared:
+def parse_acl_file(name: bytes, content: bytes) -> AclFile:
     """Parse an aclfile; only spaces separate words, and there is no quoting."""
-    declared = Declared()
+    declared = AclFile()
     for number, line in enumerate(content.split(b"\n"), 1):
         words = [word for word in line.strip(b" \t\r").split(b" ") if word]
         if words and not words[0].startswith(b"#"):

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from functools import cache
 from typing import Final
 
-from respkv.acl.denial import CHANNEL, COMMAND, KEY, Refusal
+from respkv.acl.denial import CHANNEL, COMMAND, KEY, Denial
 from respkv.acl.used_keys import used_keys
 from respkv.commands.common.glob import matcher
 from respkv.commands.introspection.describe import commands, find
@@ -151,7 +151,7 @@ class Selector:
         command = _command(container)
         if command.is_subcommand:
             raise BadRule(OF_SUBCOMMAND)
-        if not last or has_blanks(last):
+        if not last or has_whitespace(last):
             raise BadRule(SYNTAX)
         if command.subcommands:
             self._change([_command(name).name], allowed=True)
@@ -184,7 +184,7 @@ class Selector:
 
     # --- permission checks -------------------------------------------------------------------
 
-    def refusal(self, command: Command, argv: Argv) -> Refusal | None:
+    def denial(self, command: Command, argv: Argv) -> Denial | None:
         """Return why this selector denies the call, or None if it allows it."""
         name = command.name
         if command.flags & INTERNAL:  # sent by the admin tools; no rule can name these
@@ -192,13 +192,13 @@ class Selector:
         if name not in self.commands and not command.flags & NO_AUTH:
             first = self.first_arguments.get(name, ())
             if len(argv) < 2 or argv[1].lower() not in first:
-                return Refusal(COMMAND, 0, command.display_name.encode())
+                return Denial(COMMAND, 0, command.display_name.encode())
         if name == b"DEBUG" and not self.all_keys:  # DEBUG accesses keys but declares none
-            return Refusal(KEY, 0, b"*")
+            return Denial(KEY, 0, b"*")
         if not self.all_keys and command.specs:
             for position, access in used_keys(command, argv):
                 if access != "not_key" and not self.allows_key(argv[position], access):
-                    return Refusal(KEY, position, argv[position])
+                    return Denial(KEY, position, argv[position])
         if not self.all_channels:
             return self._denied_channel(name, argv)
         return None
@@ -216,7 +216,7 @@ class Selector:
             ]
         )
 
-    def _denied_channel(self, name: bytes, argv: Argv) -> Refusal | None:
+    def _denied_channel(self, name: bytes, argv: Argv) -> Denial | None:
         allowed: Callable[[bytes], bool]
         if name == b"PSUBSCRIBE":  # a pattern must appear literally in a rule
             allowed = self.channels.__contains__
@@ -226,7 +226,7 @@ class Selector:
             return None
         for position, channel in enumerate(argv[1:2] if name in _ONE_CHANNEL else argv[1:], 1):
             if not allowed(channel):
-                return Refusal(CHANNEL, position, channel)
+                return Denial(CHANNEL, position, channel)
         return None
 
     def allows_channel(self, channel: bytes) -> bool:
@@ -243,18 +243,18 @@ class Selector:
 
     # --- formatting as rules -----------------------------------------------------------------
 
-    def keys_text(self) -> bytes:
+    def key_rules(self) -> bytes:
         """Return the rules about keys."""
         if self.all_keys:
             return b"~*"
         marks = {**_MARKS, READ | WRITE: b"%RW~"} if b"*" in self.keys else _MARKS  # ~* is allkeys
         return b" ".join([marks[allowed] + pattern for pattern, allowed in self.keys.items()])
 
-    def channels_text(self) -> bytes:
+    def channel_rules(self) -> bytes:
         """Return the rules about channels."""
         return b"&*" if self.all_channels else b" ".join([b"&" + each for each in self.channels])
 
-    def commands_text(self) -> bytes:
+    def command_rules(self) -> bytes:
         """Return rules that allow the same commands: categories first, then the exceptions."""
         everything = all_names()
         granted = set(everything) if self.later_commands else set()
@@ -280,12 +280,12 @@ class Selector:
             words += [b"+" + name.lower() + b"|" + argument for argument in arguments]
         return b" ".join(words)
 
-    def text(self) -> bytes:
+    def describe(self) -> bytes:
         """Return rules that recreate this selector."""
-        channels = self.channels_text()
+        channels = self.channel_rules()
         if not self.all_channels:
             channels = b" ".join([b"resetchannels", *filter(None, [channels])])
-        return b" ".join([*filter(None, [self.keys_text()]), channels, self.commands_text()])
+        return b" ".join([*filter(None, [self.key_rules()]), channels, self.command_rules()])
 
 
 def _command(name: bytes) -> Command:
@@ -295,14 +295,14 @@ def _command(name: bytes) -> Command:
     return command
 
 
-def has_blanks(word: bytes) -> bool:
+def has_whitespace(word: bytes) -> bool:
     """Return whether `word` has whitespace or NUL bytes, which a rule cannot contain."""
     return b"\0" in word or len(b"".join(word.split())) < len(word)
 
 
 def check_pattern(pattern: bytes) -> None:
     """Raise BadRule if a pattern contains whitespace or NUL bytes, or is too long."""
-    if has_blanks(pattern):
+    if has_whitespace(pattern):
         raise BadRule(SYNTAX)
     try:
         matcher(pattern)

@@ -9,7 +9,7 @@ _WORDS: Final = {b"LIMIT": 3, b"STORE": 2, b"BY": 2, b"GET": 2}  # an option wit
 _DENIED: Final = b"ERR %b option of SORT denied due to insufficient ACL permissions."
 
 
-def sort_refusal(user: User, command: Command, argv: Argv) -> bytes:
+def sort_denial(user: User, command: Command, argv: Argv) -> bytes:
     """Return the error if the user may not use this SORT's patterns; empty if allowed."""
     if command.name not in (b"SORT", b"SORT_RO") or user.reads_all_keys(command):
         return b""

@@ -5,7 +5,7 @@ from functools import lru_cache
 from hashlib import sha256
 from typing import Final
 
-from respkv.acl.denial import COMMAND, Refusal
+from respkv.acl.denial import COMMAND, Denial
 from respkv.acl.selector import SYNTAX, BadRule, Selector
 from respkv.commands.table import Argv, Command
 
@@ -84,13 +84,13 @@ class User:
         known = any([hmac.compare_digest(each, hashed) for each in self.passwords])
         return self.is_on and (known or self.without_password)
 
-    def refusal(self, command: Command, argv: Argv) -> Refusal | None:
+    def denial(self, command: Command, argv: Argv) -> Denial | None:
         """Return the highest-precedence denial of this call, or None if any selector allows it."""
-        highest = self.root.refusal(command, argv)
+        highest = self.root.denial(command, argv)
         if highest is None:
             return None
         for selector in self.selectors:
-            refusal = selector.refusal(command, argv)
+            refusal = selector.denial(command, argv)
             if refusal is None:
                 return None
             if refusal[:2] > highest[:2] and refusal.kind != COMMAND:
@@ -106,7 +106,7 @@ class User:
             ]
         )
 
-    def hears(self, channel: bytes, is_pattern: bool) -> bool:
+    def may_subscribe(self, channel: bytes, is_pattern: bool) -> bool:
         """Return whether the user may be subscribed to a channel or a pattern."""
         return any(
             [
@@ -119,7 +119,7 @@ class User:
         )
 
     @property
-    def may_do_all(self) -> bool:
+    def is_unrestricted(self) -> bool:
         """Whether all commands, keys and channels are allowed, so that checks can be skipped."""
         root = self.root
         return root.all_keys and root.all_channels and root.allows_all_commands()
@@ -131,14 +131,14 @@ class User:
             flags.append(b"nopass")
         return [*flags, *filter(None, [self.sanitizing])]
 
-    def text(self) -> bytes:
+    def describe(self) -> bytes:
         """Return rules that recreate this user, as ACL LIST shows them."""
         return b" ".join(
             [
                 *self.flags(),
                 *[b"#" + each for each in self.passwords],
-                self.root.text(),
-                *[b"(" + selector.text() + b")" for selector in self.selectors],
+                self.root.describe(),
+                *[b"(" + selector.describe() + b")" for selector in self.selectors],
             ]
         )
 

@@ -20,7 +20,7 @@ def shown_to(user: User | None, argv: Argv, is_whole: bool = True) -> Argv:
 
 def _may_see(user: User, argv: Argv, is_whole: bool) -> bool:
     if argv[0].upper() in (b"PUBLISH", b"SPUBLISH"):
-        return user.hears(argv[1], is_pattern=False)
+        return user.may_subscribe(argv[1], is_pattern=False)
     selectors = (user.root, *user.selectors)
     if any([selector.reads_all_keys() for selector in selectors]):
         return True

@@ -23,12 +23,12 @@ _NAMES: Final = frozenset(
 )
 
 
-def is_harmless(command: Command, argv: Argv) -> bool:
+def allowed_without_quorum(command: Command, argv: Argv) -> bool:
     """Return whether the node's last known ACL is sufficient to authorize this call."""
     return command.name in _NAMES or (command.name == b"RESPKV.MEMBERS" and len(argv) == 1)
 
 
-def asks_for_users(command: Command, argv: Argv) -> bool:
+def needs_current_acl(command: Command, argv: Argv) -> bool:
     """Return whether a command concerns ACL users, and so needs the latest committed ACL."""
     names: list[bytes] = []
     if command.name == b"AUTH" and len(argv) > 2:

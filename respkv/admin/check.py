@@ -67,6 +67,6 @@ def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]
 
 def _planned_moves(target: Target) -> int:
     try:
-        return len(target.ask("RESPKV.MEMBERS", "PLAN")["moves"])
+        return len(target.call_json("RESPKV.MEMBERS", "PLAN")["moves"])
     except Refused:
         return 0

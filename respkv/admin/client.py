@@ -71,7 +71,7 @@ class RespClient:
             request += b"$%d\r\n%b\r\n" % (len(data), data)
         try:
             self._socket.sendall(request)
-            while (reply := self._replies.take()) is UNFINISHED:
+            while (reply := self._replies.next_reply()) is UNFINISHED:
                 self._replies.feed(self._socket.recv(CHUNK_BYTES))
                 self._has_received = True
         except (OSError, EOFError) as error:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from respkv.admin.client import Refused, Unreachable
 from respkv.admin.health import SECTIONS, Fields, Problem, cluster_problems, failures_tolerated
 from respkv.admin.target import Target
-from respkv.cluster.info_parser import fields_told, nodes_told
+from respkv.cluster.info_parser import parse_cluster_nodes, parse_info
 
 
 @dataclass
@@ -24,7 +24,7 @@ def collect_health(target: Target) -> ClusterHealth:
         Refused, Unreachable: `target` did not return the node list.
     """
     with target.connect() as client:
-        nodes = [node for node in nodes_told(str(client.cluster("NODES"))) if node["up"]]
+        nodes = [node for node in parse_cluster_nodes(str(client.cluster("NODES"))) if node["up"]]
     addresses = {node["id"]: f"{node['host']}:{node['port']}" for node in nodes}
     targets = [
         target if node["asked"] else target.peer(node["host"] or target.host, node["port"])
@@ -50,6 +50,6 @@ def collect_health(target: Target) -> ClusterHealth:
 def _fetch_info(node: Target) -> Fields | Refused | Unreachable:
     try:
         with node.connect() as client:
-            return fields_told(client.call_text("INFO", *SECTIONS))
+            return parse_info(client.call_text("INFO", *SECTIONS))
     except (Refused, Unreachable) as error:
         return error

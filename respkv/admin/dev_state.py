@@ -102,7 +102,7 @@ def _tls_context(ca_file: str) -> "ssl.SSLContext":
         raise Unreachable(str(error)) from None
 
 
-def order(control: str, action: str, node: str = "") -> dict[str, Any]:
+def send_request(control: str, action: str, node: str = "") -> dict[str, Any]:
     """Send a request to the supervisor of a running dev-cluster, and return the response.
 
     Raises:

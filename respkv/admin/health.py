@@ -5,7 +5,7 @@ Nodes of earlier releases lack most of these fields, and are evaluated on the fi
 
 from typing import Final, TypeAlias
 
-from respkv.cluster.info_parser import parts_of
+from respkv.cluster.info_parser import parse_info_value
 
 Fields: TypeAlias = dict[str, str]  # INFO fields by name
 Problem: TypeAlias = dict[str, str]  # "what": the description; "do": the remedy
@@ -110,4 +110,4 @@ def tolerance_text(failures: int) -> str:
 def _node_ids(fields: Fields, numbers: str) -> list[str]:
     """Map a list of node numbers, such as `1/3`, to node ids; skip numbers of non-members."""
     names = [f"node{number}" for number in numbers.split("/")]
-    return [parts_of(fields[name])["id"] for name in names if name in fields]
+    return [parse_info_value(fields[name])["id"] for name in names if name in fields]

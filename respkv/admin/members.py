@@ -12,7 +12,7 @@ from respkv.admin.target import Target
 RETRYABLE_PREFIX = "TRYAGAIN "  # the metadata group is electing a leader
 
 
-def members_seen(target: Target) -> dict[str, Any]:
+def fetch_membership(target: Target) -> dict[str, Any]:
     """Return the member list, with move progress and partition sizes merged from all nodes.
 
     Only a partition's leader knows the progress of its move, so every node is queried.
@@ -20,10 +20,10 @@ def members_seen(target: Target) -> dict[str, Any]:
     Raises:
         Refused, Unreachable: the query to `target` failed.
     """
-    membership = target.ask("RESPKV.MEMBERS")
+    membership = target.call_json("RESPKV.MEMBERS")
     for node in target.live_nodes():
         try:
-            report = node.ask("RESPKV.MEMBERS")
+            report = node.call_json("RESPKV.MEMBERS")
         except (Refused, Unreachable):
             continue  # the new leaders of its partitions report them
         membership["moves"].update(report["moves"])
@@ -31,7 +31,7 @@ def members_seen(target: Target) -> dict[str, Any]:
     return membership
 
 
-def give(target: Target, deadline: float, *request: str) -> dict[str, Any]:
+def submit_change(target: Target, deadline: float, *request: str) -> dict[str, Any]:
     """Submit a RESPKV.MEMBERS request, and return the planned moves once it is committed.
 
     Raises:
@@ -41,7 +41,7 @@ def give(target: Target, deadline: float, *request: str) -> dict[str, Any]:
     target = target.with_timeout(REQUEST_TIMEOUT_SECONDS)
     while True:
         try:
-            return target.ask("RESPKV.MEMBERS", *request)
+            return target.call_json("RESPKV.MEMBERS", *request)
         except Refused as refusal:
             if not str(refusal).startswith(RETRYABLE_PREFIX):
                 raise
@@ -49,7 +49,7 @@ def give(target: Target, deadline: float, *request: str) -> dict[str, Any]:
         sleep_before_retry(deadline, f"the change was not committed: {reason}")
 
 
-def watch(target: Target, deadline: float, show: Callable[[str], None]) -> dict[str, Any]:
+def wait_for_moves(target: Target, deadline: float, show: Callable[[str], None]) -> dict[str, Any]:
     """Wait until all moves have finished and leaving nodes are removed; return the member list.
 
     Raises:
@@ -58,7 +58,7 @@ def watch(target: Target, deadline: float, show: Callable[[str], None]) -> dict[
     """
     last_line, progress = "", MoveProgress()
     while True:
-        membership = members_seen(target)
+        membership = fetch_membership(target)
         leaving = [each for each in membership["members"] if each["duty"] == "leaving"]
         if not (membership["moving"] or leaving):
             return membership

@@ -12,7 +12,7 @@ REQUEST_TIMEOUT_SECONDS = 10.0  # a node replies sooner, with the result or TRYA
 RETRYABLE_PREFIXES = ("MOVED ", "TRYAGAIN ", "CLUSTERDOWN ")
 
 
-class NotDone(Exception):
+class OperationTimeout(Exception):
     """An admin operation did not finish before its deadline."""
 
 
@@ -26,11 +26,11 @@ def replace_node(
         NotDone: the timeout expired; a committed replacement continues in the background.
     """
     deadline = time.monotonic() + timeout_seconds
-    replacement_id = decide(target, old_id, new_id, deadline)
+    replacement_id = submit_replacement(target, old_id, new_id, deadline)
     show(f"node {replacement_id} replaces node {old_id}")
     last_line = ""
     while True:
-        phases, partitions = progress(target, old_id)
+        phases, partitions = replacement_progress(target, old_id)
         done = sum(phase == "done" for phase in phases.values())
         line = f"partitions: {done} of {partitions} done"
         learning = sum(phase == "learning" for phase in phases.values())
@@ -44,7 +44,7 @@ def replace_node(
         sleep_before_retry(deadline, f"{line}; the operation continues in the background")
 
 
-def decide(target: Target, old_id: str, new_id: str, deadline: float) -> str:
+def submit_replacement(target: Target, old_id: str, new_id: str, deadline: float) -> str:
     """Submit a replacement, and return the new node's id once it is committed. Idempotent.
 
     Raises:
@@ -54,7 +54,7 @@ def decide(target: Target, old_id: str, new_id: str, deadline: float) -> str:
     recipient = target
     while True:
         try:
-            reply = recipient.with_timeout(REQUEST_TIMEOUT_SECONDS).ask(
+            reply = recipient.with_timeout(REQUEST_TIMEOUT_SECONDS).call_json(
                 "RESPKV.REPLACE", old_id, new_id
             )
             if reply["state"] == "decided":
@@ -76,13 +76,13 @@ def decide(target: Target, old_id: str, new_id: str, deadline: float) -> str:
         sleep_before_retry(deadline, f"the change was not committed: {reason}")
 
 
-def progress(target: Target, old_id: str) -> tuple[dict[str, str], int]:
+def replacement_progress(target: Target, old_id: str) -> tuple[dict[str, str], int]:
     """Return the phase of each partition whose leader responds, and the total number to replace."""
     phases: dict[str, str] = {}
     partitions = 0
     for node in target.live_nodes():
         try:
-            reply = node.ask("RESPKV.REPLACEMENT", old_id)
+            reply = node.call_json("RESPKV.REPLACEMENT", old_id)
         except (Refused, Unreachable):
             continue  # loading or down; the current leaders report its partitions
         phases.update(reply["led"])
@@ -97,5 +97,5 @@ def sleep_before_retry(deadline: float, reason: str) -> None:
         NotDone: `deadline`, a `time.monotonic` value, has passed; the message includes `reason`.
     """
     if time.monotonic() > deadline:
-        raise NotDone(f"timed out; {reason}")
+        raise OperationTimeout(f"timed out; {reason}")
     time.sleep(POLL_SECONDS)

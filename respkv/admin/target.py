@@ -44,7 +44,7 @@ class Target:
         """Return a target for this node with a different timeout, in seconds."""
         return Target(self.host, self.port, self.password, timeout, self.tls, self.user)
 
-    def ask(self, *argv: str) -> dict[str, Any]:
+    def call_json(self, *argv: str) -> dict[str, Any]:
         """Send a command on a new connection, and return its reply parsed as JSON.
 
         Raises:

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from respkv.admin.client import Refused, Unreachable
 from respkv.admin.formatting import plural
-from respkv.admin.replace import POLL_SECONDS, NotDone
+from respkv.admin.replace import POLL_SECONDS, OperationTimeout
 from respkv.admin.target import Target
 
 COMMAND: Final = "respkv cluster upgrade"
@@ -23,7 +23,7 @@ def finalize_upgrade(
         NotDone: some nodes have not applied the change in time; they will apply it later.
     """
     try:
-        before = target.ask("RESPKV.SEMANTICS")["semantics"]
+        before = target.call_json("RESPKV.SEMANTICS")["semantics"]
     except Refused as error:
         if "unknown command" not in str(error):
             raise
@@ -31,7 +31,7 @@ def finalize_upgrade(
         raise Refused(
             f"{address} runs an older release; install this release on all nodes"
         ) from None
-    reply = target.ask("RESPKV.UPGRADE")
+    reply = target.call_json("RESPKV.UPGRADE")
     semantics, nodes = reply["semantics"], len(reply["nodes"])
     if semantics == before:
         show(f"nothing to upgrade: the cluster already uses semantics version {semantics}")
@@ -43,7 +43,7 @@ def finalize_upgrade(
         upgraded := sum(_uses_semantics(node, semantics) for node in target.live_nodes())
     ) < nodes:
         if time.monotonic() > deadline:
-            raise NotDone(
+            raise OperationTimeout(
                 f"timed out; the new version is in use on {upgraded} of {plural(nodes, 'node')}, "
                 "and the others will apply it when they catch up"
             )
@@ -54,6 +54,6 @@ def finalize_upgrade(
 
 def _uses_semantics(node: Target, semantics: int) -> bool:
     try:
-        return bool(node.ask("RESPKV.SEMANTICS")["semantics"] >= semantics)
+        return bool(node.call_json("RESPKV.SEMANTICS")["semantics"] >= semantics)
     except (Refused, Unreachable):
         return False

@@ -8,14 +8,14 @@ from typing import Any
 from respkv.admin.client import Refused, RespClient, Unreachable
 from respkv.admin.cluster_health import collect_health
 from respkv.admin.health import tolerance_text
-from respkv.admin.replace import NotDone, replace_node
+from respkv.admin.replace import OperationTimeout, replace_node
 from respkv.admin.target import Target
 from respkv.admin.upgrade import COMMAND, finalize_upgrade
 from respkv.cli import members
 from respkv.cli.connection_options import add_options, tls_context
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import parse_options
-from respkv.cluster.info_parser import fields_told, nodes_told, partitions_told
+from respkv.cluster.info_parser import parse_cluster_nodes, parse_info, parse_partitions
 
 SLOTS = 16384
 
@@ -26,7 +26,7 @@ def fetch_nodes(client: RespClient) -> list[dict[str, Any]]:
     Raises:
         Refused, Unreachable: the query failed.
     """
-    return nodes_told(str(client.cluster("NODES")))
+    return parse_cluster_nodes(str(client.cluster("NODES")))
 
 
 def fetch_owner(client: RespClient, key: str) -> dict[str, Any]:
@@ -51,7 +51,7 @@ def fetch_status(client: RespClient) -> dict[str, Any]:
     Raises:
         Refused, Unreachable: the query failed.
     """
-    fields = fields_told(str(client.cluster("INFO")))
+    fields = parse_info(str(client.cluster("INFO")))
     nodes = fetch_nodes(client)
     up = sum(node["up"] for node in nodes)
     led = sum(node["slots"] for node in nodes if node["up"])
@@ -90,7 +90,7 @@ def fetch_partitions(client: RespClient) -> list[dict[str, Any]]:
     Raises:
         Refused, Unreachable: the query failed.
     """
-    return partitions_told(client.call_text("INFO", "partitions"))
+    return parse_partitions(client.call_text("INFO", "partitions"))
 
 
 def fetch_semantics(client: RespClient) -> dict[str, Any]:
@@ -277,7 +277,7 @@ def _run_operation(options: argparse.Namespace, target: Target) -> int:
             result = members.run_subcommand(options, target, show)
         else:
             result = replace_node(target, options.old, options.new, options.timeout, show)
-    except (Refused, Unreachable, NotDone) as error:
+    except (Refused, Unreachable, OperationTimeout) as error:
         print(f"respkv cluster {options.subcommand}: {error}", file=sys.stderr)
         return 1
     if options.json:

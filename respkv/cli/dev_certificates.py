@@ -7,7 +7,7 @@ import time
 from typing import Final
 
 from respkv.admin.dev_state import DevError
-from respkv.network.tls.certificates import ends_of
+from respkv.network.tls.certificates import parse_expiries
 
 VALIDITY_DAYS: Final = 825  # some clients reject certificates that are valid for longer
 MIN_REMAINING_SECONDS: Final = 86_400  # validity that a certificate must have left to be reused
@@ -47,7 +47,7 @@ class DevCertificates:
             expiry_times: list[float] = []
             for name in ("ca.crt", "node.crt"):
                 with open(self._path(name), encoding="ascii") as file:
-                    expiry_times += ends_of(file.read())
+                    expiry_times += parse_expiries(file.read())
         except (OSError, ValueError):
             return False
         return len(expiry_times) == 2 and min(expiry_times) > time.time() + MIN_REMAINING_SECONDS

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any
 
 from respkv.admin.client import Refused, RespClient, Unreachable
-from respkv.admin.dev_state import HOST, DevError, connect, control_path, order, read_state
+from respkv.admin.dev_state import HOST, DevError, connect, control_path, read_state, send_request
 from respkv.cli.cluster import SLOTS, fetch_nodes, fetch_owner, fetch_status, format_table
 from respkv.cli.suggestions import parse_options
 from respkv.cluster.view import BUS_PORT_OFFSET, PORT_MAX
@@ -221,7 +221,7 @@ class _Controller:
         try:
             if not self._control:
                 raise FileNotFoundError
-            return order(self._control, subcommand, node)
+            return send_request(self._control, subcommand, node)
         except TimeoutError:
             raise DevError(
                 f"the dev-cluster with {self._selector} does not respond; is it suspended (Ctrl-Z)?"

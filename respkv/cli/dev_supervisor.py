@@ -17,7 +17,7 @@ import time
 from typing import Any
 
 from respkv.admin.client import Refused, Unreachable
-from respkv.admin.dev_state import HOST, DevError, connect, control_path, order, write_state
+from respkv.admin.dev_state import HOST, DevError, connect, control_path, send_request, write_state
 from respkv.admin.formatting import plural
 from respkv.cli.cluster import fetch_status
 from respkv.cli.dev_certificates import DevCertificates
@@ -65,7 +65,7 @@ class DevNode:
         parent = os.getpid()
 
         def die_with_parent() -> None:
-            system.end_with_parent()
+            system.exit_with_parent()
             if not system.has_parent(parent):
                 os._exit(1)
 
@@ -237,7 +237,7 @@ class Supervisor:
 
     def _check_ports(self) -> None:
         with contextlib.suppress(OSError):
-            order(self._control, "status")
+            send_request(self._control, "status")
             raise DevError(
                 f"a dev-cluster is already running on port {self._port}; stop it with "
                 f"respkv dev-cluster stop --port {self._port}, or choose another --port"

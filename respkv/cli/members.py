@@ -9,7 +9,7 @@ from respkv.admin.check import diagnose
 from respkv.admin.cluster_health import collect_health
 from respkv.admin.formatting import megabytes, plural
 from respkv.admin.health import tolerance_text
-from respkv.admin.members import give, members_seen, watch
+from respkv.admin.members import fetch_membership, submit_change, wait_for_moves
 from respkv.admin.target import Target
 
 SUBCOMMANDS = (
@@ -79,17 +79,17 @@ def run_subcommand(
     if subcommand == "check":
         return _check(target, show)
     if subcommand == "rebalance" and options.dry_run:
-        plan = target.ask("RESPKV.MEMBERS", "PLAN")
-        _show_plan(plan, members_seen(target), show)
+        plan = target.call_json("RESPKV.MEMBERS", "PLAN")
+        _show_plan(plan, fetch_membership(target), show)
         return plan
     deadline = time.monotonic() + getattr(options, "timeout", 10.0)
-    plan = give(target, deadline, *_request(options))
-    _show_plan(plan, members_seen(target), show)
+    plan = submit_change(target, deadline, *_request(options))
+    _show_plan(plan, fetch_membership(target), show)
     if subcommand == "cancel" or options.no_wait:
         return plan
     if subcommand == "remove":
         target = _remaining_node(target, options.node)
-    membership = watch(target, deadline, show)
+    membership = wait_for_moves(target, deadline, show)
     show("done")
     return {**plan, "members": membership["members"]}
 
@@ -102,7 +102,7 @@ def _grow(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
     show(f"start two more nodes, each with its own --dir and --port: {join}")
     show("give them this server's requirepass and cluster-secret, or they cannot join")
     show("then add each of them: respkv cluster add HOST:PORT")
-    if not target.ask("RESPKV.MEMBERS").get("has_secret", True):
+    if not target.call_json("RESPKV.MEMBERS").get("has_secret", True):
         show(
             "warning: cluster-secret is empty, so anyone who can reach this server's ports can pose "
             "as a node without a password. Restart it with --cluster-secret before you add nodes"
@@ -121,7 +121,7 @@ def _request(options: argparse.Namespace) -> list[str]:
 
 def _remaining_node(target: Target, leaving: str) -> Target:
     """Return a node other than `leaving`, to monitor the removal through."""
-    members = members_seen(target)["members"]
+    members = fetch_membership(target)["members"]
     leaving_addresses = [
         each["address"] for each in members if leaving in (each["id"], each["address"])
     ]
@@ -151,7 +151,7 @@ def _show_plan(
 
 
 def _check(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
-    membership = target.ask("RESPKV.MEMBERS")
+    membership = target.call_json("RESPKV.MEMBERS")
     health = collect_health(target)
     problems = diagnose(target, membership, health.problems)
     for problem in problems:

@@ -8,7 +8,7 @@ from respkv.admin.health import Fields, alarms_of, not_ready_reason
 from respkv.cli.connection_options import TLS_FILES, defaults, tls_attribute, tls_context
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import unknown_option
-from respkv.cluster.info_parser import fields_told
+from respkv.cluster.info_parser import parse_info
 
 _USAGE = """\
 respkv ping | wait-ready [--timeout S] | healthcheck [--live | --ready]
@@ -80,7 +80,7 @@ def _call(options: _Options, *argv: str) -> str:
 def _info(options: _Options) -> tuple[Fields, str]:
     """Return the health fields of INFO and an empty string, or no fields and the error message."""
     reply = _call(options, "INFO", "persistence", "respkv")
-    fields = fields_told(reply)
+    fields = parse_info(reply)
     return (fields, "") if "aof_last_write_status" in fields else ({}, reply)
 
 

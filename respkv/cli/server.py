@@ -12,13 +12,13 @@ from respkv.cli.command_line import read_command_line
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.redis_data import refuse_redis_data
 from respkv.cli.version import print_version
-from respkv.cluster.view import BUS_PORT_OFFSET, PORT_MAX, bus_port, has_others
+from respkv.cluster.view import BUS_PORT_OFFSET, PORT_MAX, bus_port, is_multi_node
 from respkv.config import Config, ConfigError, read_config
 from respkv.config.options import OPTIONS
 from respkv.errors import InvariantViolation, LogFailed
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.files import DirectoryLocked
-from respkv.network.listener import refuse_taken
+from respkv.network.listener import check_can_listen
 from respkv.node.acl.files import declared_users
 from respkv.node.host.logging_setup import start_logging
 from respkv.node.host.option_warnings import is_loopback, warn_of_appendfsync, warn_of_empty_secret
@@ -43,7 +43,7 @@ def parse_arguments(arguments: list[str]) -> Config:
     except ConfigError as error:
         raise ConfigError(f"RESPKV_DEFAULTS: {error}") from None
     config = read_config(*read_command_line(arguments), defaults)
-    if has_others(config) and bus_port(config) > PORT_MAX:
+    if is_multi_node(config) and bus_port(config) > PORT_MAX:
         raise ConfigError(
             f"the cluster bus port {bus_port(config)} (port + {BUS_PORT_OFFSET}) is out of range; "
             "choose a lower --port, or set --cluster-port"
@@ -59,9 +59,11 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
     if "--help" in arguments or arguments == ["-h"]:
         print("respkv server [FILE.conf] [--DIRECTIVE VALUE ...]\n")
         for option in OPTIONS.values():
-            if not option.text:
+            if not option.description:
                 continue
-            print(f"  --{option.name:<28} {option.text} (default: {option.default or 'none'})")
+            print(
+                f"  --{option.name:<28} {option.description} (default: {option.default or 'none'})"
+            )
         print(f"  --{'json':<28} alias for --log-format json")
         print(f"  --{'version':<28} print the version and exit")
         return 0
@@ -78,14 +80,14 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
         return 2
     for variable in services:
         logging.getLogger("respkv").info("ignoring Kubernetes Service variable %s", variable)
-    for warning in config.take_warnings():
+    for warning in config.pop_warnings():
         logging.getLogger("respkv").warning("%s", warning)
     warn_of_appendfsync(config)
-    if system.hang_up:
-        signal.signal(system.hang_up, signal.SIG_IGN)  # inherited by child processes
+    if system.sighup:
+        signal.signal(system.sighup, signal.SIG_IGN)  # inherited by child processes
     requires_auth = config["requirepass"] or (users is not None and b"default" in users.rules)
     # After `respkv cluster grow`, only the data directory shows that the server is a member.
-    if has_others(config) or os.path.exists(os.path.join(config["dir"], MEMBERSHIP_FILE)):
+    if is_multi_node(config) or os.path.exists(os.path.join(config["dir"], MEMBERSHIP_FILE)):
         warn_of_empty_secret(config, bool(requires_auth))
     if not (config["protected-mode"] or requires_auth or is_loopback(config)):
         logging.getLogger("respkv").warning(
@@ -96,7 +98,7 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
         refuse_redis_data(config)
         _check_http_port(config)
         if config["daemonize"] and config["supervised"] == "no":
-            system.leave_terminal()
+            system.daemonize()
         serve(config)
     except ConfigError as error:
         logging.getLogger("respkv").critical("%s", error)
@@ -131,7 +133,7 @@ def _check_http_port(config: Config) -> None:
     deadline = time.monotonic() + _HTTP_PORT_GRACE_SECONDS
     while True:
         try:
-            refuse_taken(config["bind"].split()[0], port, "--http-port")
+            check_can_listen(config["bind"].split()[0], port, "--http-port")
             return
         except OSError as error:
             if os.strerror(errno.EADDRINUSE) not in str(error) or time.monotonic() > deadline:

@@ -74,7 +74,7 @@ def _dump(fs: FileSystem, path: str) -> None:
 
 def _salvage(fs: FileSystem, path: str, accept_loss: bool) -> int:
     plan = plan_salvage(fs, path)
-    loss = None if plan.whole is None else find_script(fs, path, plan.whole.partitions)
+    loss = None if plan.intact is None else find_script(fs, path, plan.intact.partitions)
     if loss is not None:
         return _salvage_script(fs, path, loss, accept_loss)
     print("\n".join(plan.lines))

@@ -12,18 +12,18 @@ from hashlib import blake2b
 from typing import Final
 
 from respkv.cluster.authentication import OPEN, bootstrap_refusal, join_refusal
-from respkv.cluster.initial_cluster import Genesis, Member, peers_digest
+from respkv.cluster.initial_cluster import InitialCluster, Member, peers_digest
 from respkv.cluster.join import FIELDS as JOINED_FIELDS
-from respkv.cluster.join import Answer, Joining, Newcomers
+from respkv.cluster.join import Answer, JoinClient, JoiningNodes
 from respkv.cluster.ring import partitions_for
-from respkv.cluster.storage import Kept
+from respkv.cluster.storage import MembershipStore
 from respkv.cluster.view import announced_node, has_tls_links
 from respkv.config import Config
-from respkv.entry import SEMANTICS, UNTOLD_SEMANTICS
+from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
 from respkv.errors import CommandError
 
 STATUS: Final = b"STATUS"
-GENESIS: Final = b"GENESIS"
+PROPOSE: Final = b"GENESIS"
 CONFIRM: Final = b"CONFIRM"
 JOIN: Final = b"JOIN"
 AUTHENTICATION: Final = b"AUTHENTICATION"  # releases before 0.3.0 answer with an error
@@ -37,78 +37,83 @@ NOT_A_MEMBER: Final = (
     "a node with an empty directory has lost its Raft state; add it with respkv cluster replace"
 )
 
-Question = tuple[bytes, bytes]  # request kind and payload (initial cluster or member)
+BootstrapRequest = tuple[bytes, bytes]  # request kind and payload (initial cluster or member)
 
 
-class FormingNode:
+class Bootstrapper:
     """Bootstrap and join state machine. The caller sends the requests and replies."""
 
     def __init__(
-        self, store: Kept, config: Config, authentication: Callable[[], bytes] = lambda: OPEN
+        self,
+        store: MembershipStore,
+        config: Config,
+        authentication: Callable[[], bytes] = lambda: OPEN,
     ) -> None:
         """`authentication` returns one of the constants in `authentication.py` for this node."""
         self._authentication = authentication
-        self.kept = store
-        self.is_newcomer = False  # the peers already belong to a cluster
+        self.store = store
+        self.is_joining = False  # the peers already belong to a cluster
         self.missing: list[str] = []  # addresses that did not answer in the last round
         self.peers: list[tuple[str, int]] = sorted(set(config["cluster-peers"]))
         self._joins: list[tuple[str, int]] = list(config["cluster-join"])
         self._config = config
         self._secret: bytes = config["cluster-secret"].encode()
         self._digest = peers_digest(self.peers).encode()
-        self.newcomers = Newcomers(store, self._sign)
-        self._join_client = Joining(store, self._sign, databases_of(config))
+        self.joining_nodes = JoiningNodes(store, self._sign)
+        self._join_client = JoinClient(store, self._sign, databases_of(config))
         if self._joins:
             self.peers = list(self._joins)
 
     # --- requests ----------------------------------------------------------------------------
 
-    def command(self, request: Question) -> list[bytes]:
+    def command(self, request: BootstrapRequest) -> list[bytes]:
         """Return the RESPKV.FORM command for a request, signed with the cluster secret."""
         kind, data = request
         digest = b"%d" % SEMANTICS if kind == JOIN else self._digest
         return [b"RESPKV.FORM", kind, digest, data, self._sign(kind, digest, data)]
 
-    def form_alone(self) -> None:
+    def bootstrap_alone(self) -> None:
         """Bootstrap a single-node cluster."""
         member = self._as_announced()
-        self.kept.accept(self._initial_cluster([member], SEMANTICS))
-        self.kept.confirm()
+        self.store.accept(self._initial_cluster([member], SEMANTICS))
+        self.store.confirm()
 
-    def round(self) -> Generator[Question, list[Answer], list[str]]:
+    def round(self) -> Generator[BootstrapRequest, list[Answer], list[str]]:
         """Run one bootstrap round: yield requests for all `peers`, and receive their replies.
 
         `peers` includes this node, and replies come in the same order. The generator returns the
         problems that a retry will not solve. If `store` is still unconfirmed, the caller starts
         another round.
         """
-        if self._joins and self.kept.genesis is None:
+        if self._joins and self.store.initial_cluster is None:
             return (yield from self._join())
         answers = yield STATUS, b"%d" % SEMANTICS
         self._note_missing(answers)
-        if self.kept.genesis is None:
+        if self.store.initial_cluster is None:
             own = self._own_description(answers)
             if own is not None:
                 refusal, replies = yield from self._ask_to_join(own)
-                instructions = [refusal] if refusal else self._join_client.take(own, replies)
-                self.is_newcomer = bool(instructions)
-                if instructions or self.kept.is_confirmed:
+                instructions = (
+                    [refusal] if refusal else self._join_client.handle_replies(own, replies)
+                )
+                self.is_joining = bool(instructions)
+                if instructions or self.store.is_confirmed:
                     return instructions
         problems = self._reply_errors(STATUS, answers)
         if problems:
             return problems
         statuses = [answer for answer in answers if isinstance(answer, list)]
-        store = self.kept
+        store = self.store
         node_ids = [status[0].decode() for status in statuses]
         is_named = store.node_id in node_ids
         for peer, answer in zip(self.peers, answers, strict=True):
             if not isinstance(answer, list) or answer[6] != b"1":
                 continue
-            if store.genesis is None:
+            if store.initial_cluster is None:
                 # All members persisted the initial cluster before any confirmed it, so this node is
                 # not one of them and has to join.
                 return [] if is_named else [NOT_NAMED]
-            if answer[5] != store.genesis.encode():
+            if answer[5] != store.initial_cluster.encode():
                 return [
                     f"{_shown(peer)} is in another cluster: this node's directory belongs to an "
                     "earlier one"
@@ -132,7 +137,7 @@ class FormingNode:
             return [problem]
         held = [status[5] for status in statuses if status[5]]
         data = held[0] if held else self._propose(statuses).encode()
-        for kind in (GENESIS, CONFIRM):
+        for kind in (PROPOSE, CONFIRM):
             answers = yield kind, data
             problems = self._reply_errors(kind, answers)
             if problems or None in answers:
@@ -152,22 +157,22 @@ class FormingNode:
 
     # --- joining -----------------------------------------------------------------------------
 
-    def _join(self) -> Generator[Question, list[Answer], list[str]]:
+    def _join(self) -> Generator[BootstrapRequest, list[Answer], list[str]]:
         """Ask the `cluster-join` nodes, and every member that they list, to add this node."""
         member = self._as_announced()
         refusal, answers = yield from self._ask_to_join(member)
-        self.is_newcomer = True
+        self.is_joining = True
         if refusal:
             return [refusal]
         self._note_missing(answers)
         problems = self._reply_errors(JOIN, answers)
-        instructions = self._join_client.take(member, answers)
+        instructions = self._join_client.handle_replies(member, answers)
         self.peers = list(dict.fromkeys([*self._joins, *self._join_client.members]))
         return instructions or problems
 
     def _ask_to_join(
         self, own: Member
-    ) -> Generator[Question, list[Answer], tuple[str, list[Answer]]]:
+    ) -> Generator[BootstrapRequest, list[Answer], tuple[str, list[Answer]]]:
         """Return why this node must not join, or else the peers' answers to JOIN.
 
         A node that is refused here never sends JOIN, so no operator can add it.
@@ -192,14 +197,14 @@ class FormingNode:
         ]
 
     def _as_announced(self) -> Member:
-        own = announced_node(self.kept.node_id, self._config)
+        own = announced_node(self.store.node_id, self._config)
         port = own.tls_port if has_tls_links(self._config) else own.port
         return Member(own.node_id, own.host, port, own.bus_port, own.zone)
 
     def _own_description(self, answers: list[Answer]) -> Member | None:
         """Return this node's `Member` record for JOIN; None if no peer is in a cluster yet."""
         config = self._config
-        own = announced_node(self.kept.node_id, config)
+        own = announced_node(self.store.node_id, config)
         described = None
         is_bootstrapped = False
         for (host, port), answer in zip(self.peers, answers, strict=True):
@@ -234,7 +239,7 @@ class FormingNode:
                 "an earlier cluster"
             )
         for data in held:
-            initial_cluster = Genesis.decode(data)
+            initial_cluster = InitialCluster.decode(data)
             for peer, status in zip(self.peers, statuses, strict=True):
                 if not initial_cluster.number_of(status[0].decode()):
                     return (
@@ -256,31 +261,31 @@ class FormingNode:
         ]
         return f"the nodes have different options: {', '.join(shown)}. Give all of them the same"
 
-    def _propose(self, statuses: list[list[bytes]]) -> Genesis:
+    def _propose(self, statuses: list[list[bytes]]) -> InitialCluster:
         members = []
         for (host, port), status in zip(self.peers, statuses, strict=True):
             node_id, announced, own_port, bus, zone = [field.decode() for field in status[:5]]
             members.append(
                 Member(node_id, announced or host, int(own_port) or port, int(bus), zone, host)
             )
-        known = [int(status[7]) if len(status) > 7 else UNTOLD_SEMANTICS for status in statuses]
+        known = [int(status[7]) if len(status) > 7 else DEFAULT_SEMANTICS for status in statuses]
         return self._initial_cluster(members, min(known))
 
-    def _initial_cluster(self, members: list[Member], semantics: int) -> Genesis:
+    def _initial_cluster(self, members: list[Member], semantics: int) -> InitialCluster:
         # The id must be stable across restarts: a proposal from before a crash may still be in
         # flight.
-        cluster_id = blake2b(self.kept.node_id.encode(), digest_size=16).hexdigest()
+        cluster_id = blake2b(self.store.node_id.encode(), digest_size=16).hexdigest()
         databases = databases_of(self._config)
         # Reached once there are enough nodes
         replication_factor = self._config["cluster-replication-factor"]
-        if semantics == UNTOLD_SEMANTICS:  # that release needs all replicas from the start
+        if semantics == DEFAULT_SEMANTICS:  # that release needs all replicas from the start
             replication_factor = min(replication_factor, len(members))
         if databases:  # replicated mode: one partition, on every node
-            return Genesis(
+            return InitialCluster(
                 cluster_id, 1, max(replication_factor, len(members)), members, semantics, databases
             )
         partitions = self._config["cluster-partitions"] or partitions_for(len(members))
-        return Genesis(cluster_id, partitions, replication_factor, members, semantics)
+        return InitialCluster(cluster_id, partitions, replication_factor, members, semantics)
 
     def _sign(self, kind: bytes, digest: bytes, data: bytes) -> bytes:
         signed = b"\n".join((b"respkv forming", kind, digest, data))
@@ -300,7 +305,7 @@ class FormingNode:
         if not hmac.compare_digest(signature, self._sign(kind, digest, data)):
             raise CommandError(b"ERR cluster-secret does not match")
         if kind == JOIN:
-            return self.newcomers.answer(data, digest, now_ms, host)
+            return self.joining_nodes.answer(data, digest, now_ms, host)
         if kind == AUTHENTICATION:
             return [self._authentication()]
         if digest != self._digest:
@@ -308,13 +313,13 @@ class FormingNode:
             raise CommandError(
                 b"ERR cluster-peers does not match; that node has %b" % shown.encode()
             )
-        store = self.kept
+        store = self.store
         if kind == STATUS:
             if not data:
                 return self._status()
             return [*self._status(), b"%d" % SEMANTICS, b"%d" % databases_of(self._config)]
         try:
-            initial_cluster = Genesis.decode(data)
+            initial_cluster = InitialCluster.decode(data)
         except ValueError as error:
             raise CommandError(b"ERR %b" % str(error).encode()) from None
         databases = databases_of(self._config)
@@ -336,7 +341,7 @@ class FormingNode:
         return int(self._config[f"cluster-announce-{kind}"])
 
     def _status(self) -> list[bytes]:
-        store = self.kept
+        store = self.store
         own = announced_node(store.node_id, self._config)
         return [
             store.node_id.encode(),
@@ -344,7 +349,7 @@ class FormingNode:
             b"%d" % self._announced_port(),
             b"%d" % own.bus_port,
             own.zone.encode(),
-            b"" if store.genesis is None else store.genesis.encode(),
+            b"" if store.initial_cluster is None else store.initial_cluster.encode(),
             b"%d" % store.is_confirmed,
         ]
 
@@ -369,7 +374,7 @@ def _is_well_formed(kind: bytes, answer: Answer) -> bool:
     return isinstance(answer, list) and len(answer) in FIELDS[kind]
 
 
-def _join_request(own: Member) -> Question:
+def _join_request(own: Member) -> BootstrapRequest:
     return JOIN, json.dumps(own.fields()).encode()
 
 

@@ -16,6 +16,6 @@ def client_ids(node_id: str) -> Iterator[int]:
     return count(STEP + int(node_id[:6], 16), STEP)
 
 
-def may_be_of(client_id: int, node_id: str) -> bool:
+def may_have_issued(client_id: int, node_id: str) -> bool:
     """Return whether a node may have issued this client id; every node lists all clients."""
     return client_id < STEP or client_id % STEP == int(node_id[:6], 16)

@@ -3,19 +3,19 @@
 from typing import Any
 
 
-def fields_told(info: str) -> dict[str, str]:
+def parse_info(info: str) -> dict[str, str]:
     """Return the fields of a reply to INFO or CLUSTER INFO."""
     lines = [line.partition(":") for line in info.split("\r\n") if not line.startswith("#")]
     return {name: value for name, colon, value in lines if colon}
 
 
-def parts_of(value: str) -> dict[str, str]:
+def parse_info_value(value: str) -> dict[str, str]:
     """Parse a compound INFO value, such as `calls=3,usec=554`."""
     parts = [part.partition("=") for part in value.split(",")]
     return {name: text for name, equals, text in parts if equals}
 
 
-def nodes_told(nodes: str) -> list[dict[str, Any]]:
+def parse_cluster_nodes(nodes: str) -> list[dict[str, Any]]:
     """Parse a CLUSTER NODES reply into one record per node, sorted by address."""
     found = []
     for line in nodes.splitlines():
@@ -40,14 +40,14 @@ def nodes_told(nodes: str) -> list[dict[str, Any]]:
     return sorted(found, key=lambda node: (node["host"], node["port"]))
 
 
-def partitions_told(info: str) -> list[dict[str, Any]]:
+def parse_partitions(info: str) -> list[dict[str, Any]]:
     """Parse INFO partitions into one record per partition that the node votes in."""
     partitions = []
-    for name, value in fields_told(info).items():
+    for name, value in parse_info(info).items():
         number = name.removeprefix("partition")
         if number == name or not number.isdigit():
             continue
-        fields = parts_of(value)
+        fields = parse_info_value(value)
         lags = [lag.split(":") for lag in fields.pop("lag").split("/") if lag]
         role = fields.pop("role")
         partition: dict[str, Any] = {"partition": int(number), "role": role}

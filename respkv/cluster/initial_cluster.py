@@ -11,10 +11,10 @@ from hashlib import blake2b
 from typing import Any
 
 from respkv.cluster.ring import RingNode, place
-from respkv.entry import UNTOLD_SEMANTICS
+from respkv.entry import DEFAULT_SEMANTICS
 
 FORMAT = 1
-ONE_SERVER_FORMAT = 2  # FORMAT plus the field `databases`
+REPLICATED_FORMAT = 2  # FORMAT plus the field `databases`
 
 
 class Member:
@@ -46,7 +46,7 @@ class Member:
         }
 
 
-class Genesis:
+class InitialCluster:
     """The immutable settings and members with which a cluster was bootstrapped.
 
     `databases` is the database count in replicated mode, and 0 in cluster mode. `semantics` is the
@@ -60,7 +60,7 @@ class Genesis:
         partitions: int,
         replication_factor: int,
         members: list[Member],
-        semantics: int = UNTOLD_SEMANTICS,
+        semantics: int = DEFAULT_SEMANTICS,
         databases: int = 0,
     ) -> None:
         self.cluster_id = cluster_id
@@ -81,13 +81,13 @@ class Genesis:
             "members": [member.fields() for member in self.members],
         }
         if self.databases:
-            fields |= {"format": ONE_SERVER_FORMAT, "databases": self.databases}
-        if self.semantics > UNTOLD_SEMANTICS:  # older releases do not know this field
+            fields |= {"format": REPLICATED_FORMAT, "databases": self.databases}
+        if self.semantics > DEFAULT_SEMANTICS:  # older releases do not know this field
             fields["semantics"] = self.semantics
         return json.dumps(fields, sort_keys=True, separators=(",", ":")).encode()
 
     @staticmethod
-    def decode(data: bytes) -> "Genesis":
+    def decode(data: bytes) -> "InitialCluster":
         """Parse the output of `encode`.
 
         Raises:
@@ -95,15 +95,15 @@ class Genesis:
         """
         try:
             fields = json.loads(data)
-            if fields["format"] not in (FORMAT, ONE_SERVER_FORMAT):
+            if fields["format"] not in (FORMAT, REPLICATED_FORMAT):
                 raise ValueError(f"unsupported initial cluster format {fields['format']}")
             members = [Member(**member) for member in fields["members"]]
-            return Genesis(
+            return InitialCluster(
                 fields["cluster_id"],
                 fields["partitions"],
                 fields["replication_factor"],
                 members,
-                fields.get("semantics", UNTOLD_SEMANTICS),
+                fields.get("semantics", DEFAULT_SEMANTICS),
                 fields.get("databases", 0),
             )
         except (KeyError, TypeError) as error:

@@ -10,17 +10,17 @@ import json
 from collections.abc import Callable
 from typing import Final
 
-from respkv.cluster.initial_cluster import Genesis, Member
-from respkv.cluster.replacements import Roster, decode_replacements, encode_replacements
-from respkv.cluster.storage import Kept
-from respkv.cluster.topology import Register, first_register
-from respkv.entry import UNTOLD_SEMANTICS
+from respkv.cluster.initial_cluster import InitialCluster, Member
+from respkv.cluster.replacements import MemberList, decode_replacements, encode_replacements
+from respkv.cluster.storage import MembershipStore
+from respkv.cluster.topology import Topology, first_topology
+from respkv.entry import DEFAULT_SEMANTICS
 from respkv.errors import CommandError
 
 JOINED: Final = b"JOINED"  # request kind under which a member signs its reply to JOIN
 FIELDS: Final = 3  # in that reply
-NEWCOMERS_MAX: Final = 64
-NEWCOMER_MS: Final = 10_000  # a joining node is forgotten this long after its last JOIN
+JOINING_NODES_MAX: Final = 64
+JOINING_NODE_TTL_MS: Final = 10_000  # a joining node is forgotten this long after its last JOIN
 DIGEST_DIGITS: Final = 16  # length of the peer list digest, which older releases send in JOIN
 
 # A peer's reply: its fields, a status or error line, or None after a timeout.
@@ -28,10 +28,10 @@ Answer = list[bytes] | bytes | None
 Sign = Callable[[bytes, bytes, bytes], bytes]
 
 
-class Newcomers:
+class JoiningNodes:
     """The member's side of JOIN: tracks the nodes that have recently asked to join."""
 
-    def __init__(self, store: Kept, sign: Sign) -> None:
+    def __init__(self, store: MembershipStore, sign: Sign) -> None:
         self._store = store
         self._sign = sign
         # With the time of the last JOIN
@@ -44,11 +44,11 @@ class Newcomers:
             CommandError: there is no cluster yet, or the joining node's release is too old for it.
         """
         store = self._store
-        if store.genesis is None or not store.is_confirmed:
+        if store.initial_cluster is None or not store.is_confirmed:
             raise CommandError(b"ERR the cluster is not bootstrapped yet")
         try:
             member = Member(**json.loads(data))
-            semantics = int(supported) if len(supported) < DIGEST_DIGITS else UNTOLD_SEMANTICS
+            semantics = int(supported) if len(supported) < DIGEST_DIGITS else DEFAULT_SEMANTICS
         except (ValueError, TypeError):
             raise CommandError(b"ERR invalid node description") from None
         if semantics < store.semantics:
@@ -59,10 +59,10 @@ class Newcomers:
         member.host = member.host or host
         member.peer_host = member.peer_host or host
         address = (member.peer_host, member.port)  # only one node at a time can have this address
-        if len(self._requests) < NEWCOMERS_MAX or address in self._requests:
+        if len(self._requests) < JOINING_NODES_MAX or address in self._requests:
             self._requests[address] = (member, now_ms)
-        initial_cluster = store.genesis.encode()
-        members = (store.register or encode_replacements(store.replacements)).encode()
+        initial_cluster = store.initial_cluster.encode()
+        members = (store.topology or encode_replacements(store.replacements)).encode()
         return [initial_cluster, members, self._sign(JOINED, initial_cluster, members)]
 
     def waiting(self, now_ms: int) -> list[Member]:
@@ -70,22 +70,22 @@ class Newcomers:
         self._requests = {
             address: (member, asked_ms)
             for address, (member, asked_ms) in self._requests.items()
-            if asked_ms > now_ms - NEWCOMER_MS
+            if asked_ms > now_ms - JOINING_NODE_TTL_MS
         }
         return [member for member, _ in self._requests.values()]
 
 
-class Joining:
+class JoinClient:
     """The joining node's side of JOIN. `members` has the addresses of the known members."""
 
-    def __init__(self, store: Kept, sign: Sign, databases: int) -> None:
+    def __init__(self, store: MembershipStore, sign: Sign, databases: int) -> None:
         """`databases` is this node's database count in replicated mode, and 0 in cluster mode."""
         self.members: list[tuple[str, int]] = []
         self._store = store
         self._sign = sign
         self._databases = databases
 
-    def take(self, own: Member, answers: list[Answer]) -> list[str]:
+    def handle_replies(self, own: Member, answers: list[Answer]) -> list[str]:
         """Join if a peer lists this node as a member; else return instructions for the operator."""
         instructions: list[str] = []
         for answer in answers:
@@ -94,7 +94,7 @@ class Joining:
             data, members, signature = answer
             if not hmac.compare_digest(signature, self._sign(JOINED, data, members)):
                 continue
-            initial_cluster = Genesis.decode(data)
+            initial_cluster = InitialCluster.decode(data)
             instruction = self._join(initial_cluster, members.decode(), own)
             if not instruction:
                 return []
@@ -102,7 +102,7 @@ class Joining:
                 instructions.append(instruction)
         return instructions
 
-    def _join(self, initial_cluster: Genesis, members: str, own: Member) -> str:
+    def _join(self, initial_cluster: InitialCluster, members: str, own: Member) -> str:
         """Join if the members include this node; else return an instruction for the operator."""
         if (initial_cluster.databases > 0) != (self._databases > 0):
             wanted = "no" if initial_cluster.databases else "yes"
@@ -111,11 +111,11 @@ class Joining:
                 "the same setting"
             )
         if members.startswith("{"):
-            topology, replacements = Register.decode(members), []
+            topology, replacements = Topology.decode(members), []
         else:
             replacements = decode_replacements(members)
             topology, members = (
-                first_register(initial_cluster, Roster(initial_cluster, replacements), []),
+                first_topology(initial_cluster, MemberList(initial_cluster, replacements), []),
                 "",
             )
         if topology.number_of(own.node_id):
@@ -126,7 +126,7 @@ class Joining:
         return _join_instruction(initial_cluster, known, own)
 
 
-def _join_instruction(initial_cluster: Genesis, members: list[Member], own: Member) -> str:
+def _join_instruction(initial_cluster: InitialCluster, members: list[Member], own: Member) -> str:
     prefix = (
         f"this node, {own.node_id}, is not a member of cluster {initial_cluster.cluster_id}, and "
         "is waiting to be added. "

@@ -7,7 +7,7 @@ from respkv.config.parsers import shown_address
 from respkv.errors import CommandError, Moved, SlotNotServed
 
 
-class Entrance(NamedTuple):
+class ClientEndpoint(NamedTuple):
     """The local endpoint that a client connected to, which selects the addresses it is given."""
 
     host: str  # the local address of the client's connection
@@ -23,7 +23,7 @@ class Address(NamedTuple):
     hostname: str = ""
 
 
-def address_of(node: NodeInfo, endpoint: Entrance) -> Address:
+def address_of(node: NodeInfo, endpoint: ClientEndpoint) -> Address:
     """Return the address of a node for this client. Every reply with an address uses this.
 
     Listeners are matched by position across nodes. A node without a matching listener is advertised
@@ -37,7 +37,7 @@ def address_of(node: NodeInfo, endpoint: Entrance) -> Address:
     return Address(node.host or endpoint.host, port, node.hostname)
 
 
-def listeners_doubt(own: NodeInfo, other: NodeInfo) -> str:
+def listener_warning(own: NodeInfo, other: NodeInfo) -> str:
     """Return a warning if two nodes' `client-listener` settings conflict; else empty."""
     for address in own.listeners:
         if address in other.listeners:
@@ -68,7 +68,7 @@ def endpoint_of(address: Address, preferred: str) -> str:
 def redirect(
     view: ClusterView,
     slot: int,
-    endpoint: Entrance,
+    endpoint: ClientEndpoint,
     preferred: str = "ip",
     to_itself: bool = False,
 ) -> CommandError:

@@ -8,13 +8,13 @@ number is derived from its id, so all nodes compute the same one without coordin
 import json
 from typing import Any, Final
 
-from respkv.cluster.initial_cluster import Genesis, Member
+from respkv.cluster.initial_cluster import InitialCluster, Member
 
 _JOINED_NUMBER_BASE: Final = 1 << 48
 _JOINED_NUMBER_DIGITS: Final = 12  # leading hex digits of the node id
 
 
-def newcomer_number(node_id: str) -> int:
+def joined_node_number(node_id: str) -> int:
     """Return the number of a node that joined after bootstrap."""
     return _JOINED_NUMBER_BASE + int(node_id[:_JOINED_NUMBER_DIGITS], 16)
 
@@ -64,11 +64,11 @@ def decode_founders(encoded: str) -> list[int]:
     return founders
 
 
-class Roster:
+class MemberList:
     """The initial cluster plus all replacements since, in commit order."""
 
-    def __init__(self, initial_cluster: Genesis, replacements: list[Replacement]) -> None:
-        self.genesis = initial_cluster
+    def __init__(self, initial_cluster: InitialCluster, replacements: list[Replacement]) -> None:
+        self.initial_cluster = initial_cluster
         self.replacements: list[Replacement] = []
         self._ever: dict[int, Member] = dict(enumerate(initial_cluster.members, 1))
         self._successor: dict[int, int] = {}
@@ -83,7 +83,7 @@ class Roster:
         changed = False
         for each in replacements:
             old = self.number_ever(each.old_id)
-            new = newcomer_number(each.member.node_id)
+            new = joined_node_number(each.member.node_id)
             if not old or self._successor.get(old, new) != new:
                 raise ValueError(f"node {each.member.node_id} cannot replace {each.old_id}")
             if old not in self._successor:
@@ -119,7 +119,7 @@ class Roster:
 
     def ring_id(self, number: int) -> str:
         """Return the id that fixes a member's ring position: that of its initial predecessor."""
-        for first, member in enumerate(self.genesis.members, 1):
+        for first, member in enumerate(self.initial_cluster.members, 1):
             if self.successor(first) == number:
                 return member.node_id
         raise KeyError(number)

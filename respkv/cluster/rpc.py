@@ -11,21 +11,21 @@ then a command and its reply.
 import struct
 from typing import Final
 
-ASKED: Final = 192  # message kinds; those of all other peer messages are lower
-ANSWERED: Final = 193
+LEADER_REQUEST: Final = 192  # message kinds; those of all other peer messages are lower
+LEADER_REPLY: Final = 193
 OUTCOME_UNKNOWN: Final = 194  # the command may or may not have run
-NODE_ASKED: Final = 195
-NODE_ANSWERED: Final = 196
-NODE_KINDS: Final = frozenset((NODE_ASKED, NODE_ANSWERED))
-CALL_KINDS: Final = frozenset((ASKED, ANSWERED, OUTCOME_UNKNOWN)) | NODE_KINDS
+NODE_REQUEST: Final = 195
+NODE_REPLY: Final = 196
+NODE_KINDS: Final = frozenset((NODE_REQUEST, NODE_REPLY))
+CALL_KINDS: Final = frozenset((LEADER_REQUEST, LEADER_REPLY, OUTCOME_UNKNOWN)) | NODE_KINDS
 
 _HEAD: Final = struct.Struct("<BIQQQQ")  # kind, partition, sender, recipient, number, index
 
 
-class LeaderCall:
+class RpcMessage:
     """An RPC request or reply. A reply repeats the request's `number`, a per-sender counter."""
 
-    __slots__ = ("index", "kind", "number", "recipient", "sender", "text")
+    __slots__ = ("index", "kind", "number", "payload", "recipient", "sender")
 
     def __init__(
         self,
@@ -41,18 +41,18 @@ class LeaderCall:
         self.recipient = recipient
         self.number = number
         self.index = index
-        self.text = payload
+        self.payload = payload
 
 
-def encode_call(partition: int, call: LeaderCall) -> list[bytes]:
+def encode_call(partition: int, call: RpcMessage) -> list[bytes]:
     """Return the encoded message as a list of buffers."""
     head: bytes = _HEAD.pack(
         call.kind, partition, call.sender, call.recipient, call.number, call.index
     )
-    return [head, call.text]
+    return [head, call.payload]
 
 
-def decode_call(data: bytes, start: int, end: int) -> tuple[int, LeaderCall]:
+def decode_call(data: bytes, start: int, end: int) -> tuple[int, RpcMessage]:
     """Return (partition, message) decoded from `data[start:end]`.
 
     Raises:
@@ -62,4 +62,4 @@ def decode_call(data: bytes, start: int, end: int) -> tuple[int, LeaderCall]:
         raise ValueError("truncated RPC message")
     kind, partition, sender, recipient, number, index = _HEAD.unpack_from(data, start)
     payload = data[start + _HEAD.size : end]
-    return partition, LeaderCall(kind, sender, recipient, number, index, payload)
+    return partition, RpcMessage(kind, sender, recipient, number, index, payload)

@@ -2,27 +2,27 @@
 
 from typing import Protocol
 
-from respkv.cluster.initial_cluster import Genesis
+from respkv.cluster.initial_cluster import InitialCluster
 from respkv.cluster.replacements import Replacement
 
 
-class Kept(Protocol):
+class MembershipStore(Protocol):
     """A node's persistent membership state. Each change is durable once the method returns."""
 
     node_id: str
-    genesis: Genesis | None
+    initial_cluster: InitialCluster | None
     is_confirmed: bool
     replacements: list[Replacement]
-    register: str  # the newest known version, encoded; empty without a metadata group
+    topology: str  # the newest known version, encoded; empty without a metadata group
     semantics: int  # the version in use
 
-    def accept(self, initial_cluster: Genesis) -> bool:
+    def accept(self, initial_cluster: InitialCluster) -> bool:
         """Persist the first initial cluster offered; return whether the stored one equals this."""
 
     def confirm(self) -> None:
         """Record that all members have persisted the initial cluster, so elections may begin."""
 
     def join(
-        self, initial_cluster: Genesis, replacements: list[Replacement], topology: str
+        self, initial_cluster: InitialCluster, replacements: list[Replacement], topology: str
     ) -> None:
         """Become a member of an existing cluster."""

@@ -9,8 +9,8 @@ import json
 from collections.abc import Collection
 from typing import Any, Final
 
-from respkv.cluster.initial_cluster import Genesis, Member
-from respkv.cluster.replacements import Roster, newcomer_number
+from respkv.cluster.initial_cluster import InitialCluster, Member
+from respkv.cluster.replacements import MemberList, joined_node_number
 from respkv.cluster.ring import RingNode, balance_leaders, place
 from respkv.config.tokenizer import to_bytes
 from respkv.errors import CommandError
@@ -22,21 +22,21 @@ INDEX_BITS: Final = 64
 LEADS_PER_SLACK: Final = 6
 
 # Member states. The values are stored on disk and shown in `--json` output.
-HOLDING: Final = "holding"  # holds replicas, and leads some partitions
+ACTIVE: Final = "holding"  # holds replicas, and leads some partitions
 DRAINED: Final = "drained"  # drained, or being drained
 LEAVING: Final = "leaving"  # removed from the cluster once it has no replicas
 
 
-class Registered:
+class TopologyMember:
     """A member and its state. `ring_id` fixes its ring position, which a replacement inherits."""
 
-    def __init__(self, member: Member, ring_id: str, state: str = HOLDING) -> None:
+    def __init__(self, member: Member, ring_id: str, state: str = ACTIVE) -> None:
         self.member = member
         self.ring_id = ring_id
-        self.duty = state
+        self.state = state
 
 
-def stamp_of(term: int, index: int) -> int:
+def config_epoch_of(term: int, index: int) -> int:
     """Return the config epoch, which orders reports of a partition's Raft configuration.
 
     The index alone is not enough: the log of a deposed leader may be longer than its successor's.
@@ -44,7 +44,7 @@ def stamp_of(term: int, index: int) -> int:
     return term << INDEX_BITS | index
 
 
-class Place:
+class PartitionPlacement:
     """The current and target replicas of one partition.
 
     - `voters`: the voters that a leader last reported, at `config_epoch`.
@@ -64,7 +64,7 @@ class Place:
         leader: int = 0,
     ) -> None:
         self.voters = voters
-        self.stamp = config_epoch
+        self.config_epoch = config_epoch
         self.wanted = wanted or []
         self.others = others or {}
         self.leader = leader
@@ -78,7 +78,7 @@ class Place:
         """Whether the voters may still change: a cancelled move may already have been applied."""
         return bool(self.wanted) or 0 in self.others.values()
 
-    def want(self, wanted: list[int]) -> None:
+    def set_target(self, wanted: list[int]) -> None:
         """Set the target voters.
 
         The target is recorded even if it equals `voters` while any of `others` may be in the Raft
@@ -94,11 +94,13 @@ class Place:
         """Return whether a node should have a replica: as a voter, or as a learner."""
         return number in self.voters or (number in self.wanted and self.others.get(number) == 0)
 
-    def is_news(self, config_epoch: int, voters: list[int], learners: Collection[int]) -> bool:
+    def is_changed_by(
+        self, config_epoch: int, voters: list[int], learners: Collection[int]
+    ) -> bool:
         """Return whether `apply_report` would change anything."""
         if (
             voters == self.voters and not (self.others or self.wanted)
-        ) or config_epoch < self.stamp:
+        ) or config_epoch < self.config_epoch:
             return False
         return (
             set(voters) != set(self.voters)
@@ -111,7 +113,7 @@ class Place:
             )
         )
 
-    def take_told(
+    def apply_report(
         self,
         config_epoch: int,
         voters: list[int],
@@ -119,10 +121,10 @@ class Place:
         learners: Collection[int] = (),
     ) -> None:
         """Apply a leader's configuration report, unless its epoch is older."""
-        if not self.is_news(config_epoch, voters, learners):
+        if not self.is_changed_by(config_epoch, voters, learners):
             return
         before = [*self.voters, *self.others]
-        self.voters, self.stamp = voters, config_epoch
+        self.voters, self.config_epoch = voters, config_epoch
         if set(self.wanted) == set(voters):
             self.wanted = []
         self.others = {
@@ -142,7 +144,7 @@ class Place:
             return released
         return config_epoch
 
-    def take_deleted(self, number: int, released: int) -> None:
+    def apply_deletion(self, number: int, released: int) -> None:
         """Record that a released node has deleted its replica, so it may become a learner again."""
         if released and self.others.get(number) == released:
             del self.others[number]
@@ -150,7 +152,7 @@ class Place:
                 self.others[number] = 0
 
 
-class Register:
+class Topology:
     """One version of the cluster topology. An invalid change raises `CommandError`.
 
     `founders` were the metadata group's first voters. `replication_factor` is capped by the number
@@ -164,17 +166,17 @@ class Register:
         replication_factor: int,
         on_every_node: bool,
         founders: list[int],
-        members: dict[int, Registered],
+        members: dict[int, TopologyMember],
         gone: dict[str, str],
-        placements: dict[int, Place],
+        placements: dict[int, PartitionPlacement],
     ) -> None:
         self.version = version
-        self.copies = replication_factor
+        self.replication_factor = replication_factor
         self.on_every_node = on_every_node
         self.founders = founders
         self.members = members
-        self.gone = gone  # permanently removed node id → its replacement's id, or empty
-        self.places = placements
+        self.removed = gone  # permanently removed node id → its replacement's id, or empty
+        self.placements = placements
 
     # --- serialization -----------------------------------------------------------------------
 
@@ -182,23 +184,23 @@ class Register:
         """Return the topology as JSON. The keys are a format on disk and between nodes."""
         fields = {
             "version": self.version,
-            "copies": self.copies,
+            "copies": self.replication_factor,
             "on_every_node": self.on_every_node,
             "founders": self.founders,
             "members": {
-                number: [each.member.fields(), each.ring_id, each.duty]
+                number: [each.member.fields(), each.ring_id, each.state]
                 for number, each in self.members.items()
             },
-            "gone": self.gone,
+            "gone": self.removed,
             "places": {
-                partition: [each.voters, each.stamp, each.wanted, each.others, each.leader]
-                for partition, each in self.places.items()
+                partition: [each.voters, each.config_epoch, each.wanted, each.others, each.leader]
+                for partition, each in self.placements.items()
             },
         }
         return json.dumps(fields, separators=(",", ":"))
 
     @staticmethod
-    def decode(encoded: str) -> "Register":
+    def decode(encoded: str) -> "Topology":
         """Parse the output of `encode`.
 
         Raises:
@@ -207,11 +209,11 @@ class Register:
         try:
             fields: dict[str, Any] = json.loads(encoded)
             members = {
-                int(number): Registered(Member(**member), ring_id, state)
+                int(number): TopologyMember(Member(**member), ring_id, state)
                 for number, (member, ring_id, state) in fields["members"].items()
             }
             placements = {
-                int(partition): Place(
+                int(partition): PartitionPlacement(
                     voters,
                     config_epoch,
                     wanted,
@@ -222,7 +224,7 @@ class Register:
                     "places"
                 ].items()
             }
-            return Register(
+            return Topology(
                 fields["version"],
                 fields["copies"],
                 fields["on_every_node"],
@@ -245,16 +247,16 @@ class Register:
 
     def placement(self) -> tuple[list[tuple[int, ...]], list[int]]:
         """Return each partition's voters that are still members, and its preferred leader."""
-        placements = [self.places[partition] for partition in range(len(self.places) - 1)]
+        placements = [self.placements[partition] for partition in range(len(self.placements) - 1)]
         voters = [
             tuple([number for number in each.voters if number in self.members])
             for each in placements
         ]
         return voters, [each.leader for each in placements]
 
-    def moving(self) -> dict[int, Place]:
+    def moving(self) -> dict[int, PartitionPlacement]:
         """Return the placements of the partitions that are moving."""
-        return {partition: each for partition, each in self.places.items() if each.wanted}
+        return {partition: each for partition, each in self.placements.items() if each.wanted}
 
     def plan(self) -> dict[str, Any]:
         """Return the planned moves with their destinations, and the leaving nodes, by node id."""
@@ -268,15 +270,15 @@ class Register:
                 if partition != METADATA
             },
             "leaving": [
-                each.member.node_id for each in self.members.values() if each.duty == LEAVING
+                each.member.node_id for each in self.members.values() if each.state == LEAVING
             ],
         }
 
-    def crowded(self) -> int:
+    def count_zone_violations(self) -> int:
         """Return how many partitions span fewer zones than they could."""
         zone_of = {number: each.member.zone or str(number) for number, each in self.members.items()}
         zones = len({zone_of[number] for number in self._active()})
-        targets = [each.target() for at, each in self.places.items() if at != METADATA]
+        targets = [each.target() for at, each in self.placements.items() if at != METADATA]
         taken = [{zone_of[number] for number in by if number in zone_of} for by in targets]
         return sum(
             [len(there) < min(zones, len(by)) for there, by in zip(taken, targets, strict=True)]
@@ -287,33 +289,33 @@ class Register:
         return [RingNode(each.ring_id, each.member.zone) for each in members]
 
     def _active(self) -> list[int]:
-        return [number for number, each in self.members.items() if each.duty == HOLDING]
+        return [number for number, each in self.members.items() if each.state == ACTIVE]
 
     # --- changes -----------------------------------------------------------------------------
 
     def add(self, member: Member) -> None:
         """Add a node, or reactivate a drained one, and assign it its share of the replicas."""
-        if member.node_id in self.gone:
+        if member.node_id in self.removed:
             raise refusal(
                 f"node {member.node_id} was removed from this cluster: it can rejoin with an empty "
                 "directory"
             )
-        number = self.number_of(member.node_id) or newcomer_number(member.node_id)
+        number = self.number_of(member.node_id) or joined_node_number(member.node_id)
         known = self.members.get(number)
         if known is None:
-            self.members[number] = Registered(member, member.node_id)
+            self.members[number] = TopologyMember(member, member.node_id)
         else:
-            known.duty = HOLDING
+            known.state = ACTIVE
         self.rebalance(number)
 
     def replace(self, old: int, member: Member) -> None:
         """Replace a lost node: the new member inherits its ring position, state and replicas."""
-        number = newcomer_number(member.node_id)
+        number = joined_node_number(member.node_id)
         record = self.members[old]
-        self.members[number] = Registered(member, record.ring_id, record.duty)
-        for each in self.places.values():
+        self.members[number] = TopologyMember(member, record.ring_id, record.state)
+        for each in self.placements.values():
             if old in each.target():
-                each.want([number if voter == old else voter for voter in each.target()])
+                each.set_target([number if voter == old else voter for voter in each.target()])
             if each.leader == old:
                 each.leader = number
         self._forget(old, member.node_id)
@@ -343,20 +345,20 @@ class Register:
 
     def _release(self, number: int, state: str) -> None:
         left = self._refuse_last(number)
-        if left < self.copies and not self.on_every_node:
+        if left < self.replication_factor and not self.on_every_node:
             raise refusal(
-                f"only {left} nodes would remain for a replication factor of {self.copies}: add a "
+                f"only {left} nodes would remain for a replication factor of {self.replication_factor}: add a "
                 f"node first, or run respkv cluster replication-factor {left}"
             )
-        self.members[number].duty = state
+        self.members[number].state = state
         self.rebalance()
 
     def _forget(self, number: int, successor: str = "") -> None:
-        self.gone[self.members.pop(number).member.node_id] = successor
-        for each in self.places.values():
+        self.removed[self.members.pop(number).member.node_id] = successor
+        for each in self.placements.values():
             each.others.pop(number, None)
 
-    def set_copies(self, replication_factor: int) -> None:
+    def set_replication_factor(self, replication_factor: int) -> None:
         """Change the replication factor, and rebalance."""
         nodes = len(self._active())
         if self.on_every_node:
@@ -367,7 +369,7 @@ class Register:
             raise refusal(
                 f"the replication factor must be between 1 and {nodes}, the number of active nodes"
             )
-        self.copies = replication_factor
+        self.replication_factor = replication_factor
         self.rebalance()
 
     def rebalance(self, joining: int = 0) -> None:
@@ -379,22 +381,22 @@ class Register:
         numbers = self._active()
         nodes = self._ring_nodes(numbers)
         number_of = {self.members[number].ring_id: number for number in numbers}
-        replication_factor = len(numbers) if self.on_every_node else self.copies
-        placed = place(nodes, len(self.places) - 1, replication_factor).voters
+        replication_factor = len(numbers) if self.on_every_node else self.replication_factor
+        placed = place(nodes, len(self.placements) - 1, replication_factor).voters
         for partition, ring_ids in enumerate(placed):
             wanted = [number_of[ring_id] for ring_id in ring_ids]
-            target = self.places[partition].target()
+            target = self.placements[partition].target()
             is_fully_replicated = len(target) == len(wanted) and set(target) <= set(numbers)
             if not (joining and is_fully_replicated and joining not in wanted):
-                self.places[partition].want(wanted)
-        self.places[METADATA].want(_metadata_voters(nodes, number_of))
+                self.placements[partition].set_target(wanted)
+        self.placements[METADATA].set_target(_metadata_voters(nodes, number_of))
 
     def move(self, partition: int, to: int) -> int:
         """Plan to move one replica to node `to`; return the source node, 0 if already planned.
 
         The source is a node in the same zone if there is one, and otherwise the most loaded node.
         """
-        moved = self.places.get(partition)
+        moved = self.placements.get(partition)
         if moved is None or partition == METADATA:
             raise refusal(f"there is no partition {partition}")
         target = moved.target()
@@ -404,11 +406,11 @@ class Register:
             raise refusal(
                 f"node {self.members[to].member.node_id} already has, or will have, a replica"
             )
-        if self.members[to].duty != HOLDING:
-            raise refusal(f"node {self.members[to].member.node_id} is {self.members[to].duty}")
+        if self.members[to].state != ACTIVE:
+            raise refusal(f"node {self.members[to].member.node_id} is {self.members[to].state}")
         zone = self.members[to].member.zone
         load = {
-            number: sum([number in each.target() for each in self.places.values()])
+            number: sum([number in each.target() for each in self.placements.values()])
             for number in target
         }
         same = [
@@ -417,14 +419,14 @@ class Register:
             if zone and number in self.members and self.members[number].member.zone == zone
         ]
         left = max(same or target, key=load.__getitem__)
-        moved.want([to if number == left else number for number in target])
+        moved.set_target([to if number == left else number for number in target])
         return left
 
     def cancel(self) -> None:
         """Cancel all planned moves, including those of draining and leaving nodes."""
         for record in self.members.values():
-            record.duty = HOLDING
-        for each in self.places.values():
+            record.state = ACTIVE
+        for each in self.placements.values():
             each.wanted = []
         if self.on_every_node:
             self.rebalance()
@@ -435,7 +437,7 @@ class Register:
         Partitions that move anyway are reassigned first. Others change their leader only if the
         spread stays too uneven.
         """
-        placements = [self.places[partition] for partition in range(len(self.places) - 1)]
+        placements = [self.placements[partition] for partition in range(len(self.placements) - 1)]
         voters = [
             [number for number in each.target() if number in self.members] or each.target()
             for each in placements
@@ -450,33 +452,37 @@ class Register:
         for each, leader in zip(placements, leaders, strict=True):
             each.leader = leader
 
-    def settle(self) -> None:
+    def finish_removals(self) -> None:
         """Remove the leaving members that no longer hold any replica."""
         for number, record in list(self.members.items()):
-            if record.duty == LEAVING and not any(
+            if record.state == LEAVING and not any(
                 [
                     number in each.voters or number in each.wanted or number in each.others
-                    for each in self.places.values()
+                    for each in self.placements.values()
                 ]
             ):
                 self._forget(number)
 
 
-def first_register(initial_cluster: Genesis, member_list: Roster, founders: list[int]) -> Register:
+def first_topology(
+    initial_cluster: InitialCluster, member_list: MemberList, founders: list[int]
+) -> Topology:
     """Return the first topology, derived from the initial cluster and its replacements.
 
     Without `founders` there is no metadata group yet, and partition 0 commits replacements.
     """
     members = {
-        number: Registered(member, member_list.ring_id(number))
+        number: TopologyMember(member, member_list.ring_id(number))
         for number, member in member_list.members().items()
     }
     placements = {}
     for partition, (voters, leader) in enumerate(zip(*initial_cluster.placement(), strict=True)):
-        placements[partition] = each = Place(list(voters), leader=member_list.successor(leader))
-        each.want(list(map(member_list.successor, voters)))
-    placements[METADATA] = Place(founders)
-    return Register(
+        placements[partition] = each = PartitionPlacement(
+            list(voters), leader=member_list.successor(leader)
+        )
+        each.set_target(list(map(member_list.successor, voters)))
+    placements[METADATA] = PartitionPlacement(founders)
+    return Topology(
         int(bool(founders)),
         initial_cluster.replication_factor,
         initial_cluster.databases > 0,
@@ -487,7 +493,7 @@ def first_register(initial_cluster: Genesis, member_list: Roster, founders: list
     )
 
 
-def founders_of(topology: Register) -> list[int]:
+def founders_of(topology: Topology) -> list[int]:
     """Return the first voters of the metadata group."""
     numbers = list(topology.members)
     number_of = {topology.members[number].ring_id: number for number in numbers}

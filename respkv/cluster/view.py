@@ -41,7 +41,7 @@ class NodeInfo:
         self.up = True
 
 
-def has_others(config: Config) -> bool:
+def is_multi_node(config: Config) -> bool:
     """Return whether the options select cluster or replicated mode, rather than standalone."""
     return bool(config["cluster-enabled"] or config["cluster-peers"] or config["cluster-join"])
 
@@ -139,7 +139,7 @@ class ClusterView:
         """Return the number of the node that leads a slot; 0: none is known, or it is down."""
         return self.live_leader(self.partition_of_slot[slot])
 
-    def others_reached(self) -> list[int]:
+    def reachable_peers(self) -> list[int]:
         """Return the numbers of the other nodes that are up."""
         return [
             number for number, node in self.nodes.items() if node.up and number != self.own_number
@@ -162,7 +162,7 @@ class ClusterView:
         nodes = self.nodes
         return [(first, last, leader) for first, last, leader in self._ranges if leader in nodes]
 
-    def teller(self, partition: int, voters: Sequence[int]) -> int:
+    def key_reporter(self, partition: int, voters: Sequence[int]) -> int:
         """Return the node that reports a partition's keys in KEYS, SCAN and DBSIZE, or 0.
 
         This is the preferred leader, or else the first other voter that is up. The current leader
@@ -174,7 +174,7 @@ class ClusterView:
                 return number
         return 0
 
-    def telling(self) -> frozenset[int]:
+    def key_reporters(self) -> frozenset[int]:
         """Return the nodes that report the keys of some partition; together they cover all keys."""
         return frozenset(self._key_reporters()) - {0}
 
@@ -183,7 +183,7 @@ class ClusterView:
             self.semantics < KEY_REPORTER_SEMANTICS
         ):  # each node reports the partitions that it leads
             return self.shown
-        return [self.teller(partition, by) for partition, by in enumerate(self.voters)]
+        return [self.key_reporter(partition, by) for partition, by in enumerate(self.voters)]
 
     def shown_ranges(self, followers: bool) -> list[tuple[int, int, tuple[int, ...]]]:
         """Return the rows of CLUSTER SLOTS: (first slot, last slot, (master, *replicas)).
@@ -222,7 +222,7 @@ class ClusterView:
         `all_`, a node that leads any partition, or lists its keys, does not count as a follower.
         """
         nodes = self.nodes
-        leading = set() if all_ else self.telling() | set(self.shown)
+        leading = set() if all_ else self.key_reporters() | set(self.shown)
         served_by: list[tuple[int, ...]] = []
         for leader, voters in zip(self.shown, self.voters, strict=True):
             followers = [

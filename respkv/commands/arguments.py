@@ -4,7 +4,7 @@ from typing import Final
 
 from respkv.errors import CommandError, NotAnInteger, WrongType
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.values import Container, Text
+from respkv.keyspace.types.values import Container, StringValue
 from respkv.wire.digits import short_number
 
 INT64_MIN: Final = -(1 << 63)
@@ -84,7 +84,7 @@ def wrapped_int64(number: int) -> int:
     return ((number + (1 << 63)) & ((1 << 64) - 1)) - (1 << 63)
 
 
-def lookup_string(keyspace: Keyspace, key: bytes) -> Text | None:
+def lookup_string(keyspace: Keyspace, key: bytes) -> StringValue | None:
     """Return the string at `key`, or None if the key does not exist.
 
     Raises:

@@ -14,7 +14,7 @@ from respkv.commands.arguments import (
 )
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.strings import STRING_BYTES_MAX
-from respkv.commands.table import DENYOOM, FAST, READONLY, WEIGHED, WRITE, Argv, command
+from respkv.commands.table import DENYOOM, EXPANDS, FAST, READONLY, WRITE, Argv, command
 from respkv.errors import BadSyntax, CommandError, quoted
 from respkv.keyspace.event_classes import GENERIC, STRING
 from respkv.keyspace.keyspace import Keyspace
@@ -27,7 +27,7 @@ from respkv.keyspace.strings.long_string import (
     growing,
     of_blocks,
 )
-from respkv.keyspace.types.values import Text
+from respkv.keyspace.types.values import StringValue
 
 # Strings are counted and searched one block at a time, as integers, at 0.4 ms per megabyte. Larger
 # blocks would not fit in the CPU cache.
@@ -130,7 +130,7 @@ def _bit_range(start: int, end: int, size: int, in_bits: bool) -> tuple[int, int
     return (start, end) if in_bits else (start * 8, end * 8 + 7)
 
 
-def _count(value: Text, first: int, last: int) -> int:
+def _count(value: StringValue, first: int, last: int) -> int:
     """Count the set bits from `first` to `last`, inclusive."""
     if first > last:
         return 0
@@ -148,7 +148,7 @@ def _count(value: Text, first: int, last: int) -> int:
     return count - before.bit_count() - after.bit_count()
 
 
-def _find(value: Text, bit: int, first: int, last: int) -> int:
+def _find(value: StringValue, bit: int, first: int, last: int) -> int:
     """Return the position of the first bit equal to `bit` in [first, last], or -1."""
     ignored = first & 7
     skippable = ZERO_BLOCK if bit else _ONES
@@ -176,7 +176,7 @@ def _find(value: Text, bit: int, first: int, last: int) -> int:
 _COMPLEMENTS: Final = bytes(range(255, -1, -1))
 
 
-@command(arity=-4, flags=WRITE | DENYOOM | WEIGHED, group="bitmap",
+@command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="bitmap",
          specs=(KeySpec("OW update", (2, 2, 1)), KeySpec("RO access", (3, -1, 1))))  # fmt: skip
 def bitop(keyspace: Keyspace, argv: Argv) -> int:
     operation, key = argv[1].upper(), argv[2]
@@ -196,7 +196,9 @@ def bitop(keyspace: Keyspace, argv: Argv) -> int:
     return size
 
 
-def _combine_strings(operation: bytes, sources: list[Text], size: int) -> bytearray | LongString:
+def _combine_strings(
+    operation: bytes, sources: list[StringValue], size: int
+) -> bytearray | LongString:
     """Apply a BITOP operation block by block; shorter sources are zero-padded to `size`."""
     if size <= BLOCK_BYTES:
         return bytearray(
@@ -219,7 +221,7 @@ def _combine_strings(operation: bytes, sources: list[Text], size: int) -> bytear
     return bytearray(joined[:size])
 
 
-def _block(source: Text, number: int, width: int) -> Block:
+def _block(source: StringValue, number: int, width: int) -> Block:
     """Return a block zero-padded to `width`, or the `ZERO_BLOCK` object for an absent block."""
     if isinstance(source, LongString):
         part = source.block(number)
@@ -320,7 +322,7 @@ class FieldOperation:
         self.overflow = b"WRAP"
         self.argument = 0
 
-    def read(self, value: Text) -> int:
+    def read(self, value: StringValue) -> int:
         """Return the field's value; bytes past the end of the string read as zero."""
         part = value[self.start : self.end]
         missing = self.end - self.start - len(part)
@@ -378,5 +380,5 @@ def _parse_operations(argv: Argv) -> list[FieldOperation]:
     return operations
 
 
-def _read_all(operations: list[FieldOperation], value: Text | None) -> list[int | None]:
+def _read_all(operations: list[FieldOperation], value: StringValue | None) -> list[int | None]:
     return [operation.read(value or b"") for operation in operations]

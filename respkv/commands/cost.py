@@ -14,12 +14,12 @@ from typing import Final
 from respkv.commands.arguments import parse_int64
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.streams.reads import ReadOptions
-from respkv.commands.table import INTERNAL, WEIGHED, Argv, Command, keys_of
+from respkv.commands.table import EXPANDS, INTERNAL, Argv, Command, keys_of
 from respkv.commands.zsets.ranges import ANY, LEX, RANK, SCORE, RangeOptions
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.rdb.memory_estimate import ITEM_BYTES, estimate_payload_memory
 from respkv.keyspace.rdb.values import STRING
-from respkv.keyspace.rdb.weight import ITEM_BYTES, payload_weight
 from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.stream_groups import Group
 from respkv.keyspace.types.values import Container, Value
@@ -33,11 +33,11 @@ _DIFFERENCES: Final = frozenset((b"SDIFFSTORE", b"ZDIFFSTORE"))
 _RANGED_ITEM_BYTES: Final = 200
 
 
-def weight_of(command: Command, argv: Argv, size_of: SizeOf) -> tuple[int, bytes]:
+def estimate_cost(command: Command, argv: Argv, size_of: SizeOf) -> tuple[int, bytes]:
     """Return roughly the most bytes that an EXPANDS command creates, and the destination key."""
     name = command.name
     if name.startswith(b"RESTORE"):
-        return payload_weight(argv[3]), argv[1]
+        return estimate_payload_memory(argv[3]), argv[1]
     if name == b"COPY":
         return size_of(argv[1]), argv[2]
     if name == b"SORT":
@@ -88,7 +88,7 @@ STRING_BYTES_PER_ELEMENT: Final = 500
 Values = dict[bytes, Value]
 
 
-def elements_of(keyspace: Keyspace, db: int, command: Command, argv: Argv) -> int:
+def estimate_elements(keyspace: Keyspace, db: int, command: Command, argv: Argv) -> int:
     """Return roughly the most elements that a command reads or changes, arguments included.
 
     A command with more than LONG_ITEMS is huge.
@@ -102,8 +102,8 @@ def elements_of(keyspace: Keyspace, db: int, command: Command, argv: Argv) -> in
     try:
         if count is not None:
             return max(count(values, argv), len(argv))
-        if command.flags & WEIGHED:
-            cost, _ = weight_of(command, argv, lambda key: _value_cost(values.get(key)))
+        if command.flags & EXPANDS:
+            cost, _ = estimate_cost(command, argv, lambda key: _value_cost(values.get(key)))
             return max(cost // ITEM_BYTES, len(argv))
     except CommandError:
         pass  # the command itself will report the error
@@ -139,7 +139,7 @@ def _range_size(source: int, kind: int, values: Values, argv: Argv) -> int:
 
 
 def _restore_size(values: Values, argv: Argv) -> int:
-    return 0 if argv[3][:1] == bytes([STRING]) else payload_weight(argv[3]) // ITEM_BYTES
+    return 0 if argv[3][:1] == bytes([STRING]) else estimate_payload_memory(argv[3]) // ITEM_BYTES
 
 
 def _delivery_count(values: Values, argv: Argv) -> int:

@@ -174,13 +174,13 @@ def hrandfield(keyspace: Keyspace, argv: Argv) -> Reply:
         hash_ = lookup_hash(keyspace, key)
         if hash_ is None:
             return None
-        return hash_.fields.items[keyspace.chance().below(len(hash_))]
+        return hash_.fields.items[keyspace.rng().below(len(hash_))]
     count, with_values = parse_picks(argv[2:], b"WITHVALUES")
     hash_ = lookup_hash(keyspace, key)
     if hash_ is None or count == 0:
         return []
     values = hash_.values if with_values else None
-    return picks(keyspace.chance(), count, hash_.fields.items, values)
+    return picks(keyspace.rng(), count, hash_.fields.items, values)
 
 
 @command(arity=-3, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=VARIES)

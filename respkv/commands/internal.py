@@ -52,7 +52,7 @@ def databases(keyspace: Keyspace, argv: Argv) -> str:
     The number is logged so that replaying COPY, MOVE and SWAPDB does not depend on the `databases`
     directive of a later start.
     """
-    keyspace.keep_databases(int(argv[1]))
+    keyspace.resize_databases(int(argv[1]))
     return OK
 
 
@@ -80,7 +80,7 @@ def users(keyspace: Keyspace, argv: Argv) -> str:
     See `respkv.keyspace.cluster_wide`.
     """
     keyspace.users.change(int(argv[1]), argv[2], argv[3:])
-    keyspace.usage.users_changed()
+    keyspace.command_stats.users_changed()
     return OK
 
 
@@ -91,20 +91,20 @@ def set_topology(keyspace: Keyspace, argv: Argv) -> int:
     Returns 1 if the stored version is argv[1] - 1; otherwise changes nothing and returns 0. Only
     the metadata group logs this command. Version 1 is implicit and never stored.
     """
-    if int(argv[1]) != register_version(keyspace) + 1:
+    if int(argv[1]) != topology_version(keyspace) + 1:
         return 0
     keyspace.set(VERSION_KEY, argv[1])
     keyspace.set(TOPOLOGY_KEY, argv[2])
     return 1
 
 
-def register_version(keyspace: Keyspace) -> int:
+def topology_version(keyspace: Keyspace) -> int:
     """Return the version of the stored topology, or 1 if none is stored."""
     version = keyspace.peek(VERSION_KEY)
     return int(version) if isinstance(version, bytes) else 1
 
 
-def register_text(keyspace: Keyspace) -> str:
+def serialized_topology(keyspace: Keyspace) -> str:
     """Return the serialized topology, or "" for the implicit version 1."""
     value = keyspace.peek(TOPOLOGY_KEY)
     return value.decode() if isinstance(value, bytes) else ""

@@ -15,11 +15,11 @@ from respkv.commands.common.semantics import BULK_REMOVAL_SEMANTICS
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import (
     DENYOOM,
+    EXPANDS,
     FAST,
     READONLY,
     UNORDERED,
     VARIES,
-    WEIGHED,
     WRITE,
     Argv,
     command,
@@ -150,7 +150,7 @@ def sintercard(keyspace: Keyspace, argv: Argv) -> Reply:
     return len(_intersection(sets, limit))
 
 
-@command(arity=-3, flags=WRITE | DENYOOM | WEIGHED, group="set",
+@command(arity=-3, flags=WRITE | DENYOOM | EXPANDS, group="set",
          specs=(KeySpec("RW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
 def sinterstore(keyspace: Keyspace, argv: Argv) -> int:
     common = _intersection(_distinct(_lookup_sets(keyspace, argv[2:])), 0)
@@ -165,7 +165,7 @@ def sunion(keyspace: Keyspace, argv: Argv) -> Reply:
     return _reply(keyspace, _union(sets))
 
 
-@command(arity=-3, flags=WRITE | DENYOOM | WEIGHED, group="set",
+@command(arity=-3, flags=WRITE | DENYOOM | EXPANDS, group="set",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
 def sunionstore(keyspace: Keyspace, argv: Argv) -> int:
     found = _distinct(_lookup_sets(keyspace, argv[2:]))
@@ -187,7 +187,7 @@ def sdiff(keyspace: Keyspace, argv: Argv) -> Reply:
     return _reply(keyspace, _difference(sets))
 
 
-@command(arity=-3, flags=WRITE | DENYOOM | WEIGHED, group="set",
+@command(arity=-3, flags=WRITE | DENYOOM | EXPANDS, group="set",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, -1, 1))))  # fmt: skip
 def sdiffstore(keyspace: Keyspace, argv: Argv) -> int:
     first, *others = _lookup_sets(keyspace, argv[2:])
@@ -290,7 +290,7 @@ def spop(keyspace: Keyspace, argv: Argv) -> Reply:
     if set_ is None:
         return None if count < 0 else SetReply([])
     if count < 0:
-        member = set_.pop(keyspace.chance().below(len(set_)))
+        member = set_.pop(keyspace.rng().below(len(set_)))
         keyspace.shrunk(key, set_, SET, b"spop")
         return member
     left = len(set_) - count
@@ -302,14 +302,14 @@ def spop(keyspace: Keyspace, argv: Argv) -> Reply:
         keyspace.notify(GENERIC, b"del", key)
     elif left < count and keyspace.semantics >= BULK_REMOVAL_SEMANTICS:
         # Copy the smaller part, and free the old set lazily.
-        remaining = sorted(pick(keyspace.chance(), len(set_), left))
+        remaining = sorted(pick(keyspace.rng(), len(set_), left))
         is_popped = bytearray(b"\1") * len(set_)
         for position in remaining:
             is_popped[position] = 0
         popped = list(compress(set_.members.items, is_popped))
         keyspace.set(key, set_.of_positions(remaining), keeps_deadline=True)
     else:
-        rng = keyspace.chance()
+        rng = keyspace.rng()
         popped = [set_.pop(rng.below(len(set_))) for _ in range(count)]
         if popped:
             keyspace.modified(key)
@@ -326,8 +326,8 @@ def srandmember(keyspace: Keyspace, argv: Argv) -> Reply:
         return None if len(argv) == 2 else []
     members = set_.members.items
     if len(argv) == 2:
-        return members[keyspace.chance().below(len(members))]
-    return picks(keyspace.chance(), count, members)
+        return members[keyspace.rng().below(len(members))]
+    return picks(keyspace.rng(), count, members)
 
 
 @command(arity=-3, flags=READONLY, group="set", keys=(1, 1, 1), access="RO access", tips=VARIES)

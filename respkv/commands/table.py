@@ -44,10 +44,10 @@ CONNECTION: Final = 1 << 24  # the node runs handler(session, argv), which is ne
 INTERNAL: Final = 1 << 25  # appears only in log entries; clients cannot call it
 MAY_STORE: Final = 1 << 26  # a write only if it stores its result (SORT): see `is_logged`
 SCRIPT: Final = 1 << 27  # runs a script; EVAL is logged as a write, but not reported as one
-COMPUTED: Final = 1 << 28  # machine-dependent result: see common/effects.py
+HOST_DEPENDENT: Final = 1 << 28  # machine-dependent result: see common/effects.py
 FREES: Final = 1 << 29  # deletes keys: accepted even when disk space for the log is low
-WEIGHED: Final = 1 << 30  # may create far more data than its arguments hold: see cost.py
-RUNS_FIRST: Final = SCRIPT | COMPUTED  # the leader executes it before it is logged
+EXPANDS: Final = 1 << 30  # may create far more data than its arguments hold: see cost.py
+SPECULATIVE: Final = SCRIPT | HOST_DEPENDENT  # the leader executes it before it is logged
 
 # Command tips that tell clients a reply can vary even though the data has not changed.
 VARIES: Final = ("nondeterministic_output",)
@@ -149,7 +149,7 @@ def names_by_handler() -> dict[Handler, str]:
     return {handler: name for handler, name in names.items() if name}
 
 
-def quick_handlers() -> frozenset[Handler]:
+def fast_handlers() -> frozenset[Handler]:
     """Return the handlers of the FAST commands and SET, whose calls take near-constant time."""
     return frozenset(
         [found.handler for found in TABLE.values() if found.flags & FAST or found.name == b"SET"]

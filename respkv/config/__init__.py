@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from respkv.config.default_user import default_password
 from respkv.config.file import Line, Reader
-from respkv.config.ignored_directives import ELSEWHERE
+from respkv.config.ignored_directives import IGNORED
 from respkv.config.option import ConfigError, InvalidArgument, Option
 from respkv.config.options import ALIASES, OPTIONS
 from respkv.config.parsers import BufferLimit, shown_address
@@ -40,7 +40,7 @@ def option_of(name: str) -> Option | None:
 def is_directive(name: str) -> bool:
     """Return whether `name` is a known directive, including ignored and refused ones."""
     name = name.lower()
-    if option_of(name) is not None or name == "user" or name in ELSEWHERE:
+    if option_of(name) is not None or name == "user" or name in IGNORED:
         return True
     return (REFUSED.get(name) or module_setting(name)) is not None
 
@@ -177,15 +177,15 @@ class Config:
         """Keep an option's value out of CONFIG GET, and the option out of CONFIG REWRITE."""
         self.hidden[name] = self._values[name]
 
-    def doubt(self, line: Line) -> None:
+    def warn_suspicious_characters(self, line: Line) -> None:
         """Warn of characters in a directive's value that are probably a mistake."""
         for name, found in _DOUBTFUL.items():
             if found.search("".join(line.words[1:])):
                 self._warnings.append(f"{line.where}: the value of '{line.words[0]}' has {name}")
 
     def _read_unknown(self, name: str, arguments: list[str], where: str) -> None:
-        if name in ELSEWHERE:
-            if arguments != ELSEWHERE[name]:
+        if name in IGNORED:
+            if arguments != IGNORED[name]:
                 self._ignored[name] = None
             return
         why = REFUSED.get(name) or module_setting(name)
@@ -200,7 +200,7 @@ class Config:
                 why = "a space must separate a directive from its value"
         raise ConfigError(f"{where}: {name!a}: {why}")
 
-    def take(self, changes: list[tuple[Option, str]]) -> None:
+    def apply(self, changes: list[tuple[Option, str]]) -> None:
         """Apply all of these changes or none, with the rules of CONFIG SET.
 
         Raises:
@@ -243,14 +243,14 @@ class Config:
             if option.is_inert:
                 self._ignored[name] = None
 
-    def take_warnings(self) -> list[str]:
+    def pop_warnings(self) -> list[str]:
         """Return and clear pending log warnings; each ignored option is reported only once."""
         warnings, self._warnings = self._warnings, []
         names = [
             name
             for name in self._ignored
             if name not in self._reported
-            and (name in ELSEWHERE or self[name] != OPTIONS[name].default_value())
+            and (name in IGNORED or self[name] != OPTIONS[name].default_value())
         ]
         self._reported.update(names)
         self._ignored.clear()
@@ -282,10 +282,10 @@ class Config:
 
     def text(self, name: str) -> str:
         """Return a directive's value as CONFIG GET prints it; empty for a hidden secret."""
-        text = self.true_text(name)
+        text = self.unredacted_text(name)
         return "" if text == self.hidden.get(name) else text
 
-    def true_text(self, name: str) -> str:
+    def unredacted_text(self, name: str) -> str:
         """Return a directive's value in CONFIG SET syntax, even if it is a hidden secret."""
         value = self._values[name]
         if isinstance(value, bool):
@@ -325,7 +325,7 @@ def read_config(
         config.path = None if path == "-" else os.path.abspath(path)
         for line in Reader().lines(path):
             name = line.words[0].lower()
-            config.doubt(line)
+            config.warn_suspicious_characters(line)
             if name == "user":
                 config.add_user(line)
                 continue

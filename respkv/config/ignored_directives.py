@@ -76,7 +76,7 @@ _DIRECTIVES: Final = """
 """
 
 # Name → the words of its default. Without a default, any value causes a log warning.
-ELSEWHERE: Final[dict[str, list[str]]] = {
+IGNORED: Final[dict[str, list[str]]] = {
     name: [word.strip('"') for word in words]
     for name, *words in map(str.split, _DIRECTIVES.strip().splitlines())
 }

@@ -154,7 +154,7 @@ def _kind(words: list[str]) -> Callable[[str], Any]:
     return _KINDS[name]
 
 
-def kept_options() -> list[Option]:
+def inert_options() -> list[Option]:
     """Return the parameters as options, without a description for --help."""
     options = []
     for lines, mutable in ((_MUTABLE, True), (_IMMUTABLE, False)):

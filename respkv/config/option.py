@@ -35,7 +35,7 @@ class Option:
         self.default = default
         self.parse = parse
         self.mutable = mutable
-        self.text = description
+        self.description = description
         self.is_inert = is_inert
         self.many = many
         self.adds = adds

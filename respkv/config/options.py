@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.config import parsers
-from respkv.config.inert_directives import kept_options
+from respkv.config.inert_directives import inert_options
 from respkv.config.option import Option
 from respkv.config.tls import TLS_OPTIONS
 
@@ -469,7 +469,7 @@ _OPTIONS: Final = (
     ),
 )
 
-OPTIONS: Final = {option.name: option for option in (*_OPTIONS, *TLS_OPTIONS, *kept_options())}
+OPTIONS: Final = {option.name: option for option in (*_OPTIONS, *TLS_OPTIONS, *inert_options())}
 
 # Legacy names that Redis 7.0 accepts → the current name.
 ALIASES: Final = {

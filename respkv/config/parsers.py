@@ -195,7 +195,7 @@ class ClientListeners:
             for port, address in zip(self.ports, self.announced, strict=True)
         )
 
-    def place_of(self, port: int) -> int:
+    def position_of(self, port: int) -> int:
         """Return the 1-based position of the listener on `port`; 0 if there is none."""
         return self.ports.index(port) + 1 if port in self.ports else 0
 

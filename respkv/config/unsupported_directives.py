@@ -8,7 +8,7 @@ _COMMANDS: Final = (
     "ACL rules (-flushall), and remove this line"
 )
 
-FOLLOWS_NO_OTHER: Final = (
+REPLICAOF_UNSUPPORTED: Final = (
     "this server cannot replicate from another server: copy the data once with MIGRATE, or DUMP "
     "and RESTORE; for replication, start the nodes with cluster-peers"
 )
@@ -30,4 +30,4 @@ def no_leader(*words: str) -> str:
     """Parse `replicaof`, accepting only `no one`."""
     if [word.lower() for word in words] in ([], [""], ["no", "one"]):
         return ""
-    raise ValueError(f"{FOLLOWS_NO_OTHER}; remove this line")
+    raise ValueError(f"{REPLICAOF_UNSUPPORTED}; remove this line")

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.clock import Chance
+from respkv.clock import Rng
 
 TICK_MS: Final = 100
 ELECTION_TIMEOUT_TICKS: Final = 6  # the default and the minimum
@@ -22,7 +22,7 @@ class ElectionTimer:
     restarted voter must assume that it made one just before it stopped.
     """
 
-    def __init__(self, rng: Chance, promised: bool) -> None:
+    def __init__(self, rng: Rng, promised: bool) -> None:
         self.timeout_ticks = ELECTION_TIMEOUT_TICKS
         self._rng = rng
         self._elapsed_ticks = 0
@@ -53,7 +53,7 @@ class ElectionTimer:
         shortest = ELECTION_TIMEOUT_TICKS if leaderless else self.timeout_ticks
         self._due_ticks = shortest + self._rng.below(shortest + 1)
 
-    def expire_in_turn(self, rank: int) -> None:
+    def expire_soon(self, rank: int) -> None:
         """Make the timer expire soon, two ticks later for each `rank`; promises still apply."""
         self._elapsed_ticks = self.timeout_ticks
         self._due_ticks = self.timeout_ticks + 1 + 2 * rank
@@ -66,7 +66,7 @@ class ElectionTimer:
         """Return whether a leader's lease, of any term, may still rely on this voter."""
         return self._since_promise_ticks < PROMISE_TICKS
 
-    def heard_lately(self) -> bool:
+    def is_within_timeout(self) -> bool:
         """Return whether less than the election timeout has passed since the last restart."""
         return self._elapsed_ticks < self.timeout_ticks
 

@@ -90,7 +90,7 @@ class EntryLog:
             self._note_evicted(index - 1, term)
         self._returned_index = min(self._returned_index, index - 1)
 
-    def take_unwritten(self) -> list[Entry]:
+    def pop_unwritten(self) -> list[Entry]:
         """Return the entries appended since the last call; the caller writes them to the WAL."""
         entries = self.slice(self._returned_index + 1, self.last_index)
         self._returned_index = self.last_index

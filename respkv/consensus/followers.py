@@ -78,10 +78,10 @@ class Followers:
             lowest = min(lowest, electorate.majority(answered, last))
         return lowest
 
-    def take_heard(self) -> dict[int, bool]:
+    def pop_active(self) -> dict[int, bool]:
         """Return which members have been active since the last call, and reset the flags."""
-        active = {peer: progress.heard_lately for peer, progress in self.progress.items()}
+        active = {peer: progress.recently_active for peer, progress in self.progress.items()}
         active[self._node_id] = True
         for progress in self.progress.values():
-            progress.heard_lately = False
+            progress.recently_active = False
         return active

@@ -32,13 +32,13 @@ LIST: Final = 4
 PAIR_KIND_NAMES: Final = {BEAT: "beat", ACK: "ack", ASK: "ask", LIST: "list"}
 BEATS_REMEMBERED: Final = 16  # including LIST messages; acknowledgements of older ones are ignored
 
-Resting = tuple[int, int, int]  # partition, term, last index
+QuiescentRow = tuple[int, int, int]  # partition, term, last index
 
 
 class PairMessage:
     """A node-to-node heartbeat message that covers all partitions the two nodes share."""
 
-    __slots__ = ("acked", "digest", "kind", "number", "recipient", "resting", "sender")
+    __slots__ = ("acked", "digest", "kind", "number", "quiescent", "recipient", "sender")
 
     def __init__(
         self,
@@ -48,7 +48,7 @@ class PairMessage:
         number: int,
         digest: int = 0,
         acked: int = 0,
-        resting: Sequence[Resting] = (),
+        quiescent: Sequence[QuiescentRow] = (),
     ) -> None:
         self.kind = kind
         self.sender = sender
@@ -57,16 +57,16 @@ class PairMessage:
         self.digest = digest
         # The peer's last BEAT whose digest matched here; 0: none since the last beat
         self.acked = acked
-        self.resting = resting
+        self.quiescent = quiescent
 
     def __repr__(self) -> str:
         return (
             f"{PAIR_KIND_NAMES[self.kind]} {self.number} {self.sender}→{self.recipient} "
-            f"{self.digest:x} acked {self.acked} {list(self.resting)}"
+            f"{self.digest:x} acked {self.acked} {list(self.quiescent)}"
         )
 
 
-def digest_of(rows: list[Resting]) -> int:
+def digest_of(rows: list[QuiescentRow]) -> int:
     """Return a 64-bit digest of the list."""
     numbers = [number for row in rows for number in row]
     packed = struct.pack(f"<{len(numbers)}Q", *numbers)
@@ -87,11 +87,11 @@ class PairHeartbeats:
         self._rafts: dict[int, Raft] = {}  # by partition, in ascending order
         self._number = 0
         # For each peer, the rows that each recent beat covered, by beat number.
-        self._sent: dict[int, dict[int, list[Resting]]] = {}
+        self._sent: dict[int, dict[int, list[QuiescentRow]]] = {}
         self._agreed: dict[int, int] = {}  # by peer, the number to acknowledge next
         # Digest cache, as most beats repeat the last list: key `peer` for sent, `-peer` for
         # received.
-        self._digests: dict[int, tuple[list[Resting], int]] = {}
+        self._digests: dict[int, tuple[list[QuiescentRow], int]] = {}
 
     def add(self, partition: int, raft: Raft) -> None:
         """Add a partition; it sends no heartbeats of its own to quiescent followers from now on."""
@@ -117,14 +117,14 @@ class PairHeartbeats:
         quiescent yet.
         """
         self._number += 1
-        led: dict[int, list[Resting]] = {}
+        led: dict[int, list[QuiescentRow]] = {}
         for partition, raft in self._rafts.items():
             for peer in raft.voters:
                 if peer not in led and peer != self._node_id:
                     led[peer] = []
             if raft.role == LEADER:
                 row = (partition, raft.term, raft.commit_index)
-                for peer in raft.resting_peers():
+                for peer in raft.quiescent_peers():
                     led.setdefault(peer, []).append(row)
         return [self._beat(peer, rows) for peer, rows in led.items()]
 
@@ -138,44 +138,44 @@ class PairHeartbeats:
             if self._digest(-sender, agreeing) != message.digest:
                 return PairMessage(ASK, self._node_id, sender, message.number)
             for partition, _, _ in agreeing:
-                self._rafts[partition].leader_lives()
+                self._rafts[partition].note_leader_alive()
             self._agreed[sender] = message.number
             return None
         if kind == ASK:
             self._number += 1
             rows = self._led(sender)
             self._remember(sender, rows)
-            return PairMessage(LIST, self._node_id, sender, self._number, resting=rows)
+            return PairMessage(LIST, self._node_id, sender, self._number, quiescent=rows)
         if kind == LIST:
             return self._handle_list(message)
-        self._handle_ack(sender, message.number, message.resting)
+        self._handle_ack(sender, message.number, message.quiescent)
         return None
 
-    def _beat(self, peer: int, rows: list[Resting]) -> PairMessage:
+    def _beat(self, peer: int, rows: list[QuiescentRow]) -> PairMessage:
         self._remember(peer, rows)
         acked = self._agreed.pop(peer, 0)
         return PairMessage(BEAT, self._node_id, peer, self._number, self._digest(peer, rows), acked)
 
-    def _digest(self, key: int, rows: list[Resting]) -> int:
+    def _digest(self, key: int, rows: list[QuiescentRow]) -> int:
         last = self._digests.get(key)
         if last is None or last[0] != rows:
             last = self._digests[key] = (rows, digest_of(rows))
         return last[1]
 
-    def _remember(self, peer: int, rows: list[Resting]) -> None:
+    def _remember(self, peer: int, rows: list[QuiescentRow]) -> None:
         sent = self._sent.setdefault(peer, {})
         sent[self._number] = rows
         while len(sent) > BEATS_REMEMBERED:
             del sent[next(iter(sent))]
 
-    def _led(self, peer: int) -> list[Resting]:
+    def _led(self, peer: int) -> list[QuiescentRow]:
         return [
             (partition, raft.term, raft.commit_index)
             for partition, raft in self._rafts.items()
-            if raft.role == LEADER and peer in raft.resting_peers()
+            if raft.role == LEADER and peer in raft.quiescent_peers()
         ]
 
-    def _followed(self, leader: int) -> list[Resting]:
+    def _followed(self, leader: int) -> list[QuiescentRow]:
         """Return the rows that this node expects from `leader`."""
         return [
             (partition, raft.term, raft.commit_index)
@@ -187,22 +187,22 @@ class PairHeartbeats:
 
     def _handle_list(self, message: PairMessage) -> PairMessage:
         agreeing = self._followed(message.sender)
-        others = [row for row in message.resting if row not in agreeing]
-        for partition, term, index in message.resting:
+        others = [row for row in message.quiescent if row not in agreeing]
+        for partition, term, index in message.quiescent:
             raft = self._rafts.get(partition)
             if raft is None:
                 continue
             if (partition, term, index) in agreeing:
-                raft.leader_lives()
+                raft.note_leader_alive()
                 continue
             self._step_replica(
                 partition, Message(HEARTBEAT, message.sender, self._node_id, term, commit=index)
             )
-        return PairMessage(ACK, self._node_id, message.sender, message.number, resting=others)
+        return PairMessage(ACK, self._node_id, message.sender, message.number, quiescent=others)
 
-    def _handle_ack(self, peer: int, number: int, others: Sequence[Resting]) -> None:
+    def _handle_ack(self, peer: int, number: int, others: Sequence[QuiescentRow]) -> None:
         for row in self._sent.get(peer, {}).get(number, []):
             if row not in others:
                 partition, term, _ = row
                 if partition in self._rafts:
-                    self._rafts[partition].follower_lives(peer, term)
+                    self._rafts[partition].note_follower_alive(peer, term)

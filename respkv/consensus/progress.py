@@ -22,18 +22,18 @@ class Progress:
         self.probing = True
         self.probe_sent = False
         self.needs_snapshot = False
-        self.heard_lately = True  # since the last check-quorum
+        self.recently_active = True  # since the last check-quorum
         self.silent_ticks = 0  # since the last message from the follower
         self.unacknowledged_ticks = 0  # since the follower last acknowledged outstanding entries
         self.round_acknowledged = 0
-        self.stands_before = 0  # an entry that the follower refuses to apply; 0: none
+        self.halted_before = 0  # an entry that the follower refuses to apply; 0: none
         self._in_flight: list[tuple[int, int]] = []  # (last index, bytes) of each append
         self._in_flight_bytes = 0
         self._ticks_without_ack = 0
 
-    def heard(self) -> None:
+    def mark_active(self) -> None:
         """Record that a message has arrived from the follower."""
-        self.heard_lately = True
+        self.recently_active = True
         self.silent_ticks = 0
 
     def may_send(self) -> bool:

@@ -7,7 +7,7 @@ only after the write is durable), applies up to `commit_index`, and calls `persi
 
 from typing import Final
 
-from respkv.clock import Chance
+from respkv.clock import Rng
 from respkv.consensus.configuration import Configuration, ConfigurationHistory
 from respkv.consensus.election_timer import ElectionTimer
 from respkv.consensus.entry_log import EntryLog
@@ -65,7 +65,7 @@ class Raft:
         snapshot_index: int,
         snapshot_term: int,
         entries: list[Entry],
-        rng: Chance,
+        rng: Rng,
         configuration: Configuration | None = None,
         on_disk: bool = False,
     ) -> None:
@@ -91,24 +91,26 @@ class Raft:
         self._transfer_ticks = 0
         # TIMEOUT_NOW has been sent. Nothing is appended until the election is decided, because the
         # target can only win if its log is not shorter than the other voters'.
-        self.is_handing_over = False
+        self.is_transferring = False
         # Campaign once the log ends at this index; 0: no TIMEOUT_NOW is pending
-        self._stands_at = 0
+        self._campaign_index = 0
         # The caller has reserved the next index for speculative execution: append nothing else.
         self.is_held = False
         self.may_lead = True  # False: this node is shutting down and must not become leader
         # True: the state machine is being replaced, so this member must not lead
         self.lost_state = False
-        self.stands_before = 0  # an entry that this member refuses to apply; reported to the leader
+        self.halted_before = 0  # an entry that this member refuses to apply; reported to the leader
         # Index of a skipped entry → index of the VOID entry that skips it, committed or not.
         self.voids = {int(entry.payload): entry.index for entry in entries if entry.kind == VOID}
-        self.takes_over = True  # False: declines leadership transfers because its disk is full
+        self.accepts_transfer = (
+            True  # False: declines leadership transfers because its disk is full
+        )
         self.declined: list[int] = []  # followers that declined a leadership transfer
         self._votes: dict[int, bool] = {}
         self._followers = Followers(node_id)
         self.read_rounds = ReadRounds()
         # The highest index durable on all members, as the leader last reported
-        self.held_by_all = 0
+        self.durable_on_all = 0
         # Read round → (follower, number of its READ request)
         self._follower_reads: dict[int, tuple[int, int]] = {}
         self._first_of_term = 0  # index of this leader's first entry
@@ -124,7 +126,7 @@ class Raft:
         self.learners: list[int] = []
         self._is_voter = True
         # (term, index) of the last entry when this member was removed; see `_handle_vote_request`.
-        self.left_at = (0, 0)
+        self.removed_at = (0, 0)
         self._configure()
 
     @property
@@ -203,7 +205,7 @@ class Raft:
         self._transfer_ticks += 1
         if self._transfer_ticks >= self._timer.timeout_ticks:
             self._transfer_to = 0
-            self.is_handing_over = False
+            self.is_transferring = False
         busy = self._transfer_to != 0
         for peer, progress in self._followers.progress.items():
             if progress.tick():
@@ -221,11 +223,11 @@ class Raft:
         """Campaign immediately, without a pre-vote; used by a sole voter at startup."""
         self._become_candidate()
 
-    def stand_first(self) -> None:
+    def campaign_first(self) -> None:
         """Campaign as soon as any lease promise made before the restart has expired."""
         is_alone = self.configuration_is_committed and self._has_quorum({self.node_id: True})
         if self._timer.has_promised() and not is_alone:
-            self._timer.expire_in_turn(0)
+            self._timer.expire_soon(0)
         else:
             self.start_pre_vote()
 
@@ -251,7 +253,7 @@ class Raft:
             self.role == LEADER
             and to in self._followers.progress
             and to in self.configuration.voters
-            and not (self.is_handing_over or self.is_held)
+            and not (self.is_transferring or self.is_held)
         ):
             self._transfer_to = to
             self._transfer_ticks = 0
@@ -273,10 +275,10 @@ class Raft:
             # There is no need to wait for the last acknowledgements. TIMEOUT_NOW carries the last
             # index, and a single sync on the target covers both the last entries and its vote.
             self._send(TIMEOUT_NOW, self._transfer_to, index=self.log.last_index)
-            self.is_handing_over = True
+            self.is_transferring = True
             self._transfer_to = 0
             self._transfer_ticks = 0
-            self.read_rounds.give_lease_up()
+            self.read_rounds.revoke_lease()
             self.transfers += 1
 
     def propose(
@@ -292,7 +294,7 @@ class Raft:
         """
         if self.role != LEADER:
             raise NotLeader(self.leader_id)
-        if self.is_handing_over:
+        if self.is_transferring:
             raise NotReady
         entry = self._append_own(time_ms, payload, kind)
         if for_follower in self._followers.progress:
@@ -301,25 +303,25 @@ class Raft:
 
     def void(self, index: int) -> None:
         """Append a VOID entry: no member may apply the entry at `index`."""
-        if self.role == LEADER and not self.is_handing_over:
+        if self.role == LEADER and not self.is_transferring:
             self._append_own(self.log_time_ms, b"%d" % index, VOID)
 
-    def report(self) -> None:
+    def report_halt(self) -> None:
         """Report to the leader which entry this follower refuses to apply (`halted_before`)."""
         if self.leader_id:
-            self._send(HEARTBEAT_REPLY, self.leader_id, hint_index=self.stands_before)
+            self._send(HEARTBEAT_REPLY, self.leader_id, hint_index=self.halted_before)
 
     def resign(self) -> None:
         """Step down immediately, without a leadership transfer."""
         if self.role == LEADER:
             self._become_follower(self.term, 0)
 
-    def standing(self) -> dict[int, int]:
+    def halted_peers(self) -> dict[int, int]:
         """Return, for each halted follower, the index of the entry that it refuses to apply."""
         return {
-            peer: progress.stands_before
+            peer: progress.halted_before
             for peer, progress in self._followers.progress.items()
-            if progress.stands_before
+            if progress.halted_before
         }
 
     def ask_read_index(self) -> int:
@@ -445,7 +447,7 @@ class Raft:
                 self._send_appends(peer, progress)
             self._advance_transfer()
         ready = self._ready
-        ready.entries = self.log.take_unwritten()
+        ready.entries = self.log.pop_unwritten()
         if ready.is_empty():
             return None
         self._ready = Ready()
@@ -486,7 +488,7 @@ class Raft:
         if (
             self.term_at(self.commit_index) != self.term
             or not self.configuration_is_committed
-            or self.is_handing_over
+            or self.is_transferring
             or self.is_held
         ):
             raise NotReady
@@ -521,9 +523,9 @@ class Raft:
             self.read_rounds.lease_from_ms = 0
             self._followers.configure(configuration, self.log.last_index + 1)
 
-    def remember(self, term: int, vote: int, last_term: int, last_index: int) -> None:
+    def restore_after_removal(self, term: int, vote: int, last_term: int, last_index: int) -> None:
         """Restore the term, vote and last entry that this member had when it was removed."""
-        self.left_at = (last_term, last_index)
+        self.removed_at = (last_term, last_index)
         if term > self.term:
             self.term, self.vote = term, vote
 
@@ -554,7 +556,7 @@ class Raft:
             self._send(
                 HEARTBEAT_REPLY,
                 message.sender,
-                hint_index=self.stands_before,
+                hint_index=self.halted_before,
                 context=message.context,
             )
         elif kind == HEARTBEAT_REPLY:
@@ -565,12 +567,12 @@ class Raft:
             self._handle_vote_reply(message)
         elif kind == TIMEOUT_NOW:
             if message.reject:
-                self.is_handing_over = False
+                self.is_transferring = False
                 self.declined.append(message.sender)
-            elif not (self.may_lead and self.takes_over) or self.lost_state:
+            elif not (self.may_lead and self.accepts_transfer) or self.lost_state:
                 self._send(TIMEOUT_NOW, message.sender, reject=True)
             elif self.role == FOLLOWER and message.sender == self.leader_id:
-                self._stands_at = message.index
+                self._campaign_index = message.index
                 self._campaign_if_requested()
         elif kind == TRANSFER_REQUEST and self.role == LEADER:
             self.transfer(message.sender)
@@ -579,7 +581,7 @@ class Raft:
         elif kind == COMMITTED:
             self._follow(message.sender)
             self._commit_to(min(message.commit, self.log.last_index))
-            self.held_by_all = message.hint_index
+            self.durable_on_all = message.hint_index
             if message.context:
                 self._ready.reads.append((message.context, message.index))
 
@@ -590,9 +592,9 @@ class Raft:
         message, the message is stale: the leader has abandoned the transfer.
         """
         last_index = self.log.last_index
-        if self._stands_at and last_index >= self._stands_at:
-            is_due = last_index == self._stands_at and self.log.last_term == self.term
-            self._stands_at = 0
+        if self._campaign_index and last_index >= self._campaign_index:
+            is_due = last_index == self._campaign_index and self.log.last_term == self.term
+            self._campaign_index = 0
             if is_due:
                 self._become_candidate(is_transfer=True)
 
@@ -636,7 +638,7 @@ class Raft:
     def _has_live_leader(self) -> bool:
         if self.role == LEADER or self._timer.has_promised():
             return True
-        return self.leader_id != 0 and self._timer.heard_lately()
+        return self.leader_id != 0 and self._timer.is_within_timeout()
 
     def _become_follower(self, term: int, leader_id: int) -> None:
         if term > self.term:
@@ -649,8 +651,8 @@ class Raft:
         self.read_rounds.end_term()
         self._follower_reads.clear()
         self._transfer_to = 0
-        self.is_handing_over = False
-        self._stands_at = 0
+        self.is_transferring = False
+        self._campaign_index = 0
         self._timer.draw()
 
     def start_pre_vote(self) -> None:
@@ -704,7 +706,7 @@ class Raft:
 
     def _handle_vote_request(self, message: Message) -> None:
         # A member that was removed and added again votes as if it still had its former log.
-        own_end = max((self.log.last_term, self.log.last_index), self.left_at)
+        own_end = max((self.log.last_term, self.log.last_index), self.removed_at)
         up_to_date = (message.log_term, message.index) >= own_end
         if message.kind == PRE_VOTE:
             granted = up_to_date and message.term > self.term and not self._has_live_leader()
@@ -730,7 +732,7 @@ class Raft:
 
     def _campaign_instead(self) -> None:
         """Start a pre-vote now: the voter that went first cannot win, as its log is behind."""
-        if self.may_lead and self.takes_over and not self.lost_state:
+        if self.may_lead and self.accepts_transfer and not self.lost_state:
             self.start_pre_vote()
 
     def _handle_vote_reply(self, message: Message) -> None:
@@ -766,10 +768,10 @@ class Raft:
 
     def _check_quorum(self) -> None:
         """Step down if no quorum has been active for an election timeout (thesis 6.2)."""
-        if self._timer.heard_lately():
+        if self._timer.is_within_timeout():
             return
         self._timer.restart()
-        if not self._has_quorum(self._followers.take_heard()):
+        if not self._has_quorum(self._followers.pop_active()):
             self._become_follower(self.term, 0)
 
     # --- replication (paper 5.3) --------------------------------------------------------------
@@ -919,7 +921,7 @@ class Raft:
         progress = self._followers.progress.get(message.sender)
         if self.role != LEADER or progress is None:
             return
-        progress.heard()
+        progress.mark_active()
         if not message.reject:
             if message.index <= self.log.last_index and progress.matched(message.index):
                 if message.index > self.commit_index:
@@ -1015,14 +1017,14 @@ class Raft:
             and progress.match == index == self.commit_index == progress.commit_sent
             and not progress.probing
             and not progress.needs_snapshot
-            and not progress.stands_before
+            and not progress.halted_before
             and (
                 not self.read_rounds.any_open()
                 or progress.round_acknowledged == self.read_rounds.last
             )
         )
 
-    def resting_peers(self) -> list[int]:
+    def quiescent_peers(self) -> list[int]:
         """Return the followers that currently need no per-partition heartbeats."""
         return [
             peer
@@ -1030,15 +1032,15 @@ class Raft:
             if self._is_quiescent(progress)
         ]
 
-    def leader_lives(self) -> None:
+    def note_leader_alive(self) -> None:
         """Restart the election timer: a pair heartbeat confirmed the leader of this term."""
         self._timer.restart()
 
-    def follower_lives(self, peer: int, term: int) -> None:
+    def note_follower_alive(self, peer: int, term: int) -> None:
         """Mark a follower as active: a pair heartbeat confirmed that it follows in `term`."""
         progress = self._followers.progress.get(peer)
         if progress is not None and term == self.term:
-            progress.heard()
+            progress.mark_active()
 
     def leader_lost(self) -> None:
         """Campaign soon, because the leader's node is unreachable.
@@ -1050,14 +1052,14 @@ class Raft:
         if self.role == FOLLOWER and self.leader_id:
             others = [voter for voter in self.voters if voter != self.leader_id]
             rank = others.index(self.node_id) if self.node_id in others else len(others)
-            self._timer.expire_in_turn(rank)
+            self._timer.expire_soon(rank)
 
     def _handle_heartbeat_reply(self, message: Message) -> None:
         progress = self._followers.progress.get(message.sender)
         if self.role != LEADER or progress is None:
             return
-        progress.heard()
-        progress.stands_before = message.hint_index
+        progress.mark_active()
+        progress.halted_before = message.hint_index
         progress.round_acknowledged = max(progress.round_acknowledged, message.context)
         self._confirm_rounds()
 

@@ -21,7 +21,7 @@ class ReadRounds:
         self._open = []
         self.lease_from_ms = 0
 
-    def give_lease_up(self) -> None:
+    def revoke_lease(self) -> None:
         """Revoke the lease for the rest of the term, because TIMEOUT_NOW has been sent."""
         self.may_lease = False
         self.lease_from_ms = 0

@@ -28,12 +28,12 @@ class Child:
         self.password = ""
         self.process: subprocess.Popen[bytes] | None = None  # None: stopped deliberately
         self.is_paused = False
-        self.forget_faults()
+        self.clear_faults()
         self._arguments = [f"--{name}={value}" for name, value in values.items()]
         self._log = log
         self._request_id = 0
 
-    def forget_faults(self) -> None:
+    def clear_faults(self) -> None:
         """Clear all faults. In `cut` and `delays_ms`, peers are identified by client port."""
         self.cut: set[int] = set()
         self.delays_ms: dict[int, float] = {}
@@ -55,14 +55,14 @@ class Child:
         return self.process is not None and self.process.poll() is None
 
     @property
-    def answers(self) -> bool:
+    def is_responsive(self) -> bool:
         """Whether the process exists and is not paused."""
         return self.is_alive and not self.is_paused
 
     @property
-    def is_sound(self) -> bool:
+    def is_fault_free(self) -> bool:
         """Whether the node is running without any injected fault."""
-        return self.answers and not any(self.faults().values())
+        return self.is_responsive and not any(self.faults().values())
 
     def launch(self) -> None:
         """Start the process, without waiting until it is ready."""
@@ -89,7 +89,7 @@ class Child:
         self.is_paused = request[0] == "pause"
         self._write([self._request_id, *request])
 
-    def answer(self) -> Any:
+    def read_reply(self) -> Any:
         """Return the reply to the last request; None if the process has exited."""
         if self.process is not None and self.process.stdout is not None:
             for line in self.process.stdout:

@@ -20,7 +20,7 @@ def plain_client(children: Sequence[Child], is_async: bool, settings: dict[str, 
     if len(children) > 1 and "port" not in settings:
 
         def best_port(_: object) -> int:
-            return max(children, key=lambda child: (child.answers, -len(child.cut))).port
+            return max(children, key=lambda child: (child.is_responsive, -len(child.cut))).port
 
         pool = client.connection_pool
         port = property(best_port, lambda *_: None)
@@ -31,7 +31,7 @@ def plain_client(children: Sequence[Child], is_async: bool, settings: dict[str, 
 def cluster_client(children: Sequence[Child], is_async: bool, settings: dict[str, Any]) -> Any:
     """Return a cluster client whose startup nodes are the running nodes."""
     module: Any = redis.asyncio.cluster if is_async else redis.cluster
-    running = [child for child in children if child.answers] or children
+    running = [child for child in children if child.is_responsive] or children
     nodes = [module.ClusterNode(child.host, child.port) for child in running]
     address = {"startup_nodes": nodes, "password": children[0].password or None}
     return module.RedisCluster(**{**address, **settings})

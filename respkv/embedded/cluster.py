@@ -1,4 +1,4 @@
-"""`respkv.Cluster`: several nodes on this machine, with fault injection."""
+"""`respkv.ClusterCoordinator`: several nodes on this machine, with fault injection."""
 
 import json
 import os
@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from respkv.embedded.child import Child
-from respkv.embedded.group import LOG_LINES, PATIENCE_SECONDS, Error, Group, leader
+from respkv.embedded.group import LOG_LINES, TIMEOUT_SECONDS, Error, Group, leader
 from respkv.embedded.resources import HOST
 from respkv.embedded.service import Service, url_of
 
@@ -22,7 +22,7 @@ PER_NODE_PORTS: Final = ("tls_port", "sentinel_port")
 
 
 class Node:
-    """A node of a `Cluster`. The object stays valid when the node is killed and restarted."""
+    """A node of a `ClusterCoordinator`. The object stays valid when the node is killed and restarted."""
 
     def __init__(
         self, number: int, child: Child, client: Callable[[dict[str, Any]], "redis.Redis"]
@@ -41,7 +41,9 @@ class Node:
     @property
     def state(self) -> str:
         """`running`, `paused` or `down`."""
-        return "running" if self._child.answers else "paused" if self._child.is_alive else "down"
+        return (
+            "running" if self._child.is_responsive else "paused" if self._child.is_alive else "down"
+        )
 
     def client(self, **settings: Any) -> "redis.Redis":
         """Return a new client that connects only to this node."""
@@ -85,9 +87,9 @@ class Cluster(Service):
         self._is_replicated = one_server
 
     def _children(self, group: Group) -> list[Child]:
-        scratch = group.belongings.directory
+        scratch = group.resources.directory
         directory = self._directory or scratch
-        ports = self._ports(directory / PORTS_FILE, group.belongings.free_port)
+        ports = self._ports(directory / PORTS_FILE, group.resources.free_port)
         shared = {"cluster_secret": os.urandom(16).hex(), **self._options}
         if "cluster_secret_file" in shared:
             del shared["cluster_secret"]
@@ -151,7 +153,7 @@ class Cluster(Service):
         """Return an asyncio client like that of `client`. The caller must close it."""
         return self._client(self._group.children, not self._is_replicated, True, settings)
 
-    def leader_of(self, key: str | bytes, timeout: float = PATIENCE_SECONDS) -> Node:
+    def leader_of(self, key: str | bytes, timeout: float = TIMEOUT_SECONDS) -> Node:
         """Return the leader of a key, waiting until there is one that can reach a majority.
 
         Raises:
@@ -164,12 +166,12 @@ class Cluster(Service):
 
     def _partition_of(self, key: str | bytes) -> int:
         data = key.encode() if isinstance(key, str) else key
-        for partition in self._group.ask(self._group.answering(), "partition_of", data.hex()):
+        for partition in self._group.request(self._group.responsive(), "partition_of", data.hex()):
             if partition is not None:
                 return int(partition)
         raise Error("no node is running: call start() or heal()")
 
-    def wait_until_healthy(self, timeout: float = PATIENCE_SECONDS) -> None:
+    def wait_until_healthy(self, timeout: float = TIMEOUT_SECONDS) -> None:
         """Wait until every key has a leader and, if no fault is active, leaders are balanced.
 
         Raises:
@@ -212,8 +214,8 @@ class Cluster(Service):
     def pause(self, node: Node | int) -> None:
         """Freeze a node: its connections stay open, but it does not respond."""
         child = self._child(node)
-        if child.answers:
-            self._group.ask([child], "pause")
+        if child.is_responsive:
+            self._group.request([child], "pause")
             self._apply_faults()
 
     def resume(self, node: Node | int) -> None:
@@ -252,5 +254,5 @@ class Cluster(Service):
         return links + [(other, one) for _, other in links]
 
     def _apply_faults(self) -> None:
-        self._group.is_worn = True
-        self._group.tell_faults()
+        self._group.needs_rebuild = True
+        self._group.send_faults()

@@ -6,7 +6,7 @@ from collections import defaultdict, deque
 from collections.abc import Callable
 from typing import Any
 
-from respkv.log.spares import SPARES_KEPT
+from respkv.log.spares import SPARES_TARGET
 from respkv.network.peer.transport import AcceptedProtocol
 from respkv.node.node import Node
 
@@ -24,7 +24,7 @@ class Faults:
         self._late: defaultdict[int, deque[Callable[[], None]]] = defaultdict(deque)
         self._lossy: dict[AcceptedProtocol, int] = {}  # connections that have dropped frames
 
-    def take(self, node: Node, wanted: dict[str, Any]) -> None:
+    def apply(self, node: Node, wanted: dict[str, Any]) -> None:
         """Replace the active faults with `wanted`."""
         self._node = node
         self._cut, self._delays_ms = wanted["cut"], dict(wanted["delays_ms"])
@@ -33,15 +33,17 @@ class Faults:
                 del self._lossy[connection]
                 connection.transport.abort()  # the peer reconnects and retransmits
         if self._cut or self._delays_ms:
-            node.gate.passing = self._pass
+            node.fault_hook.intercept = self._pass
         self._clock_ns = round(wanted["clock_seconds"] * 1e9)
         if self._clock_ns:
             time.time_ns = lambda: _real_time_ns() + self._clock_ns
             time.time = lambda: time.time_ns() / 1e9
         self.disk_is_full = wanted["disk_is_full"] and not node.loading
         if self.disk_is_full:
-            for _ in range(SPARES_KEPT):  # otherwise writes would succeed until the spares are full
-                node.runtime.wal.promise_broken()
+            for _ in range(
+                SPARES_TARGET
+            ):  # otherwise writes would succeed until the spares are full
+                node.runtime.wal.handle_overwrite_enospc()
 
     def _pass(self, connection: AcceptedProtocol, deliver: Callable[[], None]) -> None:
         cluster = self._node.cluster

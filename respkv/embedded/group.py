@@ -8,9 +8,9 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeVar
 
 from respkv.embedded.child import Child
-from respkv.embedded.resources import Belongings
+from respkv.embedded.resources import TempResources
 
-PATIENCE_SECONDS: Final = 60.0
+TIMEOUT_SECONDS: Final = 60.0
 POLL_SECONDS: Final = 0.004  # between polls
 STOP_SECONDS: Final = 30.0
 LOG_LINES: Final = 20
@@ -46,23 +46,23 @@ class Group:
     """The node processes of one `Service`. Fill `children` before calling `start`."""
 
     def __init__(self, is_temporary: bool) -> None:
-        self.belongings = Belongings()
+        self.resources = TempResources()
         self.children: list[Child] = []
         self.is_temporary = is_temporary  # the data is deleted on stop
-        self.is_worn = False  # a flush is not enough: `reset` must rebuild the nodes
+        self.needs_rebuild = False  # a flush is not enough: `reset` must rebuild the nodes
         self._partitions = 1
         self._request_lock = threading.Lock()
 
-    def ask(self, children: Sequence[Child], *request: object) -> list[Any]:
+    def request(self, children: Sequence[Child], *request: object) -> list[Any]:
         """Send a control request to several nodes concurrently, and return their replies."""
         with self._request_lock:
             for child in children:
                 child.send(*request)
-            return [child.answer() for child in children]
+            return [child.read_reply() for child in children]
 
-    def answering(self) -> list[Child]:
+    def responsive(self) -> list[Child]:
         """Return the nodes that are running and not paused."""
-        return [child for child in self.children if child.answers]
+        return [child for child in self.children if child.is_responsive]
 
     def log(self, lines: int = LOG_LINES) -> str:
         """Return the last lines of each node's log."""
@@ -72,13 +72,13 @@ class Group:
         )
 
     def wait(
-        self, check: Callable[[Views], Found | None], what: str, seconds: float = PATIENCE_SECONDS
+        self, check: Callable[[Views], Found | None], what: str, seconds: float = TIMEOUT_SECONDS
     ) -> Found:
         """Poll the views of the ready nodes until `check` returns a true value; return it."""
         deadline = time.monotonic() + seconds
         while True:
-            asked = self.answering()
-            views = zip(asked, self.ask(asked, "view"), strict=True)
+            asked = self.responsive()
+            views = zip(asked, self.request(asked, "view"), strict=True)
             found = check({child: view for child, view in views if view})
             if found:
                 return found
@@ -106,22 +106,22 @@ class Group:
             child.launch()
         # Loading persistent data can take arbitrarily long.
         self.wait(
-            are_ready, "the nodes to start", PATIENCE_SECONDS if self.is_temporary else float("inf")
+            are_ready, "the nodes to start", TIMEOUT_SECONDS if self.is_temporary else float("inf")
         )
-        self.tell_faults()
+        self.send_faults()
 
     def end(self, children: Sequence[Child], gracefully: bool) -> None:
         """Stop the given nodes, either gracefully or as `kill -9` does."""
-        self.is_worn = True  # a new process cannot know which settings clients have changed
+        self.needs_rebuild = True  # a new process cannot know which settings clients have changed
         if gracefully:
-            self.ask(children, "stop")
+            self.request(children, "stop")
         with self._request_lock:
             for child in children:
                 child.end(STOP_SECONDS if gracefully else 0)
 
     def close(self) -> None:
         """Stop all nodes and delete temporary data. Does nothing in a fork of the owner."""
-        if os.getpid() != self.belongings.owner:
+        if os.getpid() != self.resources.owner:
             return
         try:
             if not self.is_temporary:
@@ -129,7 +129,7 @@ class Group:
         finally:
             for child in self.children:
                 child.end()
-            self.belongings.close()
+            self.resources.close()
 
     # --- leaders -----------------------------------------------------------------------------
 
@@ -145,12 +145,12 @@ class Group:
 
         self.wait(are_led, "new leaders")
 
-    def wait_until_healthy(self, seconds: float = PATIENCE_SECONDS) -> None:
+    def wait_until_healthy(self, seconds: float = TIMEOUT_SECONDS) -> None:
         """Wait until all partitions have leaders: the preferred ones, if no fault is active."""
 
         def is_healthy(views: Views) -> bool:
             leaders = [leader(partition, views) for partition in range(self._partitions)]
-            if not all(child.is_sound for child in self.children):
+            if not all(child.is_fault_free for child in self.children):
                 return all(leaders)
             ports = [each and each.port for each in leaders]
             return len(views) == len(self.children) and all(
@@ -164,33 +164,33 @@ class Group:
 
     # --- healing and resetting ---------------------------------------------------------------
 
-    def tell_faults(self) -> None:
+    def send_faults(self) -> None:
         """Send each running node its faults; a paused or stopped node receives them later."""
-        for child in self.answering():
-            self.ask([child], "set_faults", child.faults())
+        for child in self.responsive():
+            self.request([child], "set_faults", child.faults())
 
     def heal(self) -> None:
         """Undo all faults, restart stopped nodes, and wait until the cluster is healthy."""
         for child in self.children:
-            child.forget_faults()
+            child.clear_faults()
             child.is_paused = False
-        self.tell_faults()
+        self.send_faults()
         self.start([child for child in self.children if not child.is_alive])
         self.wait_until_healthy()
 
     def reset(self) -> None:
         """Restore the initial state: by flushing if that is enough, otherwise by rebuilding."""
-        if not self.is_worn and all(child.is_sound for child in self.children):
-            emptied = self.ask(self.children, "empty")
+        if not self.needs_rebuild and all(child.is_fault_free for child in self.children):
+            emptied = self.request(self.children, "empty")
             if None not in emptied and len(set().union(*emptied)) == self._partitions:
                 return
         for child in self.children:
             child.end()
-            child.forget_faults()
+            child.clear_faults()
         for child in self.children:
             # Rename first: a child process of the killed node may still write for a moment.
-            gone = self.belongings.directory / os.urandom(8).hex()
+            gone = self.resources.directory / os.urandom(8).hex()
             shutil.rmtree(child.directory.rename(gone), ignore_errors=True)
         self.start(self.children)
         self.wait_until_healthy()
-        self.is_worn = False
+        self.needs_rebuild = False

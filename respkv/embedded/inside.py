@@ -30,7 +30,7 @@ from respkv.embedded.faults import Faults
 from respkv.embedded.full_disk import FullDisk
 from respkv.keyspace.slots import slot_of
 from respkv.log.filesystem import RealFileSystem
-from respkv.node.clients.internal_client import Asker
+from respkv.node.clients.internal_client import InternalClient
 from respkv.node.node import Node
 from respkv.node.serve import serve
 from respkv.replica.replica import Replica
@@ -92,7 +92,7 @@ class ControlHandler:
 
     async def set_faults(self, faults: dict[str, Any]) -> None:
         """Replace the active faults."""
-        self._faults.take(self._node, faults)
+        self._faults.apply(self._node, faults)
 
     async def stop(self) -> None:
         """Shut down gracefully: finish pending work, sync, and exit with status 0."""
@@ -115,7 +115,7 @@ class ControlHandler:
         if node.cluster is not None:
             view = node.cluster.view
             ports = {number: each.port for number, each in view.nodes.items()}
-            reached = [ports[number] for number in view.others_reached()]
+            reached = [ports[number] for number in view.reachable_peers()]
             partitions = [
                 {
                     "leader": ports.get(view.live_leader(partition)),
@@ -149,7 +149,7 @@ class ControlHandler:
     def _flush(self, replica: Replica) -> Awaitable[bool]:
         outcome: asyncio.Queue[bool] = asyncio.Queue()
         report: Callable[[bool], None] = outcome.put_nowait
-        client = Asker(0, lambda reply: report(reply is OK), lambda: report(False))
+        client = InternalClient(0, lambda reply: report(reply is OK), lambda: report(False))
         replica.submit_write(client, resolve_logged(FLUSH), [FLUSH], encode_command(FLUSH))
         return outcome.get()
 
@@ -173,7 +173,7 @@ def main() -> int:
     faults = Faults()
 
     def begun(node: Node) -> None:
-        faults.take(node, wanted)
+        faults.apply(node, wanted)
         run = ControlHandler(node, faults).run
         threading.Thread(target=run, args=(requests, replies), daemon=True).start()
 

@@ -52,7 +52,7 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_disown)
 
 
-class Belongings:
+class TempResources:
     """A temporary directory and port reservations, held until `close`."""
 
     def __init__(self) -> None:

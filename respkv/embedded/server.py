@@ -25,7 +25,7 @@ class Server(Service):
         super().__init__(dir, options)
 
     def _children(self, group: Group) -> list[Child]:
-        resources = group.belongings
+        resources = group.resources
         place = {
             "port": self._options.get("port") or resources.free_port(),
             "dir": self._directory or resources.directory / "data",

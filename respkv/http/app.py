@@ -17,9 +17,9 @@ from respkv.http.backend import overview
 from respkv.http.backend.client import Nodes
 from respkv.http.backend.collector import Collector
 from respkv.http.backend.dev_writer import DevWriter
-from respkv.http.middleware.kv_fast_path import Shortcut
+from respkv.http.middleware.kv_fast_path import KvFastPath
 from respkv.http.middleware.limits import Limits
-from respkv.http.middleware.security import Guard
+from respkv.http.middleware.security import AccessGuard
 from respkv.http.problems import Problem, refused
 from respkv.http.routes import (
     command,
@@ -73,9 +73,9 @@ def create_app(
         app.include_router(part.router)
     if dev_control:
         app.include_router(dev.router)
-    app.add_middleware(Shortcut)
+    app.add_middleware(KvFastPath)
     app.add_middleware(Limits)
-    app.add_middleware(Guard, password=password, protected=protected)
+    app.add_middleware(AccessGuard, password=password, protected=protected)
     return app
 
 

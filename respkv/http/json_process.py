@@ -6,7 +6,7 @@ from typing import Final
 
 from respkv.http import json_values
 
-REFUSED: Final = 3  # exit status after a ValueError; the message is on standard output
+EXIT_BAD_INPUT: Final = 3  # exit status after a ValueError; the message is on standard output
 
 
 def main() -> int:
@@ -16,7 +16,7 @@ def main() -> int:
     try:
         output = getattr(json_values, name)(*arguments)
     except ValueError as error:
-        output, status = str(error).encode(), REFUSED
+        output, status = str(error).encode(), EXIT_BAD_INPUT
     sys.stdout.buffer.write(output)
     return status
 

@@ -67,7 +67,7 @@ def is_json(text: str) -> bool:
     return True
 
 
-def shown(stored: bytes) -> bytes:
+def value_member(stored: bytes) -> bytes:
     """Encode a stored string as the `"value":...` or `"base64":...` member of a JSON object."""
     try:
         text = stored.decode()
@@ -78,7 +78,7 @@ def shown(stored: bytes) -> bytes:
     return b'"value":%b' % dumps(text).encode()
 
 
-def loaded(stored: bytes) -> Any:
+def patch_target(stored: bytes) -> Any:
     """Decode a stored string as the target of a merge patch; non-JSON becomes a plain string."""
     text = stored.decode(errors="replace")
     try:
@@ -106,7 +106,7 @@ def stored_form(value: Any) -> bytes:
         raise ValueError(f"This value cannot be stored: {error}") from None
 
 
-def taken(body: Any) -> bytes:
+def value_of_object(body: Any) -> bytes:
     """Return the bytes to store for `{"value": ...}` or `{"base64": ...}`.
 
     Raises:
@@ -119,9 +119,9 @@ def taken(body: Any) -> bytes:
     raise ValueError('Send {"value": ...} with any JSON, or {"base64": "..."} for bytes')
 
 
-def taken_from(body: bytes) -> bytes:
+def value_of_body(body: bytes) -> bytes:
     """Parse a request body and return the bytes to store; see `value_of_object`."""
-    return taken(parse_body(body))
+    return value_of_object(parse_body(body))
 
 
 def patched(stored: bytes, patch: Any) -> bytes:
@@ -131,7 +131,7 @@ def patched(stored: bytes, patch: Any) -> bytes:
         ValueError: the result cannot be stored; the message is meant for the client.
     """
     try:
-        return stored_form(merged(loaded(stored), patch))
+        return stored_form(merged(patch_target(stored), patch))
     except RecursionError:
         raise ValueError("The result is nested too deeply") from None
 

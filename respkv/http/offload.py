@@ -8,7 +8,7 @@ import marshal
 from collections.abc import Callable
 from typing import Any, Final
 
-from respkv.http.json_process import REFUSED
+from respkv.http.json_process import EXIT_BAD_INPUT
 from respkv.http.problems import Problem, unavailable
 from respkv.own_modules import run_module
 
@@ -18,7 +18,7 @@ WORKERS_MAX: Final = 2
 _worker_slots: Final = asyncio.Semaphore(WORKERS_MAX)
 
 
-async def aside(function: Callable[..., bytes], *arguments: Any) -> bytes:
+async def offload(function: Callable[..., bytes], *arguments: Any) -> bytes:
     """Run a function of `json_values`, in a worker process if its arguments are large.
 
     Raises:
@@ -48,7 +48,7 @@ async def _in_process(payload: bytes) -> bytes:
         finally:
             if process.returncode is None:  # the request was cancelled
                 process.kill()
-    if process.returncode == REFUSED:
+    if process.returncode == EXIT_BAD_INPUT:
         raise Problem(400, output.decode())
     if process.returncode != 0:
         raise unavailable("Not enough memory to convert JSON of this size")

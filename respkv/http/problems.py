@@ -74,7 +74,7 @@ def unknown_outcome() -> Problem:
 
 def refused(error: ResponseError) -> Problem:
     """Map a node's error reply to a 400, 403 or 503."""
-    message = text_of(error)
+    message = error_message(error)
     if isinstance(error, OutOfMemoryError) or message.startswith(_RETRYABLE_CODES):
         return Problem(
             503, f"{message}. Nothing was changed; try again later", {"Retry-After": "5"}
@@ -84,7 +84,7 @@ def refused(error: ResponseError) -> Problem:
     return Problem(400, message)
 
 
-def text_of(error: Exception) -> str:
+def error_message(error: Exception) -> str:
     """Return a node's full error message, restoring the error code that redis-py strips."""
     code = getattr(error, "status_code", None)
     message = str(error)

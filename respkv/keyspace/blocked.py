@@ -14,7 +14,7 @@ from typing import Final
 from respkv.errors import Unblocked
 from respkv.keyspace.strings.packed import pack_items, unpack_items
 
-WaiterId = tuple[int, int]  # index of the blocking log entry, position of the command in it
+BlockedCallId = tuple[int, int]  # index of the blocking log entry, position of the command in it
 
 _HEADER: Final = Struct("<sQI")
 _CALL: Final = Struct("<QIIII?")
@@ -23,7 +23,7 @@ _CALLER: Final = Struct("<QB")  # deadline, token length
 CALLER_SEMANTICS: Final = 5  # from this version on, blocked calls have a deadline and a token
 
 
-class Waiter:
+class BlockedCall:
     """A blocked call: `argv` runs when one of `keys` in database `db` is ready.
 
     A `bound` call depends on its keys: it is unblocked when one is deleted or changes type.
@@ -49,7 +49,7 @@ class Waiter:
         self.node: int = 0  # the client's node if not the leader; known to the leader only
 
 
-class Waiters:
+class BlockedCalls:
     """All blocked calls in log order, indexed by id, token and (database, key).
 
     `ready` holds changed keys that still have to be checked. `answered` holds replies that still
@@ -58,15 +58,15 @@ class Waiters:
 
     def __init__(self) -> None:
         self.term: int = 0
-        self.by_id: dict[WaiterId, Waiter] = {}
-        self.by_token: dict[bytes, Waiter] = {}
-        self.by_key: dict[tuple[int, bytes], dict[WaiterId, Waiter]] = {}
-        self.bound_by_key: dict[tuple[int, bytes], dict[WaiterId, Waiter]] = {}
+        self.by_id: dict[BlockedCallId, BlockedCall] = {}
+        self.by_token: dict[bytes, BlockedCall] = {}
+        self.by_key: dict[tuple[int, bytes], dict[BlockedCallId, BlockedCall]] = {}
+        self.bound_by_key: dict[tuple[int, bytes], dict[BlockedCallId, BlockedCall]] = {}
         # With a plain dict, finding the first key would walk over all keys served before it.
         self.ready: OrderedDict[tuple[int, bytes], None] = OrderedDict()
-        self.answered: list[tuple[WaiterId, object]] = []
+        self.answered: list[tuple[BlockedCallId, object]] = []
 
-    def add(self, term: int, call: Waiter) -> None:
+    def add(self, term: int, call: BlockedCall) -> None:
         """Register a call that blocked in `term`."""
         self.term = term
         call_id = (call.index, call.position)
@@ -76,16 +76,16 @@ class Waiters:
             if call.bound:
                 self.bound_by_key.setdefault((call.db, key), {})[call_id] = call
 
-    def name(self, call: Waiter, token: bytes) -> None:
+    def set_token(self, call: BlockedCall, token: bytes) -> None:
         """Assign a blocked call its cancellation token."""
         call.token = token
         self.by_token[token] = call
 
-    def parked_by(self, index: int) -> list[Waiter]:
+    def blocked_by(self, index: int) -> list[BlockedCall]:
         """Return the calls that log entry `index` blocked and that are still blocked."""
         return [call for call in self.by_id.values() if call.index == index]
 
-    def note_node(self, index: int, node: int) -> None:
+    def set_node(self, index: int, node: int) -> None:
         """Set the client's node on the calls that the latest entry, `index`, blocked."""
         for call in reversed(self.by_id.values()):
             if call.index != index:
@@ -102,7 +102,7 @@ class Waiters:
         if (db, key) in self.bound_by_key:
             self.ready[(db, key)] = None
 
-    def bound_to(self, db_key: tuple[int, bytes]) -> list[Waiter]:
+    def bound_to(self, db_key: tuple[int, bytes]) -> list[BlockedCall]:
         """Return the `bound` calls blocked on a (database, key), oldest first."""
         bound = self.bound_by_key.get(db_key)
         return [] if bound is None else list(bound.values())
@@ -113,17 +113,17 @@ class Waiters:
             if waited_db == db:
                 self.ready[(db, key)] = None
 
-    def next_of(self, db_key: tuple[int, bytes], skip: int, count: int) -> list[Waiter]:
+    def next_of(self, db_key: tuple[int, bytes], skip: int, count: int) -> list[BlockedCall]:
         """Return at most `count` calls blocked on a (database, key), oldest first, after `skip`."""
         waiting = self.by_key.get(db_key)
         return [] if waiting is None else list(islice(waiting.values(), skip, skip + count))
 
-    def answer(self, call: Waiter, reply: object) -> None:
+    def answer(self, call: BlockedCall, reply: object) -> None:
         """Unblock a call with a reply."""
         self.remove((call.index, call.position))
         self.answered.append(((call.index, call.position), reply))
 
-    def remove(self, call_id: WaiterId) -> bool:
+    def remove(self, call_id: BlockedCallId) -> bool:
         """Unblock a call without a reply; return whether it was blocked."""
         call = self.by_id.pop(call_id, None)
         if call is None:
@@ -167,18 +167,18 @@ class Waiters:
             size = int.from_bytes(chunk[at : at + 4], "little")
             strings = unpack_items(chunk, at + 4, items)
             at += 4 + size
-            self.add(term, Waiter(index, position, db, strings[:keys], strings[keys:], bound))
+            self.add(term, BlockedCall(index, position, db, strings[:keys], strings[keys:], bound))
         for call in self.by_id.values() if at < len(chunk) else ():
             call.deadline_ms, size = _CALLER.unpack_from(chunk, at)
             at += _CALLER.size + size
             if size:
-                self.name(call, chunk[at - size : at])
+                self.set_token(call, chunk[at - size : at])
 
 
 def _remove_from(
-    by_key: dict[tuple[int, bytes], dict[WaiterId, Waiter]],
+    by_key: dict[tuple[int, bytes], dict[BlockedCallId, BlockedCall]],
     db_key: tuple[int, bytes],
-    call_id: WaiterId,
+    call_id: BlockedCallId,
 ) -> None:
     waiting = by_key.get(db_key)
     if waiting is not None:

@@ -9,32 +9,32 @@ SECOND: Final = 1_000_000_000  # longer durations share the last bucket
 SLOW_NEVER: Final = 1e9
 
 
-class Spent:
+class CommandTimes:
     """Call count, total time and latency histogram; a script's time includes its commands."""
 
     def __init__(self) -> None:
         self.calls: int = 0
         self.seconds: float = 0.0
-        self.by_step: list[int] = []  # calls per histogram bucket, indexed by `bucket_of`
+        self.by_bucket: list[int] = []  # calls per histogram bucket, indexed by `bucket_of`
 
     def durations(self) -> dict[int, int]:
         """Return the call count of each non-empty bucket, in ascending order of duration."""
-        return {bucket: calls for bucket, calls in enumerate(self.by_step) if calls}
+        return {bucket: calls for bucket, calls in enumerate(self.by_bucket) if calls}
 
 
-def step_of(nanoseconds: int) -> int:
+def bucket_of(nanoseconds: int) -> int:
     """Return the histogram bucket of a duration; a bucket is at most 3 % wide."""
     shift = (nanoseconds >> 6).bit_length()
     return shift * STEPS + (nanoseconds >> shift)
 
 
-def longest_of(bucket: int) -> int:
+def bucket_upper_bound(bucket: int) -> int:
     """Return a bucket's upper bound, in nanoseconds."""
     shift = max(0, bucket // STEPS - 1)
     return ((bucket - shift * STEPS + 1) << shift) - 1
 
 
-class Usage:
+class CommandStats:
     """The data behind INFO commandstats, keyed by the command names shown there.
 
     `names` maps handlers to command names. A wrapper that replaces a handler is counted under the
@@ -51,22 +51,22 @@ class Usage:
         self.clock = clock
         self.counts_durations = False
         self.slow_seconds = SLOW_NEVER  # calls this slow are reported to `on_slow_call`
-        self.tell_slow: Callable[[Any, list[bytes], float, object], None] = lambda *_: None
+        self.on_slow_call: Callable[[Any, list[bytes], float, object], None] = lambda *_: None
         # Receives each command that a script calls; None if there is no MONITOR.
-        self.tell_script_call: Callable[[int, list[bytes]], None] | None = None
+        self.on_script_call: Callable[[int, list[bytes]], None] | None = None
         self.users_changed: Callable[[], None] = lambda: None
         # Receives a script's ACL denial: the user, the kind of denial and the denied object.
-        self.tell_refused: Callable[[bytes, int, bytes], None] = lambda *_: None
+        self.on_script_denied: Callable[[bytes, int, bytes], None] = lambda *_: None
         self._names = {} if names is None else names
         self._quick = quick
-        self._by_handler: dict[Any, Spent] = {}
+        self._by_handler: dict[Any, CommandTimes] = {}
         self.calls: dict[str, int] = {}
         self.rejected: dict[str, int] = {}  # calls that were refused before they ran
         self.failed: dict[str, int] = {}
-        self.spent: dict[str, Spent] = {}
+        self.spent: dict[str, CommandTimes] = {}
         self.waits = {
-            "read": Spent(),
-            "write": Spent(),
+            "read": CommandTimes(),
+            "write": CommandTimes(),
         }  # time since arrival, spent waiting for the disk or other nodes
 
     def call(self, name: str, calls: int = 1) -> None:
@@ -86,7 +86,7 @@ class Usage:
         """Return a list for each call's end time, or None if the run is timed as a whole."""
         return None if len(argvs) == 1 or handler in self._quick else []
 
-    def took(
+    def record(
         self,
         handler: Any,
         argvs: list[list[bytes]],
@@ -97,7 +97,7 @@ class Usage:
     ) -> float:
         """Record `calls` calls that started at clock time `began`; return the current time.
 
-        `ends` is the list from `ends_of`, filled with each call's end time.
+        `ends` is the list from `parse_expiries`, filled with each call's end time.
         """
         now = self.clock()
         spent = self._by_handler.get(handler)
@@ -115,7 +115,7 @@ class Usage:
 
     def _record_each(
         self,
-        spent: Spent,
+        spent: CommandTimes,
         handler: Any,
         argvs: list[list[bytes]],
         calls: int,
@@ -123,16 +123,16 @@ class Usage:
         client: object,
     ) -> None:
         if self.counts_durations:
-            bucket = step_of(int(seconds * 1e9) if seconds < 1.0 else SECOND)
-            by_step = spent.by_step
+            bucket = bucket_of(int(seconds * 1e9) if seconds < 1.0 else SECOND)
+            by_step = spent.by_bucket
             while len(by_step) <= bucket:
                 by_step.append(0)
             by_step[bucket] += calls
         if seconds >= self.slow_seconds:
             for argv in argvs[:calls]:
-                self.tell_slow(handler, argv, seconds, client)
+                self.on_slow_call(handler, argv, seconds, client)
 
-    def waited(self, kind: str, calls: int, since: float) -> None:
+    def record_wait(self, kind: str, calls: int, since: float) -> None:
         """Record calls that waited together from `since`, the arrival of the first, until now."""
         waits = self.waits[kind]
         waits.calls += calls
@@ -146,10 +146,10 @@ class Usage:
         """Reset all counts and times (CONFIG RESETSTAT)."""
         for counted in (self.calls, self.rejected, self.failed, self.spent, self._by_handler):
             counted.clear()
-        self.waits = {"read": Spent(), "write": Spent()}
+        self.waits = {"read": CommandTimes(), "write": CommandTimes()}
 
-    def _find(self, handler: Any, argv: list[bytes]) -> Spent:
-        spent = self.spent.setdefault(self.name_of(handler, argv), Spent())
+    def _find(self, handler: Any, argv: list[bytes]) -> CommandTimes:
+        spent = self.spent.setdefault(self.name_of(handler, argv), CommandTimes())
         if handler in self._names:
             self._by_handler[handler] = spent
         return spent

@@ -1,7 +1,7 @@
 """One numbered database: values by key, and keys by position for random picks and scans."""
 
 from respkv.keyspace.expires import Deadlines
-from respkv.keyspace.key_index import Positions
+from respkv.keyspace.key_index import KeyIndex
 from respkv.keyspace.types.values import Container, Value
 
 
@@ -16,7 +16,7 @@ class Database:
 
     def __init__(self) -> None:
         self.values: dict[bytes, Value] = {}
-        self.positions = Positions()
+        self.positions = KeyIndex()
         self.keys: list[bytes] = self.positions.keys
         self.deadlines = Deadlines()
         # Node-local estimates, not replicated: see `memory_estimate.py` and `lru_lfu.py`.

@@ -5,7 +5,7 @@ Only the leader chooses, from its own LRU/LFU data. It then logs the keys in RES
 
 from typing import Final
 
-from respkv.clock import Chance
+from respkv.clock import Rng
 from respkv.keyspace.database import Database
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.memory_estimate import memory_of
@@ -25,7 +25,7 @@ def has_victims(keyspace: Keyspace, policy: str) -> bool:
 
 
 def choose_victims(
-    keyspace: Keyspace, policy: str, samples: int, wanted_bytes: int, keys_max: int, rng: Chance
+    keyspace: Keyspace, policy: str, samples: int, wanted_bytes: int, keys_max: int, rng: Rng
 ) -> list[tuple[int, bytes]]:
     """Return (database, key) of keys that together free `wanted_bytes`, at most `keys_max`."""
     volatile = policy.startswith("volatile")
@@ -61,7 +61,7 @@ def sum_keys(keyspace: Keyspace) -> int:
 
 
 def _candidates(
-    keyspace: Keyspace, db: int, database: Database, policy: str, count: int, rng: Chance
+    keyspace: Keyspace, db: int, database: Database, policy: str, count: int, rng: Rng
 ) -> list[Candidate]:
     deadlines = database.deadlines
     if policy == "volatile-ttl":
@@ -71,7 +71,7 @@ def _candidates(
     if policy.startswith("volatile"):
         sampled = {key: None for key in sampled if key in deadlines.by_key}
         if len(sampled) < count:
-            for key in deadlines.some(count - len(sampled), SAMPLES_PER_BUCKET, rng):
+            for key in deadlines.sample(count - len(sampled), SAMPLES_PER_BUCKET, rng):
                 sampled[key] = None
     accesses = keyspace.accesses
     if accesses is None or policy.endswith("random"):

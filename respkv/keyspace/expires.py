@@ -10,7 +10,7 @@ from heapq import heapify, heappop, heappush
 from itertools import islice
 from typing import Final
 
-from respkv.clock import Chance
+from respkv.clock import Rng
 
 WINDOW_BITS: Final = 10
 STALE_WINDOWS_MAX: Final = 4_096
@@ -75,7 +75,7 @@ class Deadlines:
         """Return whether the bucket has any key."""
         return window in self._buckets
 
-    def take_buckets(self) -> dict[int, dict[bytes, None]]:
+    def detach_buckets(self) -> dict[int, dict[bytes, None]]:
         """Return the buckets of a dropped database, for lazy freeing."""
         return self._buckets
 
@@ -113,7 +113,7 @@ class Deadlines:
             seen = window
         return found
 
-    def some(self, count: int, from_each: int, rng: Chance) -> list[bytes]:
+    def sample(self, count: int, from_each: int, rng: Rng) -> list[bytes]:
         """Return about `count` keys from random buckets, at most `from_each` of one bucket."""
         found: list[bytes] = []
         windows = self._windows

@@ -68,7 +68,7 @@ def _position_at(bucket: bytearray, at: int) -> int:
     return bucket[at] | bucket[at + 1] << 8 | bucket[at + 2] << 16 | bucket[at + 3] << 24
 
 
-class Positions:
+class KeyIndex:
     """The dense list `keys` and its index; the last key fills the gap of a removed one."""
 
     def __init__(self) -> None:

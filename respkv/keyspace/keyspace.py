@@ -10,22 +10,22 @@ from itertools import chain
 from typing import Any, Final
 from zlib import crc32
 
-from respkv.clock import SeededChance, seed_of, shifted_ms
+from respkv.clock import SeededRng, seed_of, shifted_ms
 from respkv.entry import SEMANTICS
 from respkv.errors import InvariantViolation, LogTimeBehind
 from respkv.keyspace import snapshot_format
-from respkv.keyspace.blocked import Waiter, WaiterId, Waiters
+from respkv.keyspace.blocked import BlockedCall, BlockedCallId, BlockedCalls
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.users import Users
-from respkv.keyspace.command_stats import Usage
+from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.database import Database
 from respkv.keyspace.effects import Effects
 from respkv.keyspace.event_classes import EVICTED, EXPIRED, GENERIC, KEY_MISS, NEW
 from respkv.keyspace.expires import window_end_ms
-from respkv.keyspace.lazyfree import HUGE_BYTES, Garbage
-from respkv.keyspace.lru_lfu import Accesses
-from respkv.keyspace.strings.digests import TextHashes
-from respkv.keyspace.strings.shared import SharedTexts
+from respkv.keyspace.lazyfree import HUGE_BYTES, LazyFreeQueue
+from respkv.keyspace.lru_lfu import AccessTracker
+from respkv.keyspace.strings.digests import StringHasher
+from respkv.keyspace.strings.shared import SharedStrings
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.memory_estimate import (
     BUCKET_BYTES,
@@ -79,13 +79,13 @@ class Keyspace:
         self.leader_ms: int = 0
         self.clock_offset_ms: int = 0
         self.applying: bool = False
-        self.may_park: bool = False  # False in transactions and scripts: no command may block
+        self.may_block: bool = False  # False in transactions and scripts: no command may block
         self.position: int = 0
         # Collects the changes that entries make; None while they have no consumer.
         self.changed: list[Change] | None = None
         # The enabled event classes, and the callback that publishes events; see `notify`.
         self.events: int = 0
-        self.tell_event: Callable[[int, bytes, bytes], None] = ignore_event
+        self.on_event: Callable[[int, bytes, bytes], None] = ignore_event
         self.on_script_read: Callable[[], None] | None = None  # called when a script reads
         # Publishes a script's message (True: to a shard channel). Set only while scripts run for
         # this node's own clients.
@@ -94,8 +94,8 @@ class Keyspace:
         # Set during speculative execution (before the batch is logged), so that scripts may write.
         self.effects: Effects | None = None
         self.limits: Limits = Limits()  # node-local options, not replicated
-        self.accesses: Accesses | None = None  # node-local LRU/LFU tracking
-        self.usage: Usage = Usage()  # calls by this node's clients
+        self.accesses: AccessTracker | None = None  # node-local LRU/LFU tracking
+        self.command_stats: CommandStats = CommandStats()  # calls by this node's clients
         self.hits: int = 0  # this and the next four are node-local statistics
         self.misses: int = 0
         self.expired: int = 0
@@ -105,12 +105,14 @@ class Keyspace:
         self._term: int = 0
         self.index: int = 0
         self._read_picks: int = 0
-        self._lazy_free: Garbage = Garbage()
-        self.waiters: Waiters = Waiters()
+        self._lazy_free: LazyFreeQueue = LazyFreeQueue()
+        self.blocked: BlockedCalls = BlockedCalls()
         self.libraries: Libraries = Libraries()  # function libraries
         self.users: Users = Users()
         self.user: bytes = b""  # ACL user that a script runs as; empty: unrestricted
-        self._blocked_keys: dict[tuple[int, bytes], dict[WaiterId, Waiter]] = self.waiters.by_key
+        self._blocked_keys: dict[tuple[int, bytes], dict[BlockedCallId, BlockedCall]] = (
+            self.blocked.by_key
+        )
         self._use(0)
 
     # --- entries -----------------------------------------------------------------------------
@@ -123,9 +125,9 @@ class Keyspace:
         self.position = 0
         self._term = term
         self.index = index
-        self.may_park = True
-        if self.waiters.by_id or self.waiters.answered:
-            self.waiters.begin_entry(term)
+        self.may_block = True
+        if self.blocked.by_id or self.blocked.answered:
+            self.blocked.begin_entry(term)
         self.select(0)
 
     def select(self, db: int) -> None:
@@ -146,16 +148,16 @@ class Keyspace:
         self._uncounted = database.uncounted
         self._counter_seed: Any = crc32(b"%d" % db)  # compiled, an int is boxed for each call
 
-    def chance(self) -> SeededChance:
+    def rng(self) -> SeededRng:
         """Return a random number generator for the current command; call it once per command.
 
         While applying, the seed is (term, index, position), so all replicas draw the same numbers.
         Reads are not replayed, so each read gets a fresh seed.
         """
         if self.applying:
-            return SeededChance(seed_of(self._term, self.index, self.position))
+            return SeededRng(seed_of(self._term, self.index, self.position))
         self._read_picks += 1
-        return SeededChance(seed_of(self._term, self.index, -self._read_picks))
+        return SeededRng(seed_of(self._term, self.index, -self._read_picks))
 
     # --- keys of the selected database -------------------------------------------------------
 
@@ -225,7 +227,7 @@ class Keyspace:
         if self.changed is not None:
             self.changed.append(key)
         if self._blocked_keys:
-            self.waiters.mark_ready(self.db_index, key)
+            self.blocked.mark_ready(self.db_index, key)
 
     def notify(self, kind: int, event: bytes, key: bytes, db: int = -1) -> None:
         """Queue a keyspace notification, to be published once the change is committed.
@@ -234,7 +236,7 @@ class Keyspace:
         """
         if self.events & kind and self.changed is not None:
             number = self.db_index if db < 0 else db
-            self.changed.append(partial(self.tell_event, number, event, key))
+            self.changed.append(partial(self.on_event, number, event, key))
 
     def modified(self, key: bytes) -> None:
         """Record an in-place change to the value of `key`."""
@@ -243,7 +245,7 @@ class Keyspace:
         if self.changed is not None:
             self.changed.append(key)
         if self._blocked_keys:
-            self.waiters.mark_ready(self.db_index, key)
+            self.blocked.mark_ready(self.db_index, key)
 
     def shrunk(self, key: bytes, container: Container, kind: int, event: bytes) -> None:
         """Record that elements were removed from the container at `key`; delete it if empty."""
@@ -303,7 +305,7 @@ class Keyspace:
         if self.changed is not None:
             self.changed.append(key)
         if self._blocked_keys:
-            self.waiters.mark_gone(self.db_index, key)
+            self.blocked.mark_gone(self.db_index, key)
         return value
 
     # --- deadlines ---------------------------------------------------------------------------
@@ -395,7 +397,7 @@ class Keyspace:
 
     def random_key(self) -> bytes | None:
         """Return any key, None when there is none that has not expired."""
-        rng = self.chance()
+        rng = self.rng()
         for _ in range(100):
             if not self._keys:
                 return None
@@ -474,7 +476,7 @@ class Keyspace:
             self.databases[db] = Database()
             self._lazy_free.add_database(database)
             if self._blocked_keys:
-                self.waiters.mark_database(db)
+                self.blocked.mark_database(db)
             self.select(self.db_index)
         return removed
 
@@ -482,7 +484,7 @@ class Keyspace:
         """Empty every database and return how many keys there were."""
         return sum([self.flush(db) for db in range(len(self.databases))])
 
-    def keep_databases(self, count: int) -> None:
+    def resize_databases(self, count: int) -> None:
         """Resize to `count` databases, or more if the last ones still hold keys."""
         databases = self.databases
         while len(databases) > count and not databases[-1].keys:
@@ -498,23 +500,23 @@ class Keyspace:
         self._count_keys_of(first_db, second_db)
         databases[first_db], databases[second_db] = databases[second_db], databases[first_db]
         if self._blocked_keys:
-            self.waiters.mark_database(first_db)
-            self.waiters.mark_database(second_db)
+            self.blocked.mark_database(first_db)
+            self.blocked.mark_database(second_db)
         self.select(self.db_index)
 
     def drop(self, container: Container) -> None:
         """Queue a container that was detached from a value for lazy freeing."""
         self._lazy_free.add_value(container)
 
-    def take_over(self, replaced: "Keyspace") -> None:
+    def inherit_from(self, replaced: "Keyspace") -> None:
         """Inherit the node-local options and statistics of the keyspace that this one replaces.
 
         The replaced keyspace must no longer be in use: its data is queued for lazy freeing.
         """
         self.limits = replaced.limits
-        self.usage = replaced.usage
-        self.events, self.tell_event = replaced.events, replaced.tell_event
-        self.follow_accesses(replaced.accesses)
+        self.command_stats = replaced.command_stats
+        self.events, self.on_event = replaced.events, replaced.on_event
+        self.track_accesses(replaced.accesses)
         self.hits, self.misses = replaced.hits, replaced.misses
         self.expired, self.evicted = replaced.expired, replaced.evicted
         self.evicted_bytes = replaced.evicted_bytes
@@ -540,7 +542,7 @@ class Keyspace:
                 total += BUCKET_BYTES * database.deadlines.buckets()
         return total
 
-    def follow_accesses(self, accesses: Accesses | None) -> None:
+    def track_accesses(self, accesses: AccessTracker | None) -> None:
         """Restart LRU/LFU tracking with empty history, or stop it if `accesses` is None."""
         self.accesses = accesses
         for database in self.databases:
@@ -559,9 +561,9 @@ class Keyspace:
         if self.accesses is not None:
             self.accesses.set_frequency(self._database.accesses, key, counter, self.leader_ms)
 
-    def _tracker(self) -> Accesses:
+    def _tracker(self) -> AccessTracker:
         if self.accesses is None:
-            self.accesses = Accesses(False, 0, 0, self.leader_ms)
+            self.accesses = AccessTracker(False, 0, 0, self.leader_ms)
         return self.accesses
 
     def frequency(self, key: bytes) -> int:
@@ -594,16 +596,16 @@ class Keyspace:
 
     # --- blocking commands -------------------------------------------------------------------
 
-    def park(self, keys: list[bytes], argv: list[bytes], bound: bool = False) -> bool:
+    def block(self, keys: list[bytes], argv: list[bytes], bound: bool = False) -> bool:
         """Block the current command on `keys`; return False if blocking is not allowed here.
 
         `argv` runs later, when a key is ready; it may differ from what the client sent (XREAD's
         `$`). A `bound` command also runs again when one of its keys is deleted.
         """
-        if not (self.applying and self.may_park):
+        if not (self.applying and self.may_block):
             return False
-        call = Waiter(self.index, self.position, self.db_index, keys, argv, bound)
-        self.waiters.add(self._term, call)
+        call = BlockedCall(self.index, self.position, self.db_index, keys, argv, bound)
+        self.blocked.add(self._term, call)
         return True
 
     # --- modification counters ---------------------------------------------------------------
@@ -671,7 +673,7 @@ class Keyspace:
     def digest_chunks(self) -> Iterator[bytes]:
         """Return the chunks that the digest covers; nothing may change the keyspace meanwhile."""
         yield from self._first_chunks()
-        hashes = TextHashes()
+        hashes = StringHasher()
         for db, database in enumerate(self.databases):
             yield from snapshot_format.digest_chunks(db, database, hashes)
 
@@ -682,7 +684,7 @@ class Keyspace:
         Nothing may change the keyspace while the iterator is in use.
         """
         yield from self._first_chunks()
-        shared = SharedTexts() if self.semantics >= SHARED_STRINGS_SEMANTICS else None
+        shared = SharedStrings() if self.semantics >= SHARED_STRINGS_SEMANTICS else None
         for db, database in enumerate(self.databases):
             yield from snapshot_format.database_chunks(db, database, shared)
 
@@ -690,8 +692,8 @@ class Keyspace:
         yield snapshot_format.header(self.now_ms, len(self.databases), self.counters)
         if self.clock_offset_ms:
             yield snapshot_format.clock_offset(self.clock_offset_ms)
-        if self.waiters.by_id:
-            yield self.waiters.dump()
+        if self.blocked.by_id:
+            yield self.blocked.dump()
         for state in (self.libraries, self.users):
             if state.version:
                 yield from snapshot_format.in_parts(state.dump(), snapshot_format.PART_BYTES)
@@ -703,10 +705,10 @@ class Keyspace:
         Raises:
             InvariantViolation: the chunks are not a snapshot, or their format is unknown.
         """
-        return finish(Keyspace.loading(chunks))
+        return finish(Keyspace.load_incrementally(chunks))
 
     @staticmethod
-    def loading(chunks: Iterable[bytes]) -> "Steps[Keyspace]":
+    def load_incrementally(chunks: Iterable[bytes]) -> "Steps[Keyspace]":
         """Like `load`, but incrementally: one chunk per step."""
         keyspace: Keyspace | None = None
         reader = snapshot_format.Reader([])
@@ -719,7 +721,7 @@ class Keyspace:
                 reader = snapshot_format.Reader(keyspace.databases)
             elif joined := reader.join(chunk):
                 if joined[:1] == b"W":
-                    keyspace.waiters.load(joined)
+                    keyspace.blocked.load(joined)
                 elif joined[:1] == b"O":
                     keyspace.clock_offset_ms = snapshot_format.read_clock_offset(joined)
                 elif joined[:1] == b"F":

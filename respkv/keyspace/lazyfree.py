@@ -7,7 +7,7 @@ from ctypes import byref, c_int, c_ssize_t, c_void_p, py_object, pythonapi
 from typing import Final
 
 from respkv.keyspace.database import Database
-from respkv.keyspace.key_index import Positions
+from respkv.keyspace.key_index import KeyIndex
 from respkv.keyspace.strings.long_string import Block, LongString
 from respkv.keyspace.types.values import Container, Value
 
@@ -15,11 +15,11 @@ ELEMENTS_AT_ONCE: Final = 64  # smaller containers are freed immediately
 BLOCK_ITEMS: Final = 40  # freeing one block of a long string costs as much as this many elements
 
 
-class Garbage:
+class LazyFreeQueue:
     """Dropped values and databases; each `free_some` call releases a bounded amount."""
 
     def __init__(self) -> None:
-        self._keys: list[Positions] = []
+        self._keys: list[KeyIndex] = []
         self._values: list[dict[bytes, Value]] = []
         self._dicts: list[dict[bytes, int]] = []
         self._windows: list[dict[int, dict[bytes, None]]] = []
@@ -44,7 +44,7 @@ class Garbage:
         self._dicts.append(database.deadlines.by_key)
         self._dicts.append(database.accesses)
         self._dicts.append(database.grown_bytes)
-        self._windows.append(database.deadlines.take_buckets())
+        self._windows.append(database.deadlines.detach_buckets())
 
     def free_some(self, items: int) -> bool:
         """Drop about `items` references; return whether any are left."""

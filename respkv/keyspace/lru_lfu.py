@@ -12,7 +12,7 @@ COUNTER_MAX: Final = 255
 MINUTE_MS: Final = 60_000
 
 
-class Accesses:
+class AccessTracker:
     """The LRU/LFU settings and algorithm, shared by all keyspaces of a node.
 
     `counts` selects LFU's logarithmic counter (see `lfu-log-factor`) instead of LRU's time. A key

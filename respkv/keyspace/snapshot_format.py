@@ -26,10 +26,10 @@ from typing import Final
 
 from respkv.errors import InvariantViolation
 from respkv.keyspace.database import Database
-from respkv.keyspace.strings.digests import TextHashes
+from respkv.keyspace.strings.digests import StringHasher
 from respkv.keyspace.strings.long_string import LongString
-from respkv.keyspace.strings.packed import WHOLE, Packer, unpack_items
-from respkv.keyspace.strings.shared import SharedTexts, unpack_long
+from respkv.keyspace.strings.packed import CONTIGUOUS_PACKER, Packer, unpack_items
+from respkv.keyspace.strings.shared import SharedStrings, unpack_long
 from respkv.keyspace.types.memory_estimate import KEY_BYTES
 from respkv.keyspace.types.values import LOADERS, Container, Value
 
@@ -89,22 +89,22 @@ def read_clock_offset(chunk: bytes) -> int:
     return offset_ms
 
 
-def database_chunks(db: int, database: Database, shared: SharedTexts | None) -> Iterator[bytes]:
+def database_chunks(db: int, database: Database, shared: SharedStrings | None) -> Iterator[bytes]:
     """Return the chunks of one database; none when it is empty.
 
     `shared` is None for semantics 3, whose nodes support neither T nor L chunks.
     """
     if shared is None:
-        for chunk in _chunks(db, database, WHOLE):
+        for chunk in _chunks(db, database, CONTIGUOUS_PACKER):
             yield from in_parts(chunk, CHUNK_BYTES_MAX)
         return
     for chunk in _chunks(db, database, shared):
-        for string in shared.take_new():
+        for string in shared.pop_new():
             yield from in_parts(b"T" + string, PART_BYTES)
         yield from in_parts(chunk, PART_BYTES)
 
 
-def digest_chunks(db: int, database: Database, hashes: TextHashes) -> Iterator[bytes]:
+def digest_chunks(db: int, database: Database, hashes: StringHasher) -> Iterator[bytes]:
     """Return the chunks for a database's digest; equal content gives equal chunks."""
     return _chunks(db, database, hashes)
 

@@ -19,9 +19,9 @@ _FILE_BYTES: Final = _BOOT_ID_BYTES + _PARTITIONS_MAX * _CELLS * 8
 APPLYING: Final = 0  # the entry being applied, or the last one started
 APPLIED: Final = 1  # the last entry that this process has applied
 PASSED: Final = 2  # the highest entry that any earlier process has applied
-FATAL: Final = 3  # the entry during which a process last crashed
-DEATHS: Final = 4  # how many processes have crashed while applying that entry
-DIFFERS: Final = 5  # 1: this replica's state has diverged from that of most voters
+POISON_INDEX: Final = 3  # the entry during which a process last crashed
+CRASHES: Final = 4  # how many processes have crashed while applying that entry
+DIVERGED: Final = 5  # 1: this replica's state has diverged from that of most voters
 LOG_TIME_ORIGIN: Final = 6  # log time minus the machine's monotonic clock; 0: unknown
 COMMITTED: Final = 7  # the last entry known to be committed (`node/cluster/rollback_guard.py`)
 
@@ -66,9 +66,11 @@ def no_marks() -> memoryview:
 def _count_crash(cells: memoryview) -> None:
     cells[PASSED] = max(cells[PASSED], cells[APPLIED])
     if cells[APPLYING] > cells[PASSED]:
-        if cells[APPLYING] != cells[FATAL]:
-            cells[FATAL], cells[DEATHS] = cells[APPLYING], 0
-        cells[DEATHS] += 1
-    elif cells[FATAL] <= cells[PASSED]:  # otherwise the last process did not reach that entry
-        cells[FATAL] = cells[DEATHS] = 0
+        if cells[APPLYING] != cells[POISON_INDEX]:
+            cells[POISON_INDEX], cells[CRASHES] = cells[APPLYING], 0
+        cells[CRASHES] += 1
+    elif (
+        cells[POISON_INDEX] <= cells[PASSED]
+    ):  # otherwise the last process did not reach that entry
+        cells[POISON_INDEX] = cells[CRASHES] = 0
     cells[APPLYING] = cells[APPLIED] = 0

@@ -148,7 +148,7 @@ class RealFileSystem:
         try:
             file.datasync()
             size = file.size()
-            system.forget_pages(file.fd)  # for file systems without direct reads
+            system.drop_page_cache(file.fd)  # for file systems without direct reads
             if not system.direct_flag:
                 return file.read_at(0, size)
             try:
@@ -178,7 +178,7 @@ class RealFileSystem:
 
     def machine_start(self) -> bytes:
         """Return an identifier of the current boot, or empty bytes if the system has none."""
-        return system.machine_start()
+        return system.boot_id()
 
     def rename(self, source: str, destination: str) -> None:
         """Rename a file, replacing any file at the destination."""

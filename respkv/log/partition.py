@@ -215,7 +215,7 @@ class LoggedPartition:
             ),
         ]
 
-    def take_configuration(self, index: int, payload: bytes) -> None:
+    def record_configuration(self, index: int, payload: bytes) -> None:
         """Record the configuration of a snapshot received from the leader."""
         _put(self._configurations, index, payload)
         _compact_configurations(self._configurations, self.snapshot_index)
@@ -235,7 +235,7 @@ class LoggedPartition:
             )
         self.added_index = entries[-1].index
 
-    def take_entries(self, entries: list[Entry], segment: SegmentFile, offset: int) -> None:
+    def record_entries(self, entries: list[Entry], segment: SegmentFile, offset: int) -> None:
         """Record the entries of the batch at `offset`; they overwrite the log's tail."""
         first = entries[0].index
         runs = self._runs

@@ -28,7 +28,7 @@ from respkv.log.records import (
 from respkv.log.recovery import Recovery, recover
 from respkv.log.segment import (
     Segment,
-    mend_segment,
+    read_damaged_segment,
     segment_name,
     segment_names,
     segment_number,
@@ -38,7 +38,7 @@ from respkv.log.snapshot import snapshots
 
 def describe_segment(fs: FileSystem, directory: str, name: str) -> Iterator[str]:
     """Yield one line for the segment, and one for each batch and each record."""
-    segment = mend_segment(fs, directory, name)
+    segment = read_damaged_segment(fs, directory, name)
     yield f"{name}: number {segment.number}, {segment.size} bytes, {len(segment.batches)} batches"
     for batch in segment.batches:
         yield (
@@ -82,14 +82,14 @@ class SalvagePlan:
     def __init__(self) -> None:
         self.lines: list[str] = []
         self.needed = False
-        self.kept: list[Segment] = []
+        self.retained: list[Segment] = []
         self.removed: list[str] = []
         self.dropped: list[Batch] = []
         # The state after replaying the retained segments
         self.partitions: dict[int, RecoveredPartition] = {}
         self.marks: list[SnapshotMark] = []  # snapshots that replace a lost beginning of the log
         self.next_lsn = 0
-        self.whole: Recovery | None = None  # the recovered state, if the log is intact
+        self.intact: Recovery | None = None  # the recovered state, if the log is intact
 
 
 def plan_salvage(fs: FileSystem, directory: str) -> SalvagePlan:
@@ -102,7 +102,7 @@ def plan_salvage(fs: FileSystem, directory: str) -> SalvagePlan:
     plan = SalvagePlan()
     try:
         has_identity(fs, directory)
-        plan.whole = recover(fs, directory)
+        plan.intact = recover(fs, directory)
     except LogDamaged as damage:
         plan.needed = True
         plan.lines.append(str(damage))
@@ -114,13 +114,15 @@ def plan_salvage(fs: FileSystem, directory: str) -> SalvagePlan:
     # older run may still have it.
     if not any(_plan_prefix(fs, directory, run, plan) for run in reversed(runs)):
         raise LogDamaged(directory, 0, "the start of the log is lost, so nothing can be salvaged")
-    names = {segment.name for segment in plan.kept}
+    names = {segment.name for segment in plan.retained}
     plan.removed = [name for run in runs for name in run if name not in names]
     for name in plan.removed:
-        if name > plan.kept[-1].name:
-            segment = mend_segment(fs, directory, name)
+        if name > plan.retained[-1].name:
+            segment = read_damaged_segment(fs, directory, name)
             plan.dropped += [*segment.batches, *segment.later]
-    plan.lines.append(f"kept: everything before byte {plan.kept[-1].end} of {plan.kept[-1].name}")
+    plan.lines.append(
+        f"kept: everything before byte {plan.retained[-1].end} of {plan.retained[-1].name}"
+    )
     plan.lines += [f"kept: partition {mark.partition} snapshot {mark.index}" for mark in plan.marks]
     for batch in plan.dropped:
         plan.lines.append(f"dropped: batch {batch.lsn}")
@@ -154,7 +156,7 @@ def _plan_prefix(fs: FileSystem, directory: str, names: list[str], plan: Salvage
     dropped: list[Batch] = []
     next_lsn = 0
     for name in names:
-        segment = mend_segment(fs, directory, name)
+        segment = read_damaged_segment(fs, directory, name)
         if not segment.batches or (next_lsn and segment.first_lsn != next_lsn):
             break
         file = SegmentFile(fs, join(directory, name), segment.salt)
@@ -177,7 +179,7 @@ def _plan_prefix(fs: FileSystem, directory: str, names: list[str], plan: Salvage
     marks = [_mark(fs, directory, number, found) for number, found in partitions.items()]
     if not retained or None in marks:
         return False
-    plan.kept, plan.dropped, plan.partitions, plan.next_lsn = (
+    plan.retained, plan.dropped, plan.partitions, plan.next_lsn = (
         retained,
         dropped,
         partitions,
@@ -209,11 +211,11 @@ def salvage(fs: FileSystem, directory: str, plan: SalvagePlan) -> None:
     """Carry out a plan; acknowledged writes may be lost."""
     if not plan.needed:
         return
-    for segment in plan.kept:
+    for segment in plan.retained:
         file = fs.open(join(directory, segment.name))
         header = SegmentHeader(segment.number, segment.salt, segment.size, segment.first_lsn)
         file.write_at(0, pack_segment_header(header))
-        zeros_from = segment.end if segment is plan.kept[-1] else file.size()
+        zeros_from = segment.end if segment is plan.retained[-1] else file.size()
         if zeros_from < segment.size:
             file.write_at(zeros_from, bytes(segment.size - zeros_from))
         file.datasync()
@@ -235,7 +237,7 @@ def _add_segment(fs: FileSystem, directory: str, plan: SalvagePlan) -> None:
     for mark in plan.marks:
         kind = RESTART if mark.restarts else SNAPSHOT
         records.append(SNAPSHOT_BODY.pack(kind, mark.partition, mark.index, mark.term))
-    last = plan.kept[-1]
+    last = plan.retained[-1]
     salt = fs.random_salt()
     batch = pack_batch(FIRST_BATCH_AT, salt, plan.next_lsn, 0, records, len(records))
     size = max(last.size, FIRST_BATCH_AT + len(batch))

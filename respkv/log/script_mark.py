@@ -12,7 +12,7 @@ from respkv.log.files import FileSystem, join
 IN_SERVER: Final = "running-script"
 IN_SNAPSHOT: Final = "running-script-in-snapshot"  # for the process that builds snapshots
 
-TEXT_BYTES: Final = 160
+SOURCE_BYTES: Final = 160
 _FILE_BYTES: Final = 4096
 _FREE_BYTES_MIN: Final = 1 << 20
 _RUNNING: Final = b"running: partition %d entry %d.%d command %d: %b\0"
@@ -29,7 +29,7 @@ class RunningScript:
         self.term = term
         self.index = index
         self.number = number
-        self.text = source  # the first bytes of the script
+        self.source = source  # the first bytes of the script
 
 
 class ScriptMark:
@@ -47,7 +47,7 @@ class ScriptMark:
         memory = self._memory
         if memory is None:
             memory = self._memory = self._create()
-        line = _RUNNING % (partition, term, index, number, source[:TEXT_BYTES])
+        line = _RUNNING % (partition, term, index, number, source[:SOURCE_BYTES])
         memory[: len(line)] = line
 
     def end(self) -> None:

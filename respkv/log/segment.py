@@ -116,7 +116,7 @@ def scan_segment(fs: FileSystem, directory: str, name: str) -> tuple[Segment, It
     return segment, _find_batches(segment, data, header)
 
 
-def mend_segment(fs: FileSystem, directory: str, name: str) -> Segment:
+def read_damaged_segment(fs: FileSystem, directory: str, name: str) -> Segment:
     """Read as much of a segment as possible, even with a corrupt header or the wrong length.
 
     `salt` is 0 if nothing is readable. A lost header is rebuilt from the first batch, which carries

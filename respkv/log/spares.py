@@ -9,20 +9,20 @@ from typing import Final
 
 from respkv.log.files import File, FileSystem, join
 
-SPARES_KEPT: Final = 2
+SPARES_TARGET: Final = 2
 ZERO_BYTES_PER_STEP: Final = 1 << 20
 _PREFIX: Final = "spare-"
 _UNFINISHED: Final = "spare.new"
-NO_ROOM: Final = (errno.ENOSPC, errno.EDQUOT)
+DISK_FULL_ERRNOS: Final = (errno.ENOSPC, errno.EDQUOT)
 
 
-class NoRoom(OSError):
+class DiskFull(OSError):
     """The disk is too full for a WAL write or a new segment. Nothing is lost; retry later."""
 
 
-def is_no_room(error: OSError) -> bool:
+def is_disk_full(error: OSError) -> bool:
     """Return whether the error means a full disk or an exceeded quota."""
-    return error.errno in NO_ROOM
+    return error.errno in DISK_FULL_ERRNOS
 
 
 def fill_with_zeros(file: File, size: int) -> None:
@@ -61,7 +61,7 @@ class Spares:
     @property
     def wanted(self) -> bool:
         """Whether there are fewer spares than the target."""
-        return len(self.names) < SPARES_KEPT
+        return len(self.names) < SPARES_TARGET
 
     @property
     def count(self) -> int:
@@ -85,7 +85,7 @@ class Spares:
         del self.names[0]
         return True
 
-    def give_up_one(self) -> None:
+    def delete_one(self) -> None:
         """Delete one spare to free disk space."""
         if self.names:
             self._fs.remove(join(self._directory, self.names.pop()))
@@ -115,11 +115,11 @@ class Spares:
             self._fs.sync_directory(self._directory)
             return
         self._fs.remove(path)
-        if not is_no_room(failure):
+        if not is_disk_full(failure):
             raise failure
         self.full = True  # any remaining spare is reserved for writes already in flight
 
-    def look_for_room(self) -> None:
+    def check_disk_space(self) -> None:
         """Set `full` if there is no disk space to replace the spares that have been used."""
-        missing = SPARES_KEPT - len(self.names)
+        missing = SPARES_TARGET - len(self.names)
         self.full = self._fs.free_bytes(self._directory) < missing * self._segment_bytes

@@ -41,7 +41,7 @@ from respkv.log.records import (
 )
 from respkv.log.recovery import Recovery
 from respkv.log.segment import Segment, segment_name
-from respkv.log.spares import NoRoom, Spares, fill_with_zeros, is_no_room
+from respkv.log.spares import DiskFull, Spares, fill_with_zeros, is_disk_full
 from respkv.steps import Steps, finish
 
 SEGMENT_BYTES: Final = 16 << 20
@@ -254,7 +254,7 @@ class Wal:
         self._records_count = self._records_bytes = 0
         self._added = []
         for state, index, payload in self._configurations:
-            state.take_configuration(index, payload)
+            state.record_configuration(index, payload)
         self._configurations = []
         self._write_batch(records, count, stage)
         self._sealed = False
@@ -268,7 +268,7 @@ class Wal:
     def seal(self) -> None:
         """Append an empty batch that declares the last one durable, so damage to it is detected."""
         if not self._sealed and not self._records and self.durable_lsn == self.next_lsn - 1:
-            with contextlib.suppress(NoRoom):  # a missing seal does no harm
+            with contextlib.suppress(DiskFull):  # a missing seal does no harm
                 self.write()
                 self._sealed = True
 
@@ -330,18 +330,18 @@ class Wal:
         self.next_lsn += 1
 
     def _write_failed(self, error: OSError) -> NoReturn:
-        if not is_no_room(error):
+        if not is_disk_full(error):
             self._failed = True
             raise error
-        self.promise_broken()
-        raise NoRoom(error.errno, "no disk space to write a preallocated log segment") from None
+        self.handle_overwrite_enospc()
+        raise DiskFull(error.errno, "no disk space to write a preallocated log segment") from None
 
-    def promise_broken(self) -> None:
+    def handle_overwrite_enospc(self) -> None:
         """Handle ENOSPC on a write to preallocated space, as copy-on-write file systems may return.
 
         One spare is deleted to free disk space.
         """
-        self._spares.give_up_one()
+        self._spares.delete_one()
         self._found_full()
 
     def _track_record(self, added: _Added, lsn: int) -> None:
@@ -349,7 +349,7 @@ class Wal:
         kind, state, first, second, entries, position = added
         state.added_index = 0
         if kind == ENTRY:
-            state.take_entries(entries, self._current, self._offset)
+            state.record_entries(entries, self._current, self._offset)
             if entries[0].index == state.snapshot_index + 1:
                 # Every entry still needed is in this batch or later
                 self._release(state.partition, lsn)
@@ -400,7 +400,7 @@ class Wal:
         if self._segments[-1].entry_bytes:
             try:
                 self._roll(0)
-            except NoRoom:
+            except DiskFull:
                 return False
         return True
 
@@ -409,13 +409,13 @@ class Wal:
         self.sync()
         try:
             self._begin_segment(self._segments[-1].number + 1, batch_bytes)
-        except NoRoom:
+        except DiskFull:
             self._found_full()
             raise
         except OSError:
             self._failed = True
             raise
-        self._spares.look_for_room()
+        self._spares.check_disk_space()
         if self._spares.full:
             self._found_full()
 
@@ -440,11 +440,11 @@ class Wal:
         try:
             file.write_at(0, pack_segment_header(header))
         except OSError as error:
-            if not is_no_room(error):
+            if not is_disk_full(error):
                 raise
             file.close()
             fs.remove(path)  # freeing its space is worth more than its preallocation
-            raise NoRoom(error.errno, "no disk space for a new log segment", path) from None
+            raise DiskFull(error.errno, "no disk space for a new log segment", path) from None
         file.datasync()
         fs.sync_directory(directory)
         if self._segments:
@@ -471,8 +471,8 @@ class Wal:
         except OSError as error:
             with contextlib.suppress(OSError):
                 self._fs.remove(unfinished)
-            if is_no_room(error):
-                raise NoRoom(error.errno, "no disk space for a new log segment", path) from None
+            if is_disk_full(error):
+                raise DiskFull(error.errno, "no disk space for a new log segment", path) from None
             raise
         finally:
             file.close()
@@ -537,11 +537,11 @@ class Wal:
         """Whether the disk cannot hold new spares; writes are refused before space runs out."""
         return self._spares.full
 
-    def bytes_at_hand(self) -> int:
+    def preallocated_bytes(self) -> int:
         """Return how many preallocated bytes are left in the current segment and the spares."""
         return self._file_bytes - self._offset + self._spares.count * self._segment_bytes
 
-    def is_cramped(self) -> bool:
+    def is_low_on_space(self) -> bool:
         """Return whether disk space is so low that a snapshot should free closed segments now.
 
         This is the case once the log is larger than the space left for it: half of the total is
@@ -549,7 +549,7 @@ class Wal:
         """
         if len(self._segments) == 1:
             return False
-        left = self._fs.free_bytes(self._directory) + self.bytes_at_hand()
+        left = self._fs.free_bytes(self._directory) + self.preallocated_bytes()
         return self.full or left < self.bytes_held()
 
     def begin_spare(self) -> str | None:

@@ -18,7 +18,7 @@ ACCEPTED_PER_TURN: Final = 512
 PAUSE_SECONDS: Final = 0.01
 
 
-class Accepting:
+class SocketAcceptor:
     """Accepts connections until `close`, which also closes the socket."""
 
     def __init__(

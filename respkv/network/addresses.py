@@ -7,7 +7,7 @@ UNKNOWN: Final = ("?", 0)
 KEEPALIVE_SECONDS_MAX: Final = 32_767  # Linux rejects larger values, which Redis then ignores
 
 
-def other_end(transport: Any) -> tuple[str, int]:
+def remote_address(transport: Any) -> tuple[str, int]:
     """Return the remote host and port.
 
     Returns `UNKNOWN` if the connection was already reset. Data received before the reset can still
@@ -16,12 +16,12 @@ def other_end(transport: Any) -> tuple[str, int]:
     return _host_and_port(transport.get_extra_info("peername"))
 
 
-def own_end(transport: Any) -> tuple[str, int]:
+def local_address(transport: Any) -> tuple[str, int]:
     """Return the local host and port of a connection."""
     return _host_and_port(transport.get_extra_info("sockname"))
 
 
-def is_from_this_machine(host: str) -> bool:
+def is_loopback_client(host: str) -> bool:
     """Return whether protected mode admits a host. As in Redis, 127.0.0.2 is not admitted."""
     return host in ("127.0.0.1", "::1")
 

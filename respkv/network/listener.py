@@ -9,10 +9,10 @@ import stat
 from collections.abc import Callable
 from typing import Final
 
-from respkv.network.acceptor import Accepting
+from respkv.network.acceptor import SocketAcceptor
 from respkv.system import system
 
-EVERYWHERE: Final = {"*": "0.0.0.0", "::*": "::"}
+WILDCARD_HOSTS: Final = {"*": "0.0.0.0", "::*": "::"}
 _ADDRESS_UNAVAILABLE: Final = {errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT}
 
 
@@ -28,7 +28,7 @@ class ListeningPorts:
         self._addresses: list[str] = []
         self._port = 0
         self._sockets: list[socket.socket] = []
-        self._servers: list[Accepting] = []
+        self._servers: list[SocketAcceptor] = []
 
     @property
     def port(self) -> int:
@@ -70,7 +70,7 @@ class ListeningPorts:
             sockets = []
             for address in addresses:
                 name = address.removeprefix("-")
-                host = EVERYWHERE.get(name, name)
+                host = WILDCARD_HOSTS.get(name, name)
                 family = socket.AF_INET6 if ":" in host else socket.AF_INET
                 try:
                     sockets.append(
@@ -91,10 +91,10 @@ class ListeningPorts:
 
     def _serve(self, sockets: list[socket.socket]) -> None:
         self._sockets = sockets
-        self._servers = [Accepting(opened, self._factory) for opened in sockets]
+        self._servers = [SocketAcceptor(opened, self._factory) for opened in sockets]
 
 
-def refuse_taken(address: str, port: int, options: str) -> None:
+def check_can_listen(address: str, port: int, options: str) -> None:
     """Check that this process can listen on an address.
 
     Raises:
@@ -106,7 +106,7 @@ def refuse_taken(address: str, port: int, options: str) -> None:
 
 def listen_at_path(
     factory: Callable[[], asyncio.BaseProtocol], path: str, permissions: int, backlog: int
-) -> Accepting:
+) -> SocketAcceptor:
     """Listen on a Unix socket, removing a stale socket file first.
 
     With permissions of 0 the umask applies, as in Redis.
@@ -129,4 +129,4 @@ def listen_at_path(
         listener.close()
         why = os.strerror(error.errno) if error.errno else str(error)
         raise OSError(f"cannot listen on {path}: {why}; choose another --unixsocket") from None
-    return Accepting(listener, factory)
+    return SocketAcceptor(listener, factory)

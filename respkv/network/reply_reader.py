@@ -48,7 +48,7 @@ class ReplyReader:
         self._held += len(data)
         self._reader.feed(data)
 
-    def take(self) -> Any:
+    def next_reply(self) -> Any:
         """Return the next reply, or UNFINISHED.
 
         Raises:
@@ -78,6 +78,6 @@ def send_request(stream: "asyncio.StreamWriter", request: bytes) -> None:
 
 async def read_reply(stream: "asyncio.StreamReader", replies: ReplyReader) -> Any:
     """Return the next reply from a stream; raises the same errors as `ReplyReader`."""
-    while (reply := replies.take()) is UNFINISHED:
+    while (reply := replies.next_reply()) is UNFINISHED:
         replies.feed(await stream.read(CHUNK_BYTES))
     return reply

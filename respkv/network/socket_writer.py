@@ -9,7 +9,7 @@ from respkv.system import system
 _write: Final = os.write  # compiled code would look it up each time
 
 
-class Outlet:
+class SocketWriter:
     """Writes to the socket immediately, and passes any unsent remainder to the transport.
 
     The transport would write only after the turn, and so after the WAL sync, and costs more CPU.
@@ -30,7 +30,7 @@ class Outlet:
         if self._is_closing():  # the descriptor may have been reused
             return 0
         if self._tls is not None:
-            data = self._tls.seal(data)
+            data = self._tls.encrypt(data)
         sent = 0
         if self._fd >= 0 and not self._waiting_bytes():
             try:

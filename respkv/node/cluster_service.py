@@ -26,7 +26,7 @@ class Follower:
         self.lag_seconds = lag_seconds  # since the peer's last message
 
 
-class Publications:
+class PublishCounters:
     """Counters of PUBLISH messages between nodes. A message counts once for each peer."""
 
     def __init__(self, sent: int, received: int, dropped: int) -> None:
@@ -49,7 +49,7 @@ class ClusterService(Protocol):
         """The number of messages received from peers since startup."""
 
     @property
-    def publications(self) -> Publications:
+    def publications(self) -> PublishCounters:
         """The counters of PUBLISH messages exchanged with peers since startup."""
 
     def transfer(self, partition: int, to: int, forced: bool) -> None:
@@ -70,7 +70,7 @@ class ClusterService(Protocol):
     def replication_offset(self, number: int) -> int:
         """Return the sum of the local last log indexes of the partitions that a node leads."""
 
-    def heard_ms(self, number: int) -> int:
+    def last_received_ms(self, number: int) -> int:
         """Return the time of a peer's last message in Unix milliseconds, or 0 if none came."""
 
     def ring_id(self, number: int) -> str:

@@ -10,7 +10,7 @@ from respkv.consensus.election_timer import TICK_MS
 from respkv.node.node import Node
 
 ALARM: Final = "disk_stalled"
-STALLED_TEXT: Final = b"MASTERDOWN The disk of this node does not respond: use another node."
+STALLED_ERROR: Final = b"MASTERDOWN The disk of this node does not respond: use another node."
 
 
 class DiskWatch:
@@ -41,8 +41,8 @@ class DiskWatch:
         for replica in node.replicas():
             if self.is_stalled and not replica.leads:
                 # Without acknowledgements the leader stops sending entries, so nothing is applied.
-                replica.refusals.refuse_all(STALLED_TEXT)
+                replica.refusals.refuse_all(STALLED_ERROR)
                 if is_hold_over:
                     replica.leave()
-            elif replica.refusals.busy == STALLED_TEXT:
+            elif replica.refusals.busy == STALLED_ERROR:
                 replica.refusals.refuse_all(b"")

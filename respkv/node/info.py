@@ -8,8 +8,8 @@ from typing import Final
 from respkv import __version__
 from respkv.cluster.view import NodeInfo
 from respkv.config.parsers import shown_address
-from respkv.keyspace.command_stats import MICROSECOND, Spent, longest_of
-from respkv.node.cluster_service import Publications
+from respkv.keyspace.command_stats import MICROSECOND, CommandTimes, bucket_upper_bound
+from respkv.node.cluster_service import PublishCounters
 from respkv.node.node import Node
 from respkv.node.pubsub.broker import CHANNEL, PATTERN, SHARD
 from respkv.replica.apply import transaction
@@ -73,7 +73,7 @@ def _clients(node: Node) -> Fields:
         "connected_clients": len(node.clients),
         "cluster_connections": len(cluster.links()) if cluster is not None else 0,
         "maxclients": node.config["maxclients"],
-        "blocked_clients": len(node.waiting)
+        "blocked_clients": len(node.replication_waits)
         + len(node.pause)
         + sum(client.blocked is not None for client in node.clients.values()),
         "tracking_clients": node.tracking.tracking_clients,
@@ -157,7 +157,7 @@ def _persistence(node: Node) -> Fields:
         "loading": int(node.loading),
         "async_loading": 0,
         "rdb_changes_since_last_save": _applied(node)
-        - sum([manager.snapshot_index for manager in node.keepers()]),
+        - sum([manager.snapshot_index for manager in node.snapshot_managers()]),
         "rdb_bgsave_in_progress": int(snapshots.running),
         "rdb_last_save_time": int(snapshots.last_time),
         "rdb_last_bgsave_status": "ok" if snapshots.last_ok else "err",
@@ -182,7 +182,7 @@ def _stats(node: Node) -> Fields:
     tracking = node.tracking
     return {
         "total_connections_received": node.connections_received,
-        "total_commands_processed": sum(node.usage.calls.values()),
+        "total_commands_processed": sum(node.command_stats.calls.values()),
         "total_net_input_bytes": node.input_bytes,
         "total_net_output_bytes": node.output_bytes,
         "rejected_connections": node.connections_rejected,
@@ -295,11 +295,11 @@ def _cpu(node: Node) -> Fields:
 
 def _commandstats(node: Node) -> Fields:
     """Return the commandstats section. A script's commands are counted, but timed as the script."""
-    usage = node.usage
+    usage = node.command_stats
     fields: Fields = {}
     called = [name for name, calls in usage.calls.items() if calls]
     for name in sorted({*called, *usage.rejected}):
-        spent = usage.spent.get(name, Spent())
+        spent = usage.spent.get(name, CommandTimes())
         microseconds = spent.seconds * 1e6
         fields[f"cmdstat_{name}"] = (
             f"calls={usage.calls.get(name, 0)},usec={microseconds:.0f},"
@@ -318,19 +318,19 @@ def _latencystats(node: Node) -> Fields:
         f"latency_percentiles_usec_{name}": ",".join(
             [f"p{word}={_percentile(spent, percent):.3f}" for word, percent in wanted]
         )
-        for name, spent in node.usage.spent.items()
-        if spent.by_step
+        for name, spent in node.command_stats.spent.items()
+        if spent.by_bucket
     }
 
 
-def _percentile(spent: Spent, percent: float) -> float:
+def _percentile(spent: CommandTimes, percent: float) -> float:
     """Return a latency percentile in microseconds: the upper bound of its histogram bucket."""
-    calls = percent / 100 * sum(spent.by_step)
+    calls = percent / 100 * sum(spent.by_bucket)
     for step in spent.durations():
-        calls -= spent.by_step[step]
+        calls -= spent.by_bucket[step]
         if calls <= 0:
             break
-    return longest_of(step) / MICROSECOND
+    return bucket_upper_bound(step) / MICROSECOND
 
 
 def _tls(node: Node) -> Fields:
@@ -338,7 +338,7 @@ def _tls(node: Node) -> Fields:
     shown = {"tls-cert-file": "server", "tls-ca-cert-file": "ca", "tls-client-cert-file": "client"}
     return {
         f"tls_{shown[option]}_cert_expires_in_seconds": int(end - time.time())
-        for option, end in node.certificates.ends.items()
+        for option, end in node.certificates.expiries.items()
     }
 
 
@@ -359,8 +359,8 @@ def _respkv(node: Node) -> Fields:
     replicas = node.replicas()
     followers = node.cluster.followers() if node.cluster is not None else []
     links = node.cluster.links() if node.cluster is not None else []
-    published = Publications(0, 0, 0) if node.cluster is None else node.cluster.publications
-    waits = node.usage.waits
+    published = PublishCounters(0, 0, 0) if node.cluster is None else node.cluster.publications
+    waits = node.command_stats.waits
     return {
         # Replicated mode reports its nodes here too, although clients see one server.
         "nodes": 1 if node.cluster is None else len(node.cluster.view.nodes),
@@ -371,7 +371,7 @@ def _respkv(node: Node) -> Fields:
         "transfers": sum([replica.raft.transfers for replica in replicas]),
         "commit_index": sum([replica.raft.commit_index for replica in replicas]),
         "applied_index": _applied(node),
-        "snapshot_index": sum([manager.snapshot_index for manager in node.keepers()]),
+        "snapshot_index": sum([manager.snapshot_index for manager in node.snapshot_managers()]),
         "syncs": node.runtime.syncs,
         "sync_seconds": f"{node.runtime.sync_seconds:.6f}",
         "writes_waited": waits["write"].calls,

@@ -6,52 +6,52 @@ from itertools import count
 from typing import Any, Final
 
 from respkv.acl.commands import NEED_UPGRADE, SEMANTICS
-from respkv.cluster.redirect import Entrance
+from respkv.cluster.redirect import ClientEndpoint
 from respkv.commands.table import (
     LOADING,
     Command,
+    fast_handlers,
     names_by_handler,
-    quick_handlers,
     resolve_logged,
 )
 from respkv.config import BufferLimit, Config
 from respkv.consensus.election_timer import TICK_MS
 from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.functions import Function, Libraries
-from respkv.keyspace.command_stats import Usage
+from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Change
-from respkv.keyspace.lru_lfu import Accesses
+from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.network.peer.fault_hook import Gate
-from respkv.node.acl.access_control import NodeUsers
-from respkv.node.clients.internal_client import Asker
+from respkv.network.peer.fault_hook import FaultHook
+from respkv.node.acl.access_control import AccessControl
+from respkv.node.clients.internal_client import InternalClient
 from respkv.node.clients.pause import Pause
 from respkv.node.clients.session import Session
-from respkv.node.clients.streamed_replies import LongReplies
-from respkv.node.clients.tracking import Tracking
-from respkv.node.clients.wait import Waiting
+from respkv.node.clients.streamed_replies import StreamedReplyScheduler
+from respkv.node.clients.tracking import TrackingTable
+from respkv.node.clients.wait import ReplicationWaits
 from respkv.node.cluster_service import ClusterService
 from respkv.node.host.certificates import Certificates
 from respkv.node.host.loading_progress import LoadingProgress
-from respkv.node.pubsub.broker import Audience, PubSub
+from respkv.node.pubsub.broker import Notifier, PubSub
 from respkv.node.pubsub.keyspace_notifications import Notifications
 from respkv.node.routing.keyless_scripts import KeylessScripts
-from respkv.node.routing.reply_order import Stream
+from respkv.node.routing.reply_order import PartitionClient
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.runtime.alarms import Alarms
 from respkv.node.runtime.asyncio_runtime import NodeRuntime
 from respkv.node.runtime.loop import Loop, Timer
-from respkv.node.runtime.snapshot_scheduler import Snapshots
+from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
 from respkv.node.stats.errorstats import error_name
 from respkv.node.stats.monitor import Monitors
 from respkv.node.stats.readiness import Readiness
-from respkv.node.stats.slowlog import SlowCalls
-from respkv.replica.admission import busy_text
+from respkv.node.stats.slowlog import SlowCommandRecorder
+from respkv.replica.admission import busy_error_line
 from respkv.replica.client import Client
 from respkv.replica.cluster_time import ClusterTime
 from respkv.replica.maxmemory import MemoryGuard
 from respkv.replica.replica import Replica
-from respkv.replica.snapshots.manager import SnapshotKeeper
+from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.scripts.cache import ScriptCache
 from respkv.scripts.preemption import Run
 from respkv.wire.reply import OK, Reply
@@ -60,14 +60,14 @@ from respkv.wire.run import Argv, encode_command
 logger = logging.getLogger("respkv")
 
 BROWSER_WARNING_MS: Final = 60_000
-PROTECTED_TEXT: Final = (
+PROTECTED_MODE_ERROR: Final = (
     b"DENIED Redis is running in protected mode because protected mode is enabled and no password "
     b"is set for the default user. In this mode connections are only accepted from the loopback "
     b"interface. If you want to connect from external computers, set a password (requirepass), "
     b"bind to loopback only, or turn protected mode off (protected-mode no) if you know that "
     b"nobody else can reach this port."
 )
-DEBUG_REFUSED_TEXT: Final = (
+DEBUG_REFUSED_ERROR: Final = (
     b'ERR DEBUG command not allowed. If the enable-debug-command option is set to "local", you can '
     b"run it from a local connection, otherwise you need to set this option in the configuration "
     b"file, and then restart the server."
@@ -77,7 +77,7 @@ UNKILLABLE: Final = (
     b"either wait the script termination or kill the server in a hard way using the SHUTDOWN "
     b"NOSAVE command."
 )
-LOADING_TEXT: Final = b"LOADING Redis is loading the dataset in memory"
+LOADING_ERROR: Final = b"LOADING Redis is loading the dataset in memory"
 
 
 class Node:
@@ -91,8 +91,8 @@ class Node:
     stop: Callable[[], None]  # shut down gracefully: finish, sync, exit 0
     spawn: Callable[[Coroutine[object, object, None]], None]  # run a background task
     grow: Callable[[], None]  # turn this standalone server into the first node in replicated mode
-    ask_sentinel: Callable[[list[bytes], Entrance], Reply]
-    snapshots: Snapshots
+    ask_sentinel: Callable[[list[bytes], ClientEndpoint], Reply]
+    snapshots: SnapshotScheduler
     replica: Replica  # the only replica, except in cluster mode
     router: "Replica | ClusterRouter"
 
@@ -109,7 +109,7 @@ class Node:
         self.runtime = runtime
         self.cluster_time = ClusterTime(runtime)
         self.limits = Limits()  # shared by all keyspaces, including those opened later
-        self.accesses: Accesses | None = None  # LRU or LFU state, shared by all keyspaces
+        self.accesses: AccessTracker | None = None  # LRU or LFU state, shared by all keyspaces
         self._access_settings = ("", 0, 0)
         self.sweeps = True
         self.started = self.turn_time = runtime.now_ms() / 1000
@@ -129,30 +129,32 @@ class Node:
         self.progress: LoadingProgress | None = None
         self.recovered_index = 0
         self.replicas: Callable[[], list[Replica]] = list  # the local replicas
-        self.keepers: Callable[[], list[SnapshotKeeper]] = list  # one for each replica
+        self.snapshot_managers: Callable[[], list[SnapshotManager]] = list  # one for each replica
         self.on_config_changed: Callable[[], None] = lambda: None
         # Makes reachable peers load the current ACL, then calls back.
-        self.tell_of_users: Callable[[Callable[[], None]], None] = lambda then: then()
+        self.sync_acl_to_peers: Callable[[Callable[[], None]], None] = lambda then: then()
         self.on_leader_changed: Callable[[], None] = lambda: None  # called in replicated mode only
         # Replicated mode: returns True if the command is handled together with the other nodes.
-        self.takes_over: Callable[[Session, Command, Argv], bool] = lambda *_: False
+        self.intercept_command: Callable[[Session, Command, Argv], bool] = lambda *_: False
         self._browser_warning_ms = 0
         self.client_ids: Iterator[int] = count(1)
         self._closing_when_answered: list[Session] = []
         self.loop = loop
         self.alarms = Alarms()
         self.readiness = Readiness(self.alarms)
-        self.gate = Gate()
+        self.fault_hook = FaultHook()
         self.pubsub = PubSub()
         self.scripts = ScriptCache()
         self.certificates = Certificates(config)
-        self.usage = Usage(names_by_handler() | self.scripts.handlers, clock, quick_handlers())
-        self.slow_calls = SlowCalls(config, runtime.now_ms, self.usage)
+        self.command_stats = CommandStats(
+            names_by_handler() | self.scripts.handlers, clock, fast_handlers()
+        )
+        self.slow_calls = SlowCommandRecorder(config, runtime.now_ms, self.command_stats)
         self.monitors = Monitors(self._monitors_changed)
         self.pause = Pause(loop, runtime.now_ms, self.update_guard)
-        self.waiting = Waiting(loop, self._count_acks, self._answer)
+        self.replication_waits = ReplicationWaits(loop, self._count_acks, self._answer)
         self.notifications = Notifications(self.pubsub, self._notifies_for)
-        self.tracking = Tracking(
+        self.tracking = TrackingTable(
             config,
             runtime,
             self.clients,
@@ -160,7 +162,7 @@ class Node:
             self._drain,
             self.notifications,
         )
-        self.users = NodeUsers(
+        self.users = AccessControl(
             config,
             self.clients,
             lambda: self.replicas(),
@@ -171,21 +173,21 @@ class Node:
             self.close_soon,
             self.update_guard,
         )
-        self.usage.tell_refused = self.users.script_refused
-        self.usage.users_changed = self.users.changed
+        self.command_stats.on_script_denied = self.users.log_script_denial
+        self.command_stats.users_changed = self.users.changed
         self.keyless_scripts = KeylessScripts(
             loop,
             runtime,
             self.cluster_time,
             self.limits,
-            self.usage,
+            self.command_stats,
             self._answer,
             self.libraries,
             lambda: self.users.rules,
         )
-        self.long_replies = LongReplies(loop, runtime, runtime.fail)
-        self.memory = MemoryGuard(lambda: self.replicas(), runtime.chance, runtime)
-        runtime.audience = Audience(self.pubsub, self._keys_changed)
+        self.long_replies = StreamedReplyScheduler(loop, runtime, runtime.fail)
+        self.memory = MemoryGuard(lambda: self.replicas(), runtime.rng, runtime)
+        runtime.notifier = Notifier(self.pubsub, self._keys_changed)
 
     @property
     def in_cluster_mode(self) -> bool:
@@ -204,19 +206,19 @@ class Node:
         if len(self.clients) >= self.config["maxclients"]:
             self.connections_rejected += 1
             return b"ERR max number of clients reached"
-        if self.keeps_out(is_local):
+        if self.protected_mode_refuses(is_local):
             self.connections_rejected += 1
-            return PROTECTED_TEXT
+            return PROTECTED_MODE_ERROR
         client.reads_followers = self.config["replica-reads"]
         self.clients[client.id] = client
-        self.users.begin(client)  # from now on, ACL changes apply to this client
+        self.users.assign_default_user(client)  # from now on, ACL changes apply to this client
         return b""
 
-    def keeps_out(self, is_local: bool) -> bool:
+    def protected_mode_refuses(self, is_local: bool) -> bool:
         """Return whether protected mode refuses a client. The rule holds for every port."""
-        return not (is_local or self.users.asks_password or not self.config["protected-mode"])
+        return not (is_local or self.users.requires_password or not self.config["protected-mode"])
 
-    def warn_of_browser(self, client: Session) -> None:
+    def warn_cross_protocol(self, client: Session) -> None:
         """Log that a client was closed for sending an HTTP request, at most once a minute."""
         now_ms = self.runtime.monotonic_ms()
         if now_ms >= self._browser_warning_ms:
@@ -243,7 +245,7 @@ class Node:
         self.pubsub.forget(client)
         self.pause.forget(client)
         self.monitors.forget(client)
-        self.waiting.forget(client)
+        self.replication_waits.forget(client)
         self.clients.pop(client.id, None)
 
     def update_guard(self) -> None:
@@ -253,11 +255,13 @@ class Node:
         during CLIENT PAUSE, and while a client runs MONITOR.
         """
         self.guarded = (
-            self.loading or self.users.are_in_doubt or self.pause.active or len(self.monitors) > 0
+            self.loading or self.users.acl_unverified or self.pause.active or len(self.monitors) > 0
         )
 
     def _monitors_changed(self) -> None:
-        self.usage.tell_script_call = self.monitors.tell_script_call if self.monitors else None
+        self.command_stats.on_script_call = (
+            self.monitors.report_script_call if self.monitors else None
+        )
         self.update_guard()
 
     def check_debug(self, client: Session) -> None:
@@ -268,7 +272,7 @@ class Node:
         """
         allowed = self.config["enable-debug-command"]
         if allowed != "yes" and not (allowed == "local" and client.is_local):
-            raise CommandError(DEBUG_REFUSED_TEXT)
+            raise CommandError(DEBUG_REFUSED_ERROR)
 
     def must_wait(self, client: Session, command: Command, writes: bool) -> bool:
         """Return whether CLIENT PAUSE holds this command. `writes`: the command may write.
@@ -277,11 +281,11 @@ class Node:
             CommandError: the node is still loading, and the command needs the data.
         """
         if self.loading and not command.flags & LOADING:
-            raise CommandError(LOADING_TEXT)
-        return self.pause.keeps(client, command, writes)
+            raise CommandError(LOADING_ERROR)
+        return self.pause.hold_if_paused(client, command, writes)
 
     def _keys_changed(self, client: Client | None, changes: list[Change]) -> None:
-        if isinstance(client, Stream):
+        if isinstance(client, PartitionClient):
             client = client.connection
         writer = client.id if isinstance(client, Session) else 0
         self.tracking.changed(writer, changes)
@@ -317,7 +321,7 @@ class Node:
         if self.loading:  # no replica can serve the read yet
             done(False)
             return
-        reader = Asker(
+        reader = InternalClient(
             0, lambda reply: done(not isinstance(reply, CommandError)), lambda: done(False)
         )
         argv = [b"RESPKV.USERS", b"", b""]
@@ -333,12 +337,12 @@ class Node:
         """Return how many peers have all the client's writes, and whether the count can grow."""
         router = self.router
         if isinstance(router, ClusterRouter):
-            return router.copies(client)
+            return router.acknowledging_replicas(client)
         if self.cluster is None:
             return 0, True
         if not client.written_index:
             return sum([node.up for node in self.cluster.view.nodes.values()]) - 1, True
-        return router.copies(client.written_index), True
+        return router.followers_holding(client.written_index), True
 
     def count_error(self, error: CommandError) -> None:
         """Count an error reply for INFO errorstats."""
@@ -349,7 +353,7 @@ class Node:
     def count_rejected(self, command: Command | None) -> None:
         """Count a command that was refused before it ran. None stands for an unknown command."""
         if command is not None:
-            self.usage.reject(command.display_name)
+            self.command_stats.reject(command.display_name)
 
     def config_changed(self) -> None:
         """Apply the configuration, and cache the options that hot paths read."""
@@ -358,10 +362,10 @@ class Node:
         self.output_limit: BufferLimit = limits["normal"]
         self.subscriber_limit: BufferLimit = limits["pubsub"]
         self.slow_calls.config_changed()
-        if self.notifications.choose(config["notify-keyspace-events"]):
+        if self.notifications.configure(config["notify-keyspace-events"]):
             self.tracking.update_watching()
-        self.limits.take(config.__getitem__)
-        self.tracking.forget_surplus()
+        self.limits.configure(config.__getitem__)
+        self.tracking.evict_surplus()
         self._apply_memory_config()
         for replica in self.replicas():
             self._configure(replica)
@@ -383,9 +387,9 @@ class Node:
             self._access_settings = settings
             self.accesses = None
             if kind in ("lru", "lfu"):
-                self.accesses = Accesses(kind == "lfu", *settings[1:], self.runtime.now_ms())
+                self.accesses = AccessTracker(kind == "lfu", *settings[1:], self.runtime.now_ms())
             for replica in self.replicas():
-                replica.keyspace.follow_accesses(self.accesses)
+                replica.keyspace.track_accesses(self.accesses)
         self.memory.limit(limit, policy, config["maxmemory-samples"])
         self.runtime.check_memory = self.memory.end_turn if limit else None
 
@@ -395,8 +399,8 @@ class Node:
         replica.log_clock.cluster_time = self.cluster_time
         self._configure(replica)
         replica.keyspace.limits = self.limits
-        replica.keyspace.usage = self.usage
-        replica.keyspace.follow_accesses(self.accesses)
+        replica.keyspace.command_stats = self.command_stats
+        replica.keyspace.track_accesses(self.accesses)
 
     def is_ahead(self) -> bool:
         """Return whether a local keyspace holds uncommitted writes of a speculative execution."""
@@ -416,7 +420,7 @@ class Node:
         runs = [replica.paused_run() for replica in self.replicas()]
         return [*self.keyless_scripts.running, *[run for run in runs if run is not None]]
 
-    def end_scripts(self, functions: bool = False) -> None:
+    def kill_scripts(self, functions: bool = False) -> None:
         """Kill this node's running scripts (SCRIPT KILL) or functions (FUNCTION KILL).
 
         Raises:
@@ -429,9 +433,9 @@ class Node:
             raise CommandError(UNKILLABLE)
         chosen = [run for run in running if isinstance(run.program, Function) == functions]
         if not chosen:
-            raise CommandError(busy_text(running[0].program))
+            raise CommandError(busy_error_line(running[0].program))
         for run in chosen:
-            run.must_end = True
+            run.must_abort = True
 
     def call_soon(self, call: Callable[[], None]) -> None:
         """Schedule a callback to run after this turn's replies have been sent."""
@@ -461,7 +465,7 @@ class Node:
 
     def reset_statistics(self) -> None:
         """Reset the counters, for CONFIG RESETSTAT."""
-        self.usage.reset()
+        self.command_stats.reset()
         self.errors.clear()
         self.error_replies = 0
         self.scripts.evicted = 0

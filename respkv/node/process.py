@@ -22,34 +22,34 @@ from respkv.log.damage import LogDamaged, MemberDamaged
 from respkv.log.files import FileSystem
 from respkv.log.script_mark import IN_SERVER, ScriptMark
 from respkv.log.wal import SEGMENT_BYTES, Wal
-from respkv.network.acceptor import Accepting
+from respkv.network.acceptor import SocketAcceptor
 from respkv.network.listener import listen_at_path
 from respkv.node.acl.files import UsersFile
-from respkv.node.cluster.coordinator import Cluster
+from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.disk_watch import DiskWatch
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.timeouts import close_due
 from respkv.node.host.http_process import HttpProcess
 from respkv.node.host.listeners import ClientPorts
 from respkv.node.host.loading_progress import LoadingProgress
-from respkv.node.host.logging_setup import follow_level
+from respkv.node.host.logging_setup import apply_log_level
 from respkv.node.host.open_files import fit_clients
-from respkv.node.host.systemd import Supervision
+from respkv.node.host.systemd import ServiceManager
 from respkv.node.host.watchdog import watch
-from respkv.node.multiraft.cluster_file import is_one_of_several
-from respkv.node.multiraft.leadership_transfer import send_clients_on
+from respkv.node.multiraft.cluster_file import runs_with_peers
+from respkv.node.multiraft.leadership_transfer import redirect_clients_before_stop
 from respkv.node.node import Node
 from respkv.node.replicated.sentinel import Sentinel
 from respkv.node.runtime.asyncio_runtime import NodeRuntime
 from respkv.node.runtime.fsync import Syncer
 from respkv.node.runtime.legacy_script_warning import warn_at_start
 from respkv.node.runtime.no_peers import NoPeers
-from respkv.node.runtime.snapshot_scheduler import Snapshots
+from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.recovery import recovering_replica
 from respkv.replica.replica import Replica
-from respkv.replica.snapshots.manager import SnapshotKeeper
+from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.steps import Result, Steps
 from respkv.system import system
 
@@ -65,11 +65,11 @@ COLLECTIONS_DUE_MAX = 100  # postponed GC runs, after which one runs despite str
 FREE_ITEMS_PER_TURN = 5_000  # lazy free of flushed databases: about 2 ms
 LEADERS_SECONDS = 1.5  # how long a starting node waits to learn all leaders
 
-DISK_FULL_TEXT = (
+DISK_FULL_ERROR = (
     b"MISCONF No disk space is left for the log, so writes are refused. "
     b"Free some disk space; writes then resume automatically."
 )
-LOG_FULL_TEXT = (
+LOG_FULL_ERROR = (
     b"MISCONF The log has grown to log-bytes-max because no snapshot covers it, so writes are "
     b"refused. They resume once a snapshot is done; see INFO persistence and the server's log."
 )
@@ -90,8 +90,8 @@ class Process:
             config.set("databases", "1", "cluster mode")
         fit_clients(config)
         self._log_open = False
-        self._unix_server: Accepting | None = None
-        self._supervisor = Supervision(config)
+        self._unix_server: SocketAcceptor | None = None
+        self._supervisor = ServiceManager(config)
         self._http = HttpProcess(config)
         self._stopping = asyncio.Event()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -103,7 +103,7 @@ class Process:
         self._apply_marks: ApplyMarks | None = None  # set once the directory is locked
         self._refused_at_bytes = 0  # WAL size when writes were first refused for log-bytes-max
         self._is_filling = False  # a thread is zero-filling a spare segment
-        self._cluster: Cluster | None = None
+        self._cluster: ClusterCoordinator | None = None
         # Until the directory is loaded, an empty placeholder replica serves the connections. It
         # never leads and never writes a file, and it answers LOADING in request order.
         wal = Wal(fs, self._directory, SEGMENT_BYTES)
@@ -111,14 +111,14 @@ class Process:
         self.node = node = Node(
             config, self._loop, self._runtime, secrets.token_hex(20), time.perf_counter
         )
-        self._ports = ClientPorts(self._connection, config, node.certificates.door)
+        self._ports = ClientPorts(self._connection, config, node.certificates.tls_server)
         node.listen, node.stop, node.spawn = self.listen, self.stop, self.spawn
         node.grow = self._grow
         node.on_config_changed = self._config_changed
-        node.snapshots = Snapshots(
+        node.snapshots = SnapshotScheduler(
             config,
             self._runtime,
-            lambda: node.keepers(),
+            lambda: node.snapshot_managers(),
             self.spawn,
             fs,
             snapshot_child,
@@ -129,7 +129,7 @@ class Process:
         node.on_leader_changed = self._sentinel.leader_changed
         node.ask_sentinel = self._sentinel.answer
         self._install_wal(wal)
-        raft = Raft(1, [1], 0, 0, 0, 0, [], self._runtime.chance)
+        raft = Raft(1, [1], 0, 0, 0, 0, [], self._runtime.rng)
         keyspace = Keyspace(config["databases"])
         self._install_replica(
             Replica(0, raft, keyspace, (0, 0), self._log_writer, self._runtime, NoPeers())
@@ -146,25 +146,25 @@ class Process:
         self._log_writer = self._runtime.log_writer = LogWriter(wal, self._runtime, always)
 
     def _install_replica(self, replica: Replica) -> None:
-        manager = SnapshotKeeper(
+        manager = SnapshotManager(
             replica, self._wal, self._log_writer, self._runtime, self._fs, self._directory
         )
         self._adopt(replica)
         node = self.node
         node.replica = node.router = replica
         node.replicas = lambda: [replica]
-        node.keepers = lambda: [manager]
+        node.snapshot_managers = lambda: [manager]
         node.tracking.update_watching()
 
     def _adopt(self, replica: Replica) -> None:
         """Attach the crash marks, from which the next process learns which entry was running."""
         if self._apply_marks is not None:
-            replica.take_marks(self._apply_marks.of(replica.partition))
+            replica.restore_marks(self._apply_marks.of(replica.partition))
         replica.script_marks = ScriptMarks(replica.partition, self._script_mark)
         self.node.adopt(replica)
 
     def _config_changed(self) -> None:
-        follow_level(self._config)
+        apply_log_level(self._config)
         if self._log_open:
             self._log_writer.wait_for_sync = self._config["appendfsync"] == "always"
         if self._cluster is not None:
@@ -177,7 +177,7 @@ class Process:
 
     def _handle_sighup(self) -> None:
         logger.info("received SIGHUP: reopening the log file and reloading certificates")
-        self.node.certificates.read_again()
+        self.node.certificates.reload()
         self._http.read_certificates()
 
     # --- background tasks --------------------------------------------------------------------
@@ -224,10 +224,10 @@ class Process:
         refusal = b""
         allows_freeing = False  # writes that delete data; without them the WAL might stay full
         if self._wal.full:
-            refusal = DISK_FULL_TEXT
-            allows_freeing = self._wal.bytes_at_hand() >= FREEING_BYTES_MIN
+            refusal = DISK_FULL_ERROR
+            allows_freeing = self._wal.preallocated_bytes() >= FREEING_BYTES_MIN
         elif held >= held_max:
-            refusal = LOG_FULL_TEXT
+            refusal = LOG_FULL_ERROR
             if self.node.write_refusal != refusal:
                 self._refused_at_bytes = held  # may be past the limit since the last check
             allows_freeing = held < self._refused_at_bytes + held_max // 8
@@ -250,23 +250,23 @@ class Process:
         opening = Wal.opening(self._fs, self._directory)
         next(opening)  # locks the directory first, so that a second server opens no port
         self._syncer.lock_descriptor = self._fs.lock_descriptor(self._directory)
-        has_peers = is_one_of_several(self._config, self._fs, self._directory)
+        has_peers = runs_with_peers(self._config, self._fs, self._directory)
         if has_peers and self.node.cluster is None:
             self._begin_cluster()
         warn_at_start(self._fs, self._directory)
         self._apply_marks = ApplyMarks(self._fs, self._directory)
         users = UsersFile(self._fs, self._directory)
-        self.node.users.begin_with(users.read())
-        self.node.users.keep = users.write
+        self.node.users.load_at_startup(users.read())
+        self.node.users.persist = users.write
         watch(self._loop)
         self.node.progress = LoadingProgress(self._directory)
         for number in (signal.SIGTERM, signal.SIGINT):
             system.on_signal(self._loop, number, self.stop)
-        if system.hang_up:
-            system.on_signal(self._loop, system.hang_up, self._handle_sighup)
+        if system.sighup:
+            system.on_signal(self._loop, system.sighup, self._handle_sighup)
         await self._open_listeners()
         self._supervisor.begin()
-        self.spawn(self._supervisor.ask_for_patience())
+        self.spawn(self._supervisor.extend_startup_timeout())
         self.spawn(self._http.run())
         self.spawn(self.node.certificates.watch())
         serving = asyncio.create_task(self._load_and_tick(opening))
@@ -289,19 +289,19 @@ class Process:
             self._supervisor.end()
             self._syncer.close(self._loop)
 
-    def _begin_cluster(self) -> Cluster:
-        cluster = Cluster(self.node, self._fs, self._directory, self._adopt)
-        cluster.membership.refuse_other_kind(self.node.in_cluster_mode)
+    def _begin_cluster(self) -> ClusterCoordinator:
+        cluster = ClusterCoordinator(self.node, self._fs, self._directory, self._adopt)
+        cluster.membership.refuse_mode_change(self.node.in_cluster_mode)
         self.node.cluster = self._cluster = cluster
         self._runtime.on_end_of_turn = cluster.end_turn
         return cluster
 
     def _grow(self) -> None:
         """Turn this standalone server into the first node in replicated mode."""
-        manager = self.node.keepers()[0]
+        manager = self.node.snapshot_managers()[0]
         cluster = self._begin_cluster()
-        cluster.begin_with(self.node.replica, manager)
-        self.node.snapshots.comparing = cluster.comparing
+        cluster.start_from_standalone(self.node.replica, manager)
+        self.node.snapshots.consistency_check = cluster.consistency_check
 
     async def _load_and_tick(self, opening: Steps[Wal]) -> None:
         try:
@@ -322,9 +322,9 @@ class Process:
         if self._cluster is not None:
             if not self._cluster.membership.is_confirmed:  # peers may start only after READY
                 self._supervisor.ready()
-            await self._cluster.form()
-            self.node.snapshots.comparing = self._cluster.comparing
-            await self._run_steps(self._cluster.recovering())
+            await self._cluster.bootstrap()
+            self.node.snapshots.consistency_check = self._cluster.consistency_check
+            await self._run_steps(self._cluster.recover())
             self._cluster.join()
             router = self._cluster.start()
             self.node.router = router
@@ -384,12 +384,12 @@ class Process:
         replica, count = self.node.replica, self._config["databases"]
         if self.node.recovered_index and len(replica.keyspace.databases) == count:
             return
-        replica.keep_databases(count)
+        replica.log_database_count(count)
         index = replica.applied_index
         while replica.applied_index == index:
             await asyncio.sleep(LOADING_SLICE_SECONDS)
 
-    async def _ready_with_leaders(self, cluster: Cluster) -> None:
+    async def _ready_with_leaders(self, cluster: ClusterCoordinator) -> None:
         """Become ready after replay. The wait for leaders is bounded, as quorum may be lost."""
         deadline = time.monotonic() + LEADERS_SECONDS
         while not cluster.partitions.knows_leaders() and time.monotonic() < deadline:
@@ -489,7 +489,7 @@ class Process:
                 self._cluster.tick(self._disk_watch.is_stalled)
             else:
                 self.node.replica.tick()
-                self.node.keepers()[0].tick()
+                self.node.snapshot_managers()[0].tick()
             self.node.users.tick()
             for replica in self.node.replicas():
                 while replica.keyspace.free_some(FREE_ITEMS_PER_TURN):
@@ -516,8 +516,8 @@ class Process:
     async def _finish(self) -> None:
         """Shut down: transfer leadership, stop listening, let proposals commit, and sync."""
         if self._cluster is not None and not self.node.loading:
-            await self._cluster.handing_over.before_stop()
-            await send_clients_on(self.node, self._cluster.partitions.router)
+            await self._cluster.leadership_transfer.before_stop()
+            await redirect_clients_before_stop(self.node, self._cluster.partitions.router)
         self._close_listeners()
         deadline = time.monotonic() + 5
         while not (self.node.loading or self._log_writer.idle) and time.monotonic() < deadline:

@@ -10,8 +10,8 @@ from respkv.system import system
 
 if __name__ == "__main__":  # before the imports below, which are slow
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # signals from the terminal are for the server
-    if system.hang_up:
-        signal.signal(system.hang_up, signal.SIG_IGN)
+    if system.sighup:
+        signal.signal(system.sighup, signal.SIG_IGN)
 
 import gc
 import os
@@ -22,7 +22,7 @@ from respkv.log.damage import LogDamaged
 from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.script_mark import IN_SNAPSHOT, ScriptMark
-from respkv.log.spares import is_no_room
+from respkv.log.spares import is_disk_full
 from respkv.node.runtime.snapshot_fallback import OUT_OF_MEMORY_STATUS
 from respkv.replica.snapshots.builder import build_snapshot
 
@@ -65,7 +65,7 @@ def main(arguments: list[str], fs: FileSystem) -> None:
     except Exception as error:
         if not system.has_parent(int(server)):
             sys.exit(1)
-        if isinstance(error, OSError) and is_no_room(error):
+        if isinstance(error, OSError) and is_disk_full(error):
             sys.exit("not enough disk space for the snapshot")
         raise
 

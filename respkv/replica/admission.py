@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.commands.cost import weight_of
+from respkv.commands.cost import estimate_cost
 from respkv.commands.table import DENYOOM, FREES, WRITE, Argv, Command
 from respkv.keyspace.cluster_wide.functions import Function
 from respkv.keyspace.keyspace import Keyspace
@@ -19,7 +19,7 @@ TOO_LARGE_TO_LOG: Final = b"ERR command exceeds the WAL limit of 3 GiB"
 _BUSY: Final = b"BUSY Redis is busy running a script. You can only call %b KILL or SHUTDOWN NOSAVE."
 
 
-def busy_text(program: Program | None) -> bytes:
+def busy_error_line(program: Program | None) -> bytes:
     """Return the BUSY error line, which names SCRIPT KILL or FUNCTION KILL as appropriate."""
     return _BUSY % (b"FUNCTION" if isinstance(program, Function) else b"SCRIPT")
 
@@ -82,7 +82,7 @@ class Refusals:
 # are applied, and its client's later commands wait behind it. A command that exceeds the limit by
 # itself runs alone.
 
-WEIGHT_MAX: Final = 2 << 20  # bytes of results: about 20,000 members, or 10 ms of work
+COST_MAX: Final = 2 << 20  # bytes of results: about 20,000 members, or 10 ms of work
 RECORDED_WRITE_BYTES: Final = 4_096  # larger writes are recorded: later commands may read them
 UNPACKED_FACTOR: Final = 8  # small members take this multiple of their RESP size as objects
 
@@ -106,7 +106,7 @@ class CostEstimator:
             held = 0 if value is None else unpacked_memory_of(key, value)
             return held + result_bytes.get((db, key), 0)
 
-        return weight_of(command, argv, size_of)
+        return estimate_cost(command, argv, size_of)
 
     def record(self, serial: int, done_serial: int, db: int, key: bytes, cost: int) -> None:
         """Record the size of a command's result, until no recorded batch is pending."""

@@ -8,7 +8,7 @@ from respkv.commands.table import SCRIPT, lookup
 from respkv.errors import CommandError, InvalidDatabase
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.client import Client, SubmittedCall
-from respkv.replica.principal import NODE, Author
+from respkv.replica.principal import NODE, Principal
 from respkv.replica.protocol.forward import Forward, Origin
 from respkv.wire.reply import OK, Reply
 
@@ -32,7 +32,7 @@ REFUSED: Final = 7  # will never be applied; its commands get `refusal`
 Argv = list[bytes]
 Handler = Callable[[Any, Argv], Reply]
 # (client or None if no reply is due, handler, commands of that handler, database, kind, principal)
-Item = tuple[Client | None, Handler, list[Argv], int, int, Author]
+Item = tuple[Client | None, Handler, list[Argv], int, int, Principal]
 
 
 def count_commands(items: list[Item]) -> int:
@@ -55,10 +55,10 @@ class Batch:
         self.since = 0.0  # arrival of the first item, by the clock of `CommandStats`
         self.cost = 0  # estimated bytes of its commands' results; see `CostEstimator`
         self.payload_db = 0  # the database selected at the end of the payload; -1: unknown
-        self.author = NODE  # the principal in effect at the end of the payload
+        self.principal = NODE  # the principal in effect at the end of the payload
         self.term = 0
         self.index = 0
-        self.runs_first = False  # executed before it is logged; see apply/speculative_run.py
+        self.is_speculative = False  # executed before it is logged; see apply/speculative_run.py
         self.is_part = False  # a split batch: a later part has the same serial
         self.is_abandoned = False  # its clients were closed, as the outcome is unknown
         self.refusal = b""  # the error line for all its commands, once it is refused
@@ -108,9 +108,9 @@ class Batch:
         parts: list[Batch] = []
         for item in self.items:
             is_read = item[4] in (READ, AWAITED_READ) and not is_script(item[2])
-            if not parts or parts[-1].runs_first == is_read:
+            if not parts or parts[-1].is_speculative == is_read:
                 parts.append(Batch(self.serial, QUEUED))
-                parts[-1].runs_first = not is_read
+                parts[-1].is_speculative = not is_read
                 parts[-1].is_part = True
             parts[-1].items.append(item)
         parts[-1].is_part = self.is_part
@@ -154,11 +154,11 @@ class Batch:
             self.log(b"*2\r\n$6\r\nSELECT\r\n$%d\r\n%b\r\n" % (len(number), number))
             self.payload_db = db
 
-    def log_principal(self, principal: Author) -> None:
+    def log_principal(self, principal: Principal) -> None:
         """Append RESPKV.AUTHOR to the payload, unless this principal is in effect already."""
-        if principal.version != self.author.version or principal.name != self.author.name:
+        if principal.version != self.principal.version or principal.name != self.principal.name:
             self.log(principal.encode())
-            self.author = principal
+            self.principal = principal
 
     def log(self, raw: bytes) -> None:
         """Append one command's RESP bytes to the payload."""

@@ -4,13 +4,13 @@ from collections.abc import Callable
 from typing import Protocol
 
 from respkv.errors import CommandError
-from respkv.replica.principal import NODE, Author
+from respkv.replica.principal import NODE, Principal
 from respkv.wire.reply import Reply, encode
 from respkv.wire.run import Argv
 from respkv.wire.streamed_reply import Encoded
 
 
-class Wait(Protocol):
+class BlockedCallHandle(Protocol):
     """A blocked call (BLPOP and the like), as the client that made it sees it."""
 
     timeout_ms: int  # 0: no timeout
@@ -55,7 +55,7 @@ class Client:
         self.is_blocked: bool = False  # its last command is blocked until an entry answers it
         self.submitted_call: SubmittedCall | None = None  # its last blocking command
         self.has_closed: bool = False  # the connection is closed or half-closed: no call may block
-        self.author: Author = NODE  # the principal of all its unanswered commands
+        self.principal: Principal = NODE  # the principal of all its unanswered commands
         self.written_index: int = 0  # the last applied entry with a write of this client
 
     def hold(self, submit: Callable[[], None]) -> None:
@@ -74,7 +74,7 @@ class Client:
     def count_error(self, error: CommandError) -> None:
         """Count an error that is nested in a transaction's reply."""
 
-    def park(self, wait: "Wait") -> None:
+    def block(self, wait: "BlockedCallHandle") -> None:
         """Handle the blocking of the client's last command; the handle can unblock it."""
         raise NotImplementedError
 

@@ -8,12 +8,12 @@ from collections.abc import Callable
 
 from respkv.consensus.messages import Message
 from respkv.consensus.ready import Ready
-from respkv.log.spares import NoRoom
+from respkv.log.spares import DiskFull
 from respkv.log.wal import Wal
 from respkv.replica.runtime import Runtime
 
 
-class Writer:
+class LogClient:
     """The interface that a replica implements for `LogWriter`."""
 
     def __init__(self, partition: int) -> None:
@@ -38,8 +38,8 @@ class _Written:
 
     def __init__(self) -> None:
         self.lsn = 0
-        self.persisted: dict[int, tuple[Writer, int, int]] = {}  # by partition; term, index
-        self.messages: list[tuple[Writer, Message]] = []
+        self.persisted: dict[int, tuple[LogClient, int, int]] = {}  # by partition; term, index
+        self.messages: list[tuple[LogClient, Message]] = []
         self.then: list[Callable[[], None]] = []
 
 
@@ -52,8 +52,8 @@ class LogWriter:
         # True under appendfsync always; otherwise a write counts as durable without a sync.
         self.wait_for_sync = wait_for_sync
         self.syncing_lsn = 0  # the LSN covered by the sync in flight, under any policy; 0: none
-        self._touched: list[Writer] = []
-        self._touched_when_synced: list[Writer] = []
+        self._touched: list[LogClient] = []
+        self._touched_when_synced: list[LogClient] = []
         self._collected = _Written()
         self._has_records = False
         self._in_flight: _Written | None = None
@@ -83,7 +83,7 @@ class LogWriter:
         else:
             call()
 
-    def touch(self, replica: Writer) -> None:
+    def touch(self, replica: LogClient) -> None:
         """Schedule `replica.flush()` for the end of this turn."""
         if not replica.is_touched:
             replica.is_touched = True
@@ -91,12 +91,12 @@ class LogWriter:
                 self._runtime.request_end_of_turn()
             self._touched.append(replica)
 
-    def touch_when_synced(self, replica: Writer) -> None:
+    def touch_when_synced(self, replica: LogClient) -> None:
         """Schedule `replica.flush()` for when the sync in flight completes."""
         if replica not in self._touched_when_synced:
             self._touched_when_synced.append(replica)
 
-    def add(self, replica: Writer, ready: Ready) -> None:
+    def add(self, replica: LogClient, ready: Ready) -> None:
         """Add a replica's hard state and entries to the batch, with the messages that await it."""
         collected = self._collected
         if ready.hard_state is not None:
@@ -133,7 +133,7 @@ class LogWriter:
         if not self._in_turn:
             self._runtime.request_end_of_turn()
 
-    def drop(self, replica: Writer, then: Callable[[], None]) -> None:
+    def drop(self, replica: LogClient, then: Callable[[], None]) -> None:
         """Delete a partition from the log; call `then` once that is durable.
 
         The replica is never called again.
@@ -216,7 +216,7 @@ class LogWriter:
             return
         try:
             written.lsn = self._wal.write(self.wait_for_sync)
-        except NoRoom:
+        except DiskFull:
             return  # the records wait for the next turn, and so do their replies
         self._collected = _Written()
         self._has_records = False

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from operator import itemgetter
 from typing import Final
 
-from respkv.clock import Chance, Clock
+from respkv.clock import Clock, Rng
 from respkv.keyspace.eviction import choose_victims, has_victims
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.memory_estimate import KEYSPACE_BYTES, memory_of
@@ -29,7 +29,7 @@ OWED_MS: Final = 1_000  # stop relying on a leader that has evicted nothing for 
 NO_EVICTION: Final = "noeviction"
 
 
-class Owed:
+class ExpectedEvictions:
     """The bytes that another leader is expected to evict, as seen from the local replicas."""
 
     def __init__(self) -> None:
@@ -57,7 +57,7 @@ class Owed:
 class MemoryGuard:
     """Enforces maxmemory across all replicas of a node; a `limit_bytes` of 0 means no limit."""
 
-    def __init__(self, replicas: Callable[[], list[Replica]], rng: Chance, clock: Clock) -> None:
+    def __init__(self, replicas: Callable[[], list[Replica]], rng: Rng, clock: Clock) -> None:
         self.limit_bytes = 0
         self.policy = NO_EVICTION
         self.samples = 5
@@ -67,7 +67,7 @@ class MemoryGuard:
         self._rng = rng
         self._clock = clock
         self._evicting_bytes: dict[int, int] = {}  # logged here and not applied, by partition
-        self._expected: dict[int, Owed] = {}  # by leader
+        self._expected: dict[int, ExpectedEvictions] = {}  # by leader
 
     def used_bytes(self) -> int:
         """Return the estimated memory use of the data and of commands not yet applied."""
@@ -143,7 +143,9 @@ class MemoryGuard:
             elif replica.is_evicting:
                 total += self._evicting_bytes.get(replica.partition, 0)
         for leader, evicted_bytes in evicted.items():
-            total += self._expected.setdefault(leader, Owed()).settle(evicted_bytes, now_ms)
+            total += self._expected.setdefault(leader, ExpectedEvictions()).settle(
+                evicted_bytes, now_ms
+            )
         return total
 
     def _refuse(self, refuses: bool) -> None:

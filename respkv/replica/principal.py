@@ -7,21 +7,21 @@ SELECT.
 
 from typing import Final
 
-from respkv.acl.sort_patterns import sort_refusal
+from respkv.acl.sort_patterns import sort_denial
 from respkv.commands.table import INTERNAL, SCRIPT, TABLE, Argv, Handler, resolve_logged
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
-from respkv.scripts.as_user import AsUser, rights_in
+from respkv.scripts.as_user import AsUser, permissions_in
 from respkv.scripts.shebang import sha_of
 from respkv.wire.reply import Reply
 from respkv.wire.run import encode_command
 
-AUTHOR: Final = b"RESPKV.AUTHOR"
-FOR_GOOD: Final = 1 << 48  # an ACL version that is never reached, so no recheck happens
+PRINCIPAL_COMMAND: Final = b"RESPKV.AUTHOR"
+NEVER_RECHECKED: Final = 1 << 48  # an ACL version that is never reached, so no recheck happens
 _BY_NAME: Final = {b"EVAL": b"EVALSHA", b"EVAL_RO": b"EVALSHA_RO"}
 
 
-class Author:
+class Principal:
     """A user name, and the ACL version under which the user's commands were authorized."""
 
     def __init__(self, name: bytes, version: int) -> None:
@@ -36,7 +36,7 @@ class Author:
     def encode(self) -> bytes:
         """Return the RESPKV.AUTHOR command that attributes the following commands to this user."""
         if not self._encoded:
-            self._encoded = encode_command([AUTHOR, *self.words()])
+            self._encoded = encode_command([PRINCIPAL_COMMAND, *self.words()])
         return self._encoded
 
     def refusal(self, keyspace: Keyspace, argv: Argv) -> CommandError | None:
@@ -47,20 +47,20 @@ class Author:
         if command.flags & INTERNAL:
             return None
         try:
-            user = rights_in(keyspace, self.name)
+            user = permissions_in(keyspace, self.name)
         except CommandError as error:
             return error.with_traceback(None)
         if user is None:
             return None
-        refusal = user.refusal(command, argv)
+        refusal = user.denial(command, argv)
         if refusal is None:
-            sorting = sort_refusal(user, command, argv)
+            sorting = sort_denial(user, command, argv)
             return CommandError(sorting) if sorting else None
         # The client may have sent EVALSHA, which is logged as EVAL
         by_name = _BY_NAME.get(command.name)
-        if by_name and user.refusal(TABLE[by_name], [by_name, sha_of(argv[1]), *argv[2:]]) is None:
+        if by_name and user.denial(TABLE[by_name], [by_name, sha_of(argv[1]), *argv[2:]]) is None:
             return None
-        return CommandError(refusal.text())
+        return CommandError(refusal.message())
 
     def checking(self, handler: Handler) -> Handler:
         """Wrap a handler so that it rechecks permissions, including those of a script's calls."""
@@ -77,9 +77,9 @@ class Author:
 
 
 # The principal of a node's internal commands, and of the logged effects of scripts.
-NODE: Final = Author(b"", FOR_GOOD)
+NODE: Final = Principal(b"", NEVER_RECHECKED)
 
 
-def read_author(words: Argv) -> Author:
+def read_principal(words: Argv) -> Principal:
     """Decode the result of `Principal.words`."""
-    return Author(words[0], int(words[1]))
+    return Principal(words[0], int(words[1]))

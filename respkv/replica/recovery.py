@@ -55,7 +55,7 @@ def recovering_replica(
         found.snapshot_index,
         found.snapshot_term,
         found.outline,
-        runtime.chance,
+        runtime.rng,
         _configuration(found),
         on_disk=True,
     )

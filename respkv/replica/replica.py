@@ -22,8 +22,8 @@ from respkv.errors import (
 )
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.keyspace import Keyspace
-from respkv.log.apply_marks import APPLIED, APPLYING, COMMITTED, DIFFERS
-from respkv.replica.apply.poison_entries import FatalEntries
+from respkv.log.apply_marks import APPLIED, APPLYING, COMMITTED, DIVERGED
+from respkv.replica.apply.poison_entries import PoisonEntries
 from respkv.replica.apply.replay import apply_entry
 from respkv.replica.apply.transaction import execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, REFUSED, SENT, Batch, count_commands
@@ -72,7 +72,7 @@ class Replica(WritePath):
         self.keyspaces_replaced = 0  # by a snapshot or a rebuild
         self.wants_pause = False  # see `is_paused`
         self._committed: deque[Entry] = deque()  # the next few entries after `applied_index`
-        self.fatal = FatalEntries(partition, raft)
+        self.poison = PoisonEntries(partition, raft)
         self.script_marks: ScriptMarks | None = None  # for old entries that hold scripts
         self._known_leader = (0, 0)  # (leader, term), as last reported to `peers`
         self._without_leader_since_ms = runtime.monotonic_ms()
@@ -104,7 +104,7 @@ class Replica(WritePath):
             return
         has_work = self.raft.tick()
         # Commands may be waiting for a timeout, such as that of a failed leadership transfer.
-        if self.fatal.tick() or has_work or not self.is_settled:
+        if self.poison.tick() or has_work or not self.is_settled:
             self.log_writer.touch(self)
         self._advance_log_clock()
         self._sweep_if_due()
@@ -137,8 +137,8 @@ class Replica(WritePath):
             self._propose_batch()
         self._start_round()
         self._drain_raft()
-        if self.raft.stored_commit_index > self.fatal.marks[COMMITTED]:
-            self.fatal.marks[COMMITTED] = self.raft.stored_commit_index
+        if self.raft.stored_commit_index > self.poison.marks[COMMITTED]:
+            self.poison.marks[COMMITTED] = self.raft.stored_commit_index
         if self.raft.role != LEADER:
             self._report_leader()  # clients that are refused below are redirected to it
         self._apply_committed()
@@ -280,7 +280,7 @@ class Replica(WritePath):
     # --- proposing ---------------------------------------------------------------------------
 
     def _propose_batch(self) -> None:
-        if self.raft.is_handing_over:
+        if self.raft.is_transferring:
             return  # until the leadership transfer completes or is aborted
         if self.proposals.has_unproposed and not self.redirects:
             if self.leading_term == 0:
@@ -306,7 +306,7 @@ class Replica(WritePath):
             return False
         if not self.log_clock.lead(self.keyspace, self.applied_index):
             return False
-        if batch.runs_first:
+        if batch.is_speculative:
             if not (self._may_speculate() and self._executor.announce(self, batch)):
                 return False
             self._reads_without_quorum = False
@@ -324,19 +324,19 @@ class Replica(WritePath):
 
     # --- write forwarding --------------------------------------------------------------------
 
-    def forward_as(self, start: int) -> None:
+    def enable_forwarding(self, start: int) -> None:
         """Accept writes as a follower too, and forward them. `start`: this node's start count."""
         self._forwarder = Forwarder(self.proposals, self.raft.node_id, start)
         self._blocked.node_starts = start
         self.forwards_writes = True
         self.redirects = False
 
-    def take_forward(self, message: Forward) -> None:
+    def handle_forward(self, message: Forward) -> None:
         """Handle a batch that a follower has forwarded."""
         if self._forwarder is not None:
             self._forwarder.handle_forward(self, message)
 
-    def take_forward_answer(self, answer: ForwardAnswer) -> None:
+    def handle_forward_answer(self, answer: ForwardAnswer) -> None:
         """Handle the leader's notice about a batch that this node has forwarded."""
         if self._forwarder is not None:
             self._forwarder.handle_answer(self, answer)
@@ -350,7 +350,7 @@ class Replica(WritePath):
             and not self.wants_pause
             and self.raft.role == LEADER
             and self.log_clock.is_set
-            and not self.raft.is_handing_over
+            and not self.raft.is_transferring
             and self.applied_index == self.raft.last_index
         )
 
@@ -374,7 +374,7 @@ class Replica(WritePath):
         """Ask the paused script, if there is one, to abort."""
         run = self.paused_run()
         if run is not None:
-            run.must_end = True
+            run.must_abort = True
 
     def paused_run(self) -> Run[None] | None:
         """Return the run of the paused script, or None."""
@@ -402,17 +402,17 @@ class Replica(WritePath):
             if not self._committed:
                 applied_commands += self._load_committed()
             entry = self._committed[0]
-            if self.raft.voids or entry.index == self.fatal.stands_before:
-                allowed = self.fatal.allowed(entry)
+            if self.raft.voids or entry.index == self.poison.halted_before:
+                allowed = self.poison.allowed(entry)
                 if allowed is None:
-                    if self.fatal.void_if_all_stand():
+                    if self.poison.void_if_all_halted():
                         self.log_writer.touch(self)
                     return
                 if allowed is not entry:
                     self._refuse_poisoned(entry)
                 entry = allowed
             self._committed.popleft()
-            marks = self.fatal.marks
+            marks = self.poison.marks
             marks[APPLYING] = entry.index
             applied_commands += self._apply(entry)
             marks[APPLIED] = entry.index
@@ -448,18 +448,18 @@ class Replica(WritePath):
             apply_entry(self.keyspace, entry, self.script_marks)
             if batch is not None and batch.origin is not None:
                 self._blocked.record_forwarded(self, entry.index, batch.origin.sender)
-        elif batch.results is not None and batch.runs_first:
+        elif batch.results is not None and batch.is_speculative:
             apply_entry(self.keyspace, entry, self.script_marks)
             self._executor.deliver_forwarded(self, batch, batch.results, entry.index)
         else:
             self.keyspace.begin_entry(entry.term, entry.index, entry.time_ms, entry.semantics)
             self._executor.run_items(self, batch.items)
-        if self.keyspace.waiters.answered:
+        if self.keyspace.blocked.answered:
             self._blocked.answer_unblocked(self)
         # A client gets the notifications of its own changes after the reply.
         for outcome in () if run is None else run.outcomes:
             if outcome.changed:
-                self.runtime.audience.keys_changed(outcome.item[0], outcome.changed)
+                self.runtime.notifier.keys_changed(outcome.item[0], outcome.changed)
         self.notify_changes(None)
         self.applied_index = entry.index
         self.applied_term = entry.term
@@ -468,7 +468,9 @@ class Replica(WritePath):
             has_rest = batch.results.has_rest
         if batch is not None and not has_rest:
             self.proposals.mark_done(batch)
-            self.keyspace.usage.waited("write", count_commands(batch.items), batch.since)
+            self.keyspace.command_stats.record_wait(
+                "write", count_commands(batch.items), batch.since
+            )
             if batch.serial == self._sweep_serial:
                 self._sweep_if_due()
         self.resolve_unproposed()
@@ -609,7 +611,7 @@ class Replica(WritePath):
 
     # --- snapshots and divergence ------------------------------------------------------------
 
-    def take_snapshot_peers(self) -> list[int]:
+    def pop_snapshot_peers(self) -> list[int]:
         """Remove and return the followers that need a snapshot: their next entry is compacted."""
         peers, self._snapshot_peers = self._snapshot_peers, []
         return peers
@@ -620,7 +622,7 @@ class Replica(WritePath):
         No entry is applied on top of the snapshot before `snapshot_recorded`. If such an entry
         crashed the process, the next process would restart from the state before the snapshot.
         """
-        if index <= self.true_index:
+        if index <= self.last_valid_index:
             return
         self._awaits_record = True
         self.resolve_unproposed()
@@ -649,42 +651,42 @@ class Replica(WritePath):
         if self.lost_state:  # otherwise a leader's snapshot arrived first
             self._replace_keyspace(keyspace, index, term)
 
-    def take_marks(self, marks: memoryview) -> None:
+    def restore_marks(self, marks: memoryview) -> None:
         """Adopt the apply marks that the previous process left; see `respkv.log.apply_marks`."""
-        self.fatal.take_marks(marks, self.applied_index)
+        self.poison.restore_marks(marks, self.applied_index)
         self.log_clock.marks = marks
-        if self.is_distrusted:
-            self.distrust()
+        if self.is_diverged:
+            self.mark_diverged()
 
-    def distrust(self) -> None:
+    def mark_diverged(self) -> None:
         """Mark the state as diverged: neither serve nor lead until a leader's snapshot arrives."""
-        self.fatal.marks[DIFFERS] = 1  # survives a restart
+        self.poison.marks[DIVERGED] = 1  # survives a restart
         self.lost_state = self.raft.lost_state = True
-        self.fatal.stand_before(self.applied_index)
+        self.poison.halt_before(self.applied_index)
         self.raft.resign()
         self.log_writer.touch(self)
 
     @property
-    def is_distrusted(self) -> bool:
+    def is_diverged(self) -> bool:
         """Whether the local snapshot is wrong, and with it every state derived from it."""
-        return self.fatal.marks[DIFFERS] != 0
+        return self.poison.marks[DIVERGED] != 0
 
     @property
-    def true_index(self) -> int:
+    def last_valid_index(self) -> int:
         """The last index up to which this replica's state is not known to be wrong."""
-        return self.applied_index - 1 if self.is_distrusted else self.applied_index
+        return self.applied_index - 1 if self.is_diverged else self.applied_index
 
     def _replace_keyspace(self, keyspace: Keyspace, index: int, term: int) -> None:
         if self.keyspace.changed is not None:
             keyspace.changed = [None]  # None: any key may have changed
-        keyspace.take_over(self.keyspace)
+        keyspace.inherit_from(self.keyspace)
         self.keyspace = keyspace
         self.keyspaces_replaced += 1
         self.notify_changes(None)
         self.applied_index, self.applied_term = index, term
         self._committed.clear()
-        self.fatal.moved_to(index)
-        self.fatal.marks[DIFFERS] = 0
+        self.poison.moved_to(index)
+        self.poison.marks[DIVERGED] = 0
         self.lost_state = self.raft.lost_state = False
         self.log_writer.touch(self)
 
@@ -699,5 +701,5 @@ class Replica(WritePath):
         if keyspace.digest() != old.digest():
             raise InvariantViolation("the reloaded keyspace differs from the one that was dumped")
         keyspace.changed = old.changed
-        keyspace.take_over(old)
+        keyspace.inherit_from(old)
         self.keyspace = keyspace

@@ -6,7 +6,7 @@ code can call those without an attribute lookup.
 
 from typing import Protocol
 
-from respkv.clock import Chance, Clock
+from respkv.clock import Clock, Rng
 from respkv.consensus.messages import Message
 from respkv.keyspace.keyspace import Change
 from respkv.replica.client import Client
@@ -15,7 +15,7 @@ from respkv.replica.protocol.snapshot_transfer import SnapshotAck, SnapshotChunk
 from respkv.steps import Steps
 
 
-class Audience(Protocol):
+class Notifier(Protocol):
     """Delivers key changes and script-published messages to this node's clients."""
 
     def keys_changed(self, client: Client | None, changes: list[Change]) -> None:
@@ -30,8 +30,8 @@ class Audience(Protocol):
 class Runtime(Clock):
     """The services that a node provides to its replicas: time, scheduling, syncs and replies."""
 
-    chance: Chance
-    audience: Audience
+    rng: Rng
+    notifier: Notifier
 
     def request_end_of_turn(self) -> None:
         """Call `LogWriter.end_turn()` once all input of this turn has been handled."""

@@ -22,7 +22,7 @@ class AsUser:
             keyspace.user = b""
 
 
-def rights_in(keyspace: Keyspace, name: bytes) -> User | None:
+def permissions_in(keyspace: Keyspace, name: bytes) -> User | None:
     """Return a user's permissions as of the current log position; None if unrestricted.
 
     Raises:
@@ -34,4 +34,4 @@ def rights_in(keyspace: Keyspace, name: bytes) -> User | None:
             return None
         raise CommandError(b"NOPERM the user that sent this command no longer exists")
     user = user_of(rules)
-    return None if user.may_do_all else user
+    return None if user.is_unrestricted else user

@@ -66,7 +66,7 @@ class ScriptCache:
         self._evictable.clear()
         self.bytes = 0
 
-    def text_of(self, sha: bytes) -> bytes | None:
+    def source_of(self, sha: bytes) -> bytes | None:
         """Return the source for a SHA1, and mark it as recently used."""
         source = self._sources.get(sha) or self._sources.get(sha.lower())
         if source is not None and source in self._evictable:
@@ -77,18 +77,18 @@ class ScriptCache:
         """Return whether the script came from SCRIPT LOAD."""
         return source in self._pinned
 
-    def with_text(self, command: Command, argv: Argv) -> tuple[Command, Argv]:
+    def with_source(self, command: Command, argv: Argv) -> tuple[Command, Argv]:
         """Rewrite EVALSHA to EVAL with the cached source, and cache the source of an EVAL.
 
         An EVALSHA of an unknown script is returned unchanged, and fails with NOSCRIPT when it runs.
         """
         if is_function(command):
             return command, argv
-        if not is_by_name(command):
-            self.load_if_correct(argv[1])
+        if not is_evalsha(command):
+            self.load_if_valid(argv[1])
             return command, argv
-        source = self.text_of(argv[1])
-        return (command, argv) if source is None else self.by_text(command, argv, source)
+        source = self.source_of(argv[1])
+        return (command, argv) if source is None else self.as_eval(command, argv, source)
 
     def may_write(self, command: Command, argv: Argv, libraries: Libraries) -> bool:
         """Return whether a script or function may write, by its flags or else by the command."""
@@ -97,7 +97,7 @@ class ScriptCache:
             return (
                 not command.flags & READONLY if function is None else not function.flags & NO_WRITES
             )
-        source = self.text_of(argv[1]) if is_by_name(command) else argv[1]
+        source = self.source_of(argv[1]) if is_evalsha(command) else argv[1]
         flags = COMPATIBLE
         with suppress(CommandError):
             flags = COMPATIBLE if source is None else flags_of(source)
@@ -105,7 +105,7 @@ class ScriptCache:
             return not command.flags & READONLY
         return not flags & NO_WRITES
 
-    def load_if_correct(self, source: bytes) -> None:
+    def load_if_valid(self, source: bytes) -> None:
         """Cache the source of an EVAL; ignore compile errors, which EVAL itself reports."""
         if source in self._evictable:
             self._evictable.move_to_end(source)
@@ -118,13 +118,13 @@ class ScriptCache:
                 self.bytes -= getsizeof(sha) + getsizeof(oldest)
                 self.evicted += 1
 
-    def by_text(self, command: Command, argv: Argv, source: bytes) -> tuple[Command, Argv]:
+    def as_eval(self, command: Command, argv: Argv, source: bytes) -> tuple[Command, Argv]:
         """Return the EVAL of `source` that replaces an EVALSHA."""
         plain = self._read if command.flags & READONLY else self._write
         return plain, [plain.name, source, *argv[2:]]
 
 
-def is_by_name(command: Command) -> bool:
+def is_evalsha(command: Command) -> bool:
     """Return whether the command is EVALSHA or EVALSHA_RO."""
     return command.name.startswith(b"EVALSHA")
 

@@ -72,11 +72,11 @@ class Engine:
             Exception: a command raised something other than an error reply, which aborted the
                 script.
         """
-        db, applying, may_park = keyspace.db_index, keyspace.applying, keyspace.may_park
-        keyspace.applying = keyspace.may_park = False
+        db, applying, may_park = keyspace.db_index, keyspace.applying, keyspace.may_block
+        keyspace.applying = keyspace.may_block = False
         keyspace.in_script = True
         state = self._idle.pop() if self._idle else self._acquire_state()
-        preemption.begin(program, argv, keyspace.usage.clock())
+        preemption.begin(program, argv, keyspace.command_stats.clock())
         try:
             result = state.run(program, keyspace, caller, count, argv[3:])
             kind = type(result)
@@ -91,7 +91,7 @@ class Engine:
         except CommandError as error:
             reply = CommandError(b"%b script: %b" % (error.text, program.name))
         finally:
-            keyspace.may_park = may_park
+            keyspace.may_block = may_park
             keyspace.in_script = False
             keyspace.applying = applying
             if keyspace.db_index != db:
@@ -143,7 +143,7 @@ class Engine:
                 self._grown.pop()
                 grown.has_grown = False
                 self._idle.append(grown)
-            if preemption.look() or not preemption.is_running():
+            if preemption.checkpoint() or not preemption.is_running():
                 break
 
 

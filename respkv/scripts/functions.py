@@ -6,8 +6,8 @@ from respkv.commands.common.glob import matcher
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import (
-    COMPUTED,
     DENYOOM,
+    HOST_DEPENDENT,
     NO_MANDATORY_KEYS,
     NOSCRIPT,
     READONLY,
@@ -30,10 +30,10 @@ from respkv.scripts.libraries import change, check_names, load
 from respkv.scripts.shebang import FLAGS, library_name_of
 from respkv.wire.reply import OK, Reply, SetReply
 
-_CHANGES: Final = WRITE | NOSCRIPT | COMPUTED
+_CHANGES: Final = WRITE | NOSCRIPT | HOST_DEPENDENT
 _TIPS: Final = ("request_policy:all_shards", "response_policy:all_succeeded")
 
-container("FUNCTION", group="scripting", flags=COMPUTED)
+container("FUNCTION", group="scripting", flags=HOST_DEPENDENT)
 
 
 @command(name="FUNCTION|LOAD", arity=-3, flags=_CHANGES | DENYOOM, group="scripting", tips=_TIPS)

@@ -37,7 +37,7 @@ def change(keyspace: Keyspace, action: bytes, items: list[bytes]) -> None:
     run_logged(keyspace, [b"RESPKV.LIBRARIES", version, action, *items])
 
 
-def texts_of(argv: Argv) -> dict[bytes, bytes]:
+def sources_of(argv: Argv) -> dict[bytes, bytes]:
     """Return the sources in a FUNCTION LOAD or RESTORE by library name, up to the first error."""
     sources: dict[bytes, bytes] = {}
     with suppress(CommandError):
@@ -51,7 +51,7 @@ def names_changed(argv: Argv) -> list[bytes]:
     subcommand = argv[1].upper()
     if subcommand == b"DELETE":
         return [argv[2]]
-    return [] if subcommand == b"FLUSH" else list(texts_of(argv))
+    return [] if subcommand == b"FLUSH" else list(sources_of(argv))
 
 
 def load(keyspace: Keyspace, name: bytes, code: bytes) -> Library:

@@ -13,7 +13,7 @@ from functools import cache
 from itertools import islice
 from typing import Any, Final
 
-from respkv.errors import CommandError, TakesLong
+from respkv.errors import CommandError, ScriptTooSlow
 from respkv.keyspace.cluster_wide.functions import Code, Function
 from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts import preemption, shebang
@@ -27,16 +27,16 @@ from respkv.wire.reply import OK, Reply, SteppedReply, frozen
 logger = logging.getLogger(__name__)
 
 MEMORY_MAX: Final = 512 << 20  # memory limit of a script: filling it takes half a second
-ROOM_BYTES: Final = 64 << 20  # headroom above the limit, for small replies
+HEADROOM_BYTES: Final = 64 << 20  # headroom above the limit, for small replies
 SMALL_BYTES: Final = 16 << 20  # a reply of fewer bytes is small
 IDLE_MAX: Final = 64 << 20  # memory that an idle state may retain
-TEXT_MAX: Final = 4 << 20  # size limit of a source: compiling it takes half a second
+SOURCE_BYTES_MAX: Final = 4 << 20  # size limit of a source: compiling it takes half a second
 COMPILED_MAX: Final = 1_000  # compiled scripts cached per state
 COMPILED_BYTES_MAX: Final = 8 << 20  # total size of their sources
 PORTION: Final = 1_000  # values passed to Lua at once; its stack is limited to 8,000
 LOAD_SECONDS_MAX: Final = 0.5  # time limit for a library to register its functions
 # Checkpoints allowed in a read that cannot be preempted: about 2 ms
-READ_LOOKS_MAX: Final = 40
+READ_CHECKPOINTS_MAX: Final = 40
 VERSION: Final = b"7.0.15"
 LOG_LEVELS: Final = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
 
@@ -128,7 +128,7 @@ class LuaState:
         function = self._functions.get(source)
         if function is None:
             body = source[source.index(b"\n") :] if source.startswith(b"#!") else source
-            if len(source) > TEXT_MAX:
+            if len(source) > SOURCE_BYTES_MAX:
                 raise _not_compiled(b"user_script:1: chunk has too many lines")
             if body.startswith((b"\x1b", b"#")):
                 raise _not_compiled(b"user_script:1: unexpected symbol near '%b'" % body[:1])
@@ -159,7 +159,7 @@ class LuaState:
             BaseException: loading was aborted, for example in a read that cannot be preempted.
         """
         source = code.source
-        if len(source) > TEXT_MAX:
+        if len(source) > SOURCE_BYTES_MAX:
             raise CommandError(
                 b"ERR Error compiling function: user_function:1: chunk has too many lines"
             )
@@ -169,7 +169,7 @@ class LuaState:
         self._checkpoints = 0
         self._registered = []
         self._loaded = code
-        self._load_until = keyspace.usage.clock() + LOAD_SECONDS_MAX
+        self._load_until = keyspace.command_stats.clock() + LOAD_SECONDS_MAX
         try:
             problem = self._guarded(self._load_library, source[source.index(b"\n") :])
         finally:
@@ -336,7 +336,7 @@ class LuaState:
         self._runtime.set_max_memory(0)
 
     def _restrict(self) -> None:
-        self._runtime.set_max_memory(MEMORY_MAX + ROOM_BYTES, total=True)
+        self._runtime.set_max_memory(MEMORY_MAX + HEADROOM_BYTES, total=True)
 
     def _more(self) -> tuple[Any, ...]:
         self._checkpoint()
@@ -346,20 +346,20 @@ class LuaState:
         """Yield if the time slice is used up; return whether the script must abort."""
         if self._must_abort or not self._is_running:
             return self._must_abort
-        if self._loaded and self._keyspace.usage.clock() > self._load_until:
+        if self._loaded and self._keyspace.command_stats.clock() > self._load_until:
             self._must_abort = True
             return True
         if self._is_inline_read:
             self._checkpoints += 1
-            if self._checkpoints <= READ_LOOKS_MAX:
+            if self._checkpoints <= READ_CHECKPOINTS_MAX:
                 return False
-            self.failure = TakesLong()
+            self.failure = ScriptTooSlow()
             self._must_abort = True
             return True
         keyspace = self._keyspace
         db, applying = keyspace.db_index, keyspace.applying
         try:
-            self._must_abort = preemption.look()
+            self._must_abort = preemption.checkpoint()
         except BaseException as error:
             self.failure = error
             self._must_abort = True

@@ -8,7 +8,7 @@ from math import isfinite
 from typing import Any, Final
 
 from respkv.errors import CommandError, quoted
-from respkv.scripts.preemption import look
+from respkv.scripts.preemption import checkpoint
 from respkv.wire.reply import (
     BigNumber,
     DoubleText,
@@ -83,7 +83,7 @@ def _describe_list(
         else:
             _describe(item, resp, words)
         if position % WORDS_AT_ONCE == 0:
-            look()
+            checkpoint()
 
 
 def _describe_pairs(reply: Any, resp: int, words: Words) -> None:
@@ -180,7 +180,7 @@ def _read_items(words: Iterator[Any], resp: int, count: int) -> list[Any]:
     for position in range(count):
         items.append(_read(words, resp, next(words)))
         if position % WORDS_AT_ONCE == WORDS_AT_ONCE - 1:
-            look()
+            checkpoint()
     return items
 
 

@@ -22,7 +22,7 @@ class Run(Generic[Result]):
         """`is_time_up` returns whether the time slice is used up."""
         self.work: Callable[[], Result] | None = work
         self.is_time_up = is_time_up
-        self.must_end = False  # abort the current script at the next `checkpoint`
+        self.must_abort = False  # abort the current script at the next `checkpoint`
         self.result: Result
         self.error: BaseException | None = None
         self.is_done = False
@@ -33,7 +33,7 @@ class Run(Generic[Result]):
         self.caller: Any = None  # the greenlet that resumed this run
         self._stack: Any = None
 
-    def go_on(self) -> bool:
+    def resume(self) -> bool:
         """Run until the work is done (True) or its time slice is used up (False).
 
         Raises:
@@ -59,24 +59,24 @@ class Run(Generic[Result]):
         return True
 
 
-def look() -> bool:
+def checkpoint() -> bool:
     """Yield if the time slice is used up; return whether the script must abort."""
     run = _current
     if run is None:
         return False
-    if not run.must_end and run.is_time_up():
+    if not run.must_abort and run.is_time_up():
         try:
             run.caller.switch()
         except GreenletExit:  # the run has been dropped, and is not resumed
-            run.must_end = run.is_dropped = True
-    return run.must_end
+            run.must_abort = run.is_dropped = True
+    return run.must_abort
 
 
 def begin(program: Program | None, argv: list[bytes], since: float) -> None:
     """Start another script in this run; a kill request for the previous one does not apply."""
     run = _current
     if run is not None:
-        run.must_end = run.is_dropped
+        run.must_abort = run.is_dropped
         run.program, run.argv, run.since = program, argv, since
 
 

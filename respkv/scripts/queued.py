@@ -6,7 +6,7 @@ from typing import Final
 from respkv.commands.table import Argv, Command, Handler
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
-from respkv.scripts.cache import ScriptCache, is_by_name, is_function
+from respkv.scripts.cache import ScriptCache, is_evalsha, is_function
 from respkv.scripts.engine import engine
 from respkv.wire.reply import Reply
 
@@ -22,7 +22,7 @@ class QueuedScripts:
         self._flushed = False
 
     @property
-    def change_what_is_known(self) -> bool:
+    def changes_cache(self) -> bool:
         """Whether running the transaction changes the set of cached scripts."""
         return self._flushed or not all(map(self._cache.knows, self._sources))
 
@@ -35,23 +35,23 @@ class QueuedScripts:
             self._sources.clear()
             self._flushed = True
 
-    def with_text(self, command: Command, argv: Argv) -> tuple[Command, Argv]:
+    def with_source(self, command: Command, argv: Argv) -> tuple[Command, Argv]:
         """Rewrite EVALSHA to EVAL, like `ScriptCache.with_source`."""
         if is_function(command):
             return command, argv
-        if not is_by_name(command):
+        if not is_evalsha(command):
             self._load(argv[1])
             return command, argv
         source = self._sources.get(argv[1].lower())
         if source is None and not self._flushed:
-            source = self._cache.text_of(argv[1])
-        return (command, argv) if source is None else self._cache.by_text(command, argv, source)
+            source = self._cache.source_of(argv[1])
+        return (command, argv) if source is None else self._cache.as_eval(command, argv, source)
 
-    def keeping(self, source: bytes, handler: Handler) -> Handler:
+    def caching(self, source: bytes, handler: Handler) -> Handler:
         """Wrap an EVAL handler so that it caches `source` when it runs."""
 
         def run(keyspace: Keyspace, argv: Argv) -> Reply:
-            self._cache.load_if_correct(source)
+            self._cache.load_if_valid(source)
             return handler(keyspace, argv)
 
         return run

@@ -5,17 +5,17 @@ from contextlib import suppress
 from typing import Any, Final
 
 from respkv.acl.denial import CHANNEL, COMMAND, KEY
-from respkv.acl.sort_patterns import sort_refusal
+from respkv.acl.sort_patterns import sort_denial
 from respkv.acl.user import User
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_int64
-from respkv.commands.cost import elements_of
+from respkv.commands.cost import estimate_elements
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import (
     BLOCKING,
-    COMPUTED,
     CONNECTION,
     DENYOOM,
+    HOST_DEPENDENT,
     INTERNAL,
     MAY_REPLICATE,
     MAY_STORE,
@@ -27,9 +27,9 @@ from respkv.commands.table import (
     Argv,
     Command,
 )
-from respkv.errors import CommandError, CrossSlot, Huge, InvalidDatabase
+from respkv.errors import CommandError, CrossSlot, HugeCommand, InvalidDatabase
 from respkv.keyspace.keyspace import Keyspace
-from respkv.scripts.as_user import rights_in
+from respkv.scripts.as_user import permissions_in
 from respkv.wire.reply import OK, Reply
 from respkv.wire.streamed_reply import LONG_ITEMS, is_long
 
@@ -48,7 +48,7 @@ REFUSED: Final = {
 }
 
 _SPECIAL: Final = (
-    COMPUTED
+    HOST_DEPENDENT
     | NOSCRIPT
     | CONNECTION
     | INTERNAL
@@ -111,10 +111,10 @@ class Caller:
         self._checked = (WRITE if read_only else 0) | (DENYOOM if refuses_growth else 0)
         self._wrote = False
         self._on_read = keyspace.on_script_read
-        self._calls = keyspace.usage.calls
-        self._on_call = keyspace.usage.tell_script_call
+        self._calls = keyspace.command_stats.calls
+        self._on_call = keyspace.command_stats.on_script_call
         self._user = keyspace.user
-        self._permissions = rights_in(keyspace, self._user)
+        self._permissions = permissions_in(keyspace, self._user)
         if self._permissions is not None or keyspace.limits.refuses_huge:
             self._checked = -1  # every command takes the checked path
 
@@ -155,7 +155,7 @@ class Caller:
         if local is not None:
             if command.keys[0] and self._slot is not None:
                 self._check_slot(command, argv)
-            keyspace.usage.call(command.display_name)
+            keyspace.command_stats.call(command.display_name)
             return local(keyspace, argv)
         if flags & CONNECTION:
             raise CommandError(NOT_ALLOWED)
@@ -169,40 +169,43 @@ class Caller:
         if self._refuses_growth and flags & DENYOOM and not self._wrote:
             raise CommandError(OUT_OF_MEMORY)
         refuses_huge = keyspace.limits.refuses_huge
-        if refuses_huge and elements_of(keyspace, keyspace.db_index, command, argv) > LONG_ITEMS:
-            raise Huge
+        if (
+            refuses_huge
+            and estimate_elements(keyspace, keyspace.db_index, command, argv) > LONG_ITEMS
+        ):
+            raise HugeCommand
         if flags and not flags & _SPECIAL and argv[0] in (command.name, command.name.lower()):
             _plain[argv[0]] = command
         if self._on_read is not None and flags & READONLY:
             self._on_read()
-        self._keyspace.usage.call(command.display_name)
+        self._keyspace.command_stats.call(command.display_name)
         if is_logged(command, argv):
-            if not flags & COMPUTED:
+            if not flags & HOST_DEPENDENT:
                 return self._write(command, argv)
             self._wrote = True  # the command itself logs what it stores
         reply = command.handler(keyspace, argv)
         if refuses_huge and is_long(reply):  # the entire reply would become a Lua table
-            raise Huge
+            raise HugeCommand
         return reply
 
     def _check_permissions(self, user: User, command: Command, argv: Argv) -> None:
-        refusal = user.refusal(command, argv)
+        refusal = user.denial(command, argv)
         if refusal is not None:
-            self._keyspace.usage.tell_refused(self._user, refusal.kind, refusal.thing)
+            self._keyspace.command_stats.on_script_denied(self._user, refusal.kind, refusal.target)
             raise CommandError(REFUSED[refusal.kind])
-        sort_error = sort_refusal(user, command, argv)
+        sort_error = sort_denial(user, command, argv)
         if sort_error:
             raise CommandError(sort_error)
 
     def allows(self, argv: Argv) -> bool:
         """Return whether the user may call a command."""
-        return self._permissions is None or self._permissions.refusal(find(argv), argv) is None
+        return self._permissions is None or self._permissions.denial(find(argv), argv) is None
 
     def count_error(self, argv: Argv) -> None:
         """Count a call that has failed, or was refused."""
         with suppress(CommandError):
             command = find(argv)
-            self._keyspace.usage.fail(command.handler, argv)
+            self._keyspace.command_stats.fail(command.handler, argv)
 
     def _write(self, command: Command, argv: Argv) -> Reply:
         """Log a write command, and run it at its own position in the entry, as replicas will."""

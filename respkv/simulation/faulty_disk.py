@@ -6,7 +6,7 @@ It implements `FileSystem`, so the WAL runs on it unchanged in crash tests and i
 import errno
 from dataclasses import dataclass, field
 
-from respkv.clock import Chance
+from respkv.clock import Rng
 from respkv.log.files import NOTHING_STAGED, DirectoryLocked
 
 SECTOR = 512
@@ -101,8 +101,8 @@ def _apply(target: bytearray, writes: list[tuple[int, bytes]]) -> None:
 class FaultyDisk:
     """One machine's disk. It has a single directory level, which is all that the WAL uses."""
 
-    def __init__(self, chance: Chance, crash_at: int = -1, capacity: int = 1 << 40) -> None:
-        self.chance = chance
+    def __init__(self, chance: Rng, crash_at: int = -1, capacity: int = 1 << 40) -> None:
+        self.rng = chance
         self.crash_at = crash_at  # number of the operation that crashes; -1: none
         self.capacity = capacity
         self.used = 0
@@ -201,7 +201,7 @@ class FaultyDisk:
 
     def random_salt(self) -> int:
         """Return 64 bits from the seeded rng."""
-        return self.chance.below(1 << 64)
+        return self.rng.below(1 << 64)
 
     # --- crashes and corruption --------------------------------------------------------------
 
@@ -240,7 +240,7 @@ class FaultyDisk:
 
     def durable_image(self) -> "FaultyDisk":
         """Return a disk with only the data that is guaranteed to survive a power loss."""
-        disk = FaultyDisk(self.chance)
+        disk = FaultyDisk(self.rng)
         disk._names = {
             name: _Inode(bytearray(inode.durable), bytearray(inode.durable))
             for name, inode in self._durable_names.items()
@@ -250,20 +250,20 @@ class FaultyDisk:
         return disk
 
     def _successor(self) -> "FaultyDisk":
-        disk = FaultyDisk(self.chance, capacity=self.capacity)
+        disk = FaultyDisk(self.rng, capacity=self.capacity)
         disk.used = self.used
         disk.lost_writes, disk.torn_writes = self.lost_writes, self.torn_writes
         disk.syncs_lie = self.syncs_lie
         return disk
 
     def _flip(self) -> bool:
-        return self.chance.below(2) == 1
+        return self.rng.below(2) == 1
 
     def survivor(self, inode: _Inode) -> _Inode:
         """Return a file after a power loss: each unsynced write is lost, applied or torn."""
         content = bytearray(inode.durable)
         for offset, data in inode.unsynced:
-            fate = self.chance.below(3)
+            fate = self.rng.below(3)
             if fate == 0:
                 self.lost_writes += 1
             elif fate == 1:

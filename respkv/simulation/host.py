@@ -3,11 +3,11 @@
 from collections.abc import Callable
 from typing import Any
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.config import Config
 from respkv.log.apply_marks import ApplyMarks
 from respkv.log.wal import Wal
-from respkv.node.clients.streamed_replies import LongReplies
+from respkv.node.clients.streamed_replies import StreamedReplyScheduler
 from respkv.node.node import Node
 from respkv.replica.client import Client
 from respkv.replica.log_writer import LogWriter
@@ -37,7 +37,7 @@ class Timer:
             self._call()
 
 
-class SimulatedLongReplies(LongReplies):
+class SimulatedStreamedReplies(StreamedReplyScheduler):
     """Streams long replies in slices of random length, interleaved with other events."""
 
     def __init__(self, host: "Host") -> None:
@@ -63,8 +63,8 @@ class Host(Runtime):
     def __init__(self, world: World, number: int, options: dict[str, str]) -> None:
         self.world = world
         self.id = number
-        self.chance = SeededChance(world.chance.below(1 << 62))
-        self.disk = FaultyDisk(SeededChance(world.chance.below(1 << 62)))
+        self.rng = SeededRng(world.rng.below(1 << 62))
+        self.disk = FaultyDisk(SeededRng(world.rng.below(1 << 62)))
         self.skew_ms = 0
         self.speed_per_mille = 1000
         self.sync_us = (50, 2000)
@@ -92,7 +92,7 @@ class Host(Runtime):
         self.node = Node(self.config, host, host, f"{self.id}", float)
         self.node.config_changed()
         self.node.stop = self.retire
-        self.node.long_replies = SimulatedLongReplies(self)
+        self.node.long_replies = SimulatedStreamedReplies(self)
 
     def retire(self) -> None:
         """Exit after the node was removed from its cluster."""
@@ -105,7 +105,7 @@ class Host(Runtime):
     def adopt(self, replica: Replica) -> None:
         """Attach a replica to this node, and restore its apply marks."""
         self.node.adopt(replica)
-        replica.take_marks(self.marks_of(replica))
+        replica.restore_marks(self.marks_of(replica))
 
     def marks_of(self, replica: Replica) -> Any:
         """Return the marks in which a replica records the entry that it is applying."""

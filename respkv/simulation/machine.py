@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, ClassVar, Protocol
 
-from respkv.cluster.bootstrap import Question
-from respkv.cluster.initial_cluster import Genesis
+from respkv.cluster.bootstrap import BootstrapRequest
+from respkv.cluster.initial_cluster import InitialCluster
 from respkv.cluster.join import Answer
 from respkv.errors import CommandError
 from respkv.log.apply_marks import ApplyMarks
@@ -19,7 +19,7 @@ from respkv.replica.replica import Replica
 from respkv.replica.snapshots.builder import build_snapshot
 from respkv.replica.snapshots.manager import (
     SnapshotJob,
-    SnapshotKeeper,
+    SnapshotManager,
     begin_snapshots,
     due_snapshots,
 )
@@ -46,26 +46,26 @@ class ClusterNetwork(Protocol):
 
     world: World
     network: Network
-    places: dict[int, int]
+    machine_of: dict[int, int]
 
     def node_joined(self, node: Any) -> None: ...
     def node_died(self, node: Any, power_loss: bool) -> None: ...
     def dialed(self, node: Any, number: int) -> None: ...
-    def tell(self, node: Any, number: int, announcement: bytes) -> None: ...
+    def send_announcement(self, node: Any, number: int, announcement: bytes) -> None: ...
     def publish(self, node: Any, number: int, channel: bytes, message: bytes) -> None: ...
     def ask(
         self, sender: Any, number: int, argv: list[bytes], on_answer: Callable[[Answer], None]
     ) -> None: ...
 
 
-class Member(product.Cluster):
+class Member(product.ClusterCoordinator):
     """The real cluster coordinator, connected to the simulated network."""
 
     def __init__(self, host: "Machine") -> None:
         self._host = host
         super().__init__(host.node, host.disk, DIRECTORY, host.adopt)
 
-    def _new_network(self, genesis: Genesis, introduction: bytes) -> Any:
+    def _new_network(self, genesis: InitialCluster, introduction: bytes) -> Any:
         return SimulatedPeers(self.view, self._host)
 
     def _forget_peer(self, number: int) -> None:
@@ -86,16 +86,16 @@ class Machine(Host):
         self.number = number  # the member number; changes when the node is replaced
         self.stopped = False  # permanently
         self.incarnation = 0
-        self.complaint = ""  # why bootstrap is not complete
+        self.bootstrap_error = ""  # why bootstrap is not complete
         self.member: Member
         self._delayed: list[Callable[[], object]] = []
-        self._saved: dict[int, SnapshotKeeper] = {}
+        self._saved: dict[int, SnapshotManager] = {}
         self._saving = False
 
     @property
-    def keepers(self) -> dict[int, SnapshotKeeper]:
+    def snapshot_managers(self) -> dict[int, SnapshotManager]:
         """The snapshot managers by partition."""
-        return self.member.partitions.keepers
+        return self.member.partitions.snapshot_managers
 
     @property
     def partitions(self) -> dict[int, Replica]:
@@ -119,7 +119,7 @@ class Machine(Host):
         self.incarnation += 1
         self.alive = True
         self.booted = self.paused = self._saving = False
-        self.complaint = ""
+        self.bootstrap_error = ""
         self._delayed = []
         self.guard(self._boot)
 
@@ -141,14 +141,14 @@ class Machine(Host):
 
     def _join(self) -> None:
         member = self.member
-        member.take_roster()
+        member.load_topology()
         self.number = member.view.own_number
-        finish(member.recovering())
+        finish(member.recover())
         node = self.node
         node.router = router = member.start()
         if isinstance(router, Replica):
             node.replica = router
-        member._follow_register()
+        member._follow_topology()
         node.cluster = member
         node.loading = False
         node.update_guard()
@@ -213,7 +213,7 @@ class Machine(Host):
         """The local replicas that consider themselves leaders."""
         return [replica for replica in self.replicas() if replica.leads] if self.booted else []
 
-    def hand_over(self, partition: int, to: int) -> None:
+    def transfer_leadership(self, partition: int, to: int) -> None:
         """Transfer a partition's leadership, as on an operator's request."""
         self.member.transfer(partition, to, False)
 
@@ -221,15 +221,15 @@ class Machine(Host):
 
     def _bootstrap(self) -> None:
         """Run bootstrap rounds until membership is confirmed, as `run_bootstrap` does."""
-        bootstrapper = self.member.forming
-        if bootstrapper.kept.is_confirmed:
+        bootstrapper = self.member.bootstrapper
+        if bootstrapper.store.is_confirmed:
             self._join()
             return
         questions = bootstrapper.round()
         self._ask(questions, next(questions))
 
-    def _ask(self, questions: Any, question: Question) -> None:
-        bootstrapper = self.member.forming
+    def _ask(self, questions: Any, question: BootstrapRequest) -> None:
+        bootstrapper = self.member.bootstrapper
         argv = bootstrapper.command(question)
         answers: list[Answer] = [None] * len(bootstrapper.peers)
         missing = set(range(len(answers)))
@@ -249,13 +249,13 @@ class Machine(Host):
         try:
             question = questions.send(answers)
         except StopIteration as end:
-            self.complaint = "; ".join(end.value)
-            if self.complaint:
+            self.bootstrap_error = "; ".join(end.value)
+            if self.bootstrap_error:
                 self.world.count("forming refused")
-            if self.member.forming.kept.is_confirmed:
+            if self.member.bootstrapper.store.is_confirmed:
                 self._bootstrap()
             else:
-                is_joining = self.member.forming.is_newcomer
+                is_joining = self.member.bootstrapper.is_joining
                 self.later(JOIN_RETRY if is_joining else BOOTSTRAP_RETRY, self._bootstrap)
         else:
             self._ask(questions, question)
@@ -263,7 +263,7 @@ class Machine(Host):
     def answer(self, argv: list[bytes]) -> Answer:
         """Answer a peer's bootstrap request."""
         try:
-            answer: Answer = self.member.forming.answer(argv, self.monotonic_ms()) or b"+OK"
+            answer: Answer = self.member.bootstrapper.answer(argv, self.monotonic_ms()) or b"+OK"
         except CommandError as error:
             answer = b"-" + error.text
         return answer
@@ -274,9 +274,9 @@ class Machine(Host):
         """Open a link to a member, if it is running."""
         self._others.dialed(self, number)
 
-    def tell(self, number: int, announcement: bytes) -> None:
+    def send_announcement(self, number: int, announcement: bytes) -> None:
         """Send an announcement to a member."""
-        self._others.tell(self, number, announcement)
+        self._others.send_announcement(self, number, announcement)
 
     def publish(self, number: int, channel: bytes, message: bytes) -> None:
         """Send a pub/sub message to a member."""
@@ -284,7 +284,7 @@ class Machine(Host):
 
     def carry(self, number: int, messages: list[tuple[int, PeerMessage]]) -> None:
         """Send one turn's messages to a member, sometimes split into separate frames."""
-        network, recipient = self._others.network, self._others.places[number]
+        network, recipient = self._others.network, self._others.machine_of[number]
         if len(messages) > 1 and self.world.happens(network.splitting):
             for one in messages:  # as if the connection broke between two messages
                 network.send(Frame(self.id, recipient, [one]))
@@ -299,7 +299,7 @@ class Machine(Host):
             for partition, message in frame.messages:
                 # Not addressed to a member that this one replaced
                 if message.recipient == self.number:
-                    self.member.partitions.take_message(partition, message)
+                    self.member.partitions.handle_message(partition, message)
 
     def on_end_of_turn(self) -> None:
         """Answer clients blocked in WAIT, and enforce the memory limit."""
@@ -315,7 +315,7 @@ class Machine(Host):
             self.request_end_of_turn()  # retry writes that failed on a full disk
         self._disk_watch.tick()
         self.member.tick(self._disk_watch.is_stalled)
-        self.node.users.look()
+        self.node.users.poll()
         self._snapshot_if_due()
         self._prepare_spare()
         self.node.close_answered()
@@ -346,7 +346,10 @@ class Machine(Host):
         if self._saving:
             return
         due = due_snapshots(
-            self.keepers.values(), self.wal, self.log_bytes_between_snapshots, oldest_only=True
+            self.snapshot_managers.values(),
+            self.wal,
+            self.log_bytes_between_snapshots,
+            oldest_only=True,
         )
         if due:
             self._saving = True
@@ -359,11 +362,11 @@ class Machine(Host):
                 due, self.wal, self.log_writer, lambda jobs: self._build_next(jobs, child)
             )
 
-    def _begin_live(self, manager: SnapshotKeeper) -> None:
+    def _begin_live(self, manager: SnapshotManager) -> None:
         self.wal.roll()
         self.later(MILLISECOND, partial(self._write_live, manager, manager.writing_live()))
 
-    def _write_live(self, manager: SnapshotKeeper, steps: Steps[bool]) -> None:
+    def _write_live(self, manager: SnapshotManager, steps: Steps[bool]) -> None:
         try:
             next(steps)
         except StopIteration as end:
@@ -388,7 +391,7 @@ class Machine(Host):
             self._saving = False
             return
         job = jobs[0]
-        self.member.comparing.begun([job])
+        self.member.consistency_check.begun([job])
         steps = build_snapshot(
             self.disk, DIRECTORY, job.segments, job.partition, job.index, job.term,
             self.config["databases"],
@@ -410,7 +413,7 @@ class Machine(Host):
 
             def recorded() -> None:
                 if manager.snapshot_index == job.index:
-                    self.member.comparing.durable(job.partition, job.index, digest)
+                    self.member.consistency_check.durable(job.partition, job.index, digest)
                 self._build_next(jobs[1:], child)
 
             manager.ended(True, recorded)

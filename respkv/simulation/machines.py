@@ -29,25 +29,27 @@ class Machines(Generic[Kind]):
         self.world = world
         self.network = Network(world, self._deliver, count)
         self.nodes: dict[int, Kind] = {}
-        self.places = {number: number for number in range(1, count + 1)}  # member number -> machine
+        self.machine_of = {
+            number: number for number in range(1, count + 1)
+        }  # member number -> machine
 
     def node_joined(self, node: Kind) -> None:
         """Open the links between a node that has just started and its running peers."""
         self.world.count("nodes joined")
         for number in node.member.network.links:
-            other = self.nodes[self.places[number]]
+            other = self.nodes[self.machine_of[number]]
             is_there = other.booted and other.number == number
             node.member.partitions.peer_state(number, is_there)
             if is_there:
                 other.later(MILLISECOND, partial(self._link_opens, other, node))
-                self.tell(node, number, node.member.network.announcement)
+                self.send_announcement(node, number, node.member.network.announcement)
 
     def dialed(self, node: Kind, number: int) -> None:
         """Open the link to a member that `node` has just learned of, if both are running.
 
         The reverse link opens too, because `node` accepts that member's connections from now on.
         """
-        other = self.nodes[self.places[number]]
+        other = self.nodes[self.machine_of[number]]
 
         def open_link() -> None:
             if node.booted and other.booted and other.number == number:
@@ -61,19 +63,19 @@ class Machines(Generic[Kind]):
     def _link_opens(self, node: Kind, peer: Kind) -> None:
         """Mark a peer as up on `node`, and send it the node's announcement."""
         node.member.partitions.peer_state(peer.number, True)
-        self.tell(node, peer.number, node.member.network.announcement)
+        self.send_announcement(node, peer.number, node.member.network.announcement)
 
-    def tell(self, node: Kind, number: int, announcement: bytes) -> None:
+    def send_announcement(self, node: Kind, number: int, announcement: bytes) -> None:
         """Deliver an announcement; while the link is cut, retry unless it has been superseded."""
-        target = self.nodes[self.places[number]]
+        target = self.nodes[self.machine_of[number]]
 
         def arrive() -> None:
             if target.booted and target.number == number:
-                target.handle(lambda: target.member._take_announcement(announcement))
+                target.handle(lambda: target.member._handle_announcement(announcement))
 
         def try_again() -> None:
             if announcement is node.member.network.announcement:
-                self.tell(node, number, announcement)
+                self.send_announcement(node, number, announcement)
 
         if (node.id, target.id) in self.network.cut:
             node.later(100 * MILLISECOND, try_again)
@@ -82,7 +84,7 @@ class Machines(Generic[Kind]):
 
     def publish(self, node: Kind, number: int, channel: bytes, message: bytes) -> None:
         """Deliver a pub/sub message to a member: in order, and at most once."""
-        target = self.nodes[self.places[number]]
+        target = self.nodes[self.machine_of[number]]
         if target.booted and (node.id, target.id) not in self.network.cut:
             target.later(
                 MILLISECOND, partial(target.member.network.on_publication, channel, message)

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from respkv.cluster.view import ClusterView
-from respkv.network.peer.fault_hook import Gate
+from respkv.network.peer.fault_hook import FaultHook
 from respkv.network.peer.protocol import PeerCounters
 from respkv.replica.protocol.codec import PeerMessage
 
@@ -31,7 +31,7 @@ class Wires(Protocol):
     def dial(self, number: int) -> None:
         """Open a link, if the peer is running."""
 
-    def tell(self, number: int, announcement: bytes) -> None:
+    def send_announcement(self, number: int, announcement: bytes) -> None:
         """Send an announcement."""
 
     def carry(self, number: int, messages: list[tuple[int, PeerMessage]]) -> None:
@@ -65,8 +65,8 @@ class SimulatedPeers:
         self.on_introduction: object = None  # the simulator has no handshake
         self.on_announcement: object = None
         self.on_publication: Callable[[bytes, bytes], object] = lambda channel, message: None
-        self.gate = Gate()
-        self.heard: dict[int, float] = {}
+        self.fault_hook = FaultHook()
+        self.last_received: dict[int, float] = {}
         self._view = view
         self._wires = wires
         self._queues: dict[int, list[tuple[int, PeerMessage]]] = {}
@@ -84,12 +84,12 @@ class SimulatedPeers:
         """Send an announcement to all peers now, and to each peer whose link opens later."""
         self.announcement = announcement
         for number in self.links:
-            self._wires.tell(number, announcement)
+            self._wires.send_announcement(number, announcement)
 
-    def tell(self, number: int, announcement: bytes) -> None:
+    def send_announcement(self, number: int, announcement: bytes) -> None:
         """Send an announcement to one peer."""
         if number in self.links:
-            self._wires.tell(number, announcement)
+            self._wires.send_announcement(number, announcement)
 
     def send(self, partition: int, message: PeerMessage) -> None:
         """Queue a message for its recipient, until `flush`."""

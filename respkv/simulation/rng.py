@@ -13,7 +13,7 @@ _STEPS: Final = sum([(LANES - lane) * GAMMA << 128 * lane for lane in range(LANE
 _LOW_HALVES: Final = Struct("<" + "Q8x" * LANES)
 
 
-class BulkChance:
+class BulkRng:
     """An `Rng` that is faster for long runs."""
 
     def __init__(self, seed: int) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from respkv.errors import CommandError
-from respkv.node.runtime.snapshot_scheduler import Snapshots
+from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
 from respkv.simulation.host import PORT_BASE
 from respkv.simulation.loop import VirtualLoop
 from respkv.simulation.machine import Machine
@@ -15,7 +15,7 @@ from respkv.simulation.violation import Violation
 from respkv.simulation.wire import Wire
 from respkv.simulation.world import MILLISECOND, SECOND, World
 
-TROUBLES: Final = ("crashes", "cuts", "disconnects", "leader_changes", "node_pauses", "task_pauses")
+FAULTS: Final = ("crashes", "cuts", "disconnects", "leader_changes", "node_pauses", "task_pauses")
 ANY_NODE: Final = 6379  # acts as a load balancer
 FIRST_CLIENT_PORT: Final = 40_000
 BETWEEN_FAULTS_MS: Final = (20, 900)
@@ -23,7 +23,7 @@ FAULT_MS: Final = (10, 2000)
 SETTLING: Final = 30 * SECOND
 
 
-class NoSnapshots(Snapshots):
+class NoSnapshots(SnapshotScheduler):
     """A snapshot scheduler for INFO only; a simulated node schedules its snapshots itself."""
 
     def __init__(self, machine: Any) -> None:
@@ -39,16 +39,16 @@ class NoSnapshots(Snapshots):
         self._machine.call_soon(lambda: then(False))
 
 
-class Stage(Machines[Machine]):
+class ScenarioCluster(Machines[Machine]):
     """A cluster under a random fault schedule. `events` is the timeline shown to the user."""
 
     def __init__(self, world: World, count: int, options: dict[str, str]) -> None:
         super().__init__(world, count)
         options = {**options, "cluster-peers": addresses_of(count)}
-        self.nodes = {number: Machine(self, number, options) for number in self.places}
+        self.nodes = {number: Machine(self, number, options) for number in self.machine_of}
         self.loop = VirtualLoop(world, self._connect)
         self.events: list[str] = []
-        self._began = self.troubles_end = 0
+        self._began = self.faults_end = 0
         self._wires: list[Wire] = []
         self._wires_made = 0
 
@@ -56,17 +56,17 @@ class Stage(Machines[Machine]):
         """Bootstrap without faults, then schedule the given faults over `microseconds`."""
         for node in self.nodes.values():
             node.boot()
-        while not self.is_whole():
+        while not self.is_healthy():
             self.world.run_until(self.world.now + 10 * MILLISECOND)
         self._began = self.world.now
-        self.troubles_end = self._began + microseconds
+        self.faults_end = self._began + microseconds
         # Swarm testing: each seed uses a subset of the faults, as one kind can mask another.
         kinds = [kind for kind in faults if self.world.happens(600)] or faults
         at = 0
         while kinds and (at := at + self._any_time(BETWEEN_FAULTS_MS)) < microseconds:
             self.world.after(at, getattr(self, f"_{self._any(kinds)}"))
 
-    def is_whole(self) -> bool:
+    def is_healthy(self) -> bool:
         """Return whether all nodes are running and agree on leaders that are serving.
 
         Raises:
@@ -77,8 +77,10 @@ class Stage(Machines[Machine]):
             seen = {tuple(node.member.view.leaders) for node in nodes}
             if len(seen) == 1 and all(each.serving for node in nodes for each in node.led):
                 return True
-        if self.world.now > self.troubles_end + SETTLING:
-            complaints = "".join({f": {node.complaint}" for node in nodes if node.complaint})
+        if self.world.now > self.faults_end + SETTLING:
+            complaints = "".join(
+                {f": {node.bootstrap_error}" for node in nodes if node.bootstrap_error}
+            )
             raise Violation(f"the simulated cluster did not become healthy{complaints}")
         return False
 
@@ -108,11 +110,11 @@ class Stage(Machines[Machine]):
     def _open_wires(self) -> list[Wire]:
         return [wire for wire in self._wires if not wire.near.is_closing()]
 
-    def hang_up(self, node: Machine | None = None) -> None:
+    def disconnect_clients(self, node: Machine | None = None) -> None:
         """Reset the client connections to one node, or to all nodes."""
         for wire in self._wires:
             if node in (None, wire.machine):
-                wire.break_off()
+                wire.reset()
 
     def node_joined(self, node: Machine) -> None:
         """Set up the parts of a node that only client commands need."""
@@ -125,7 +127,7 @@ class Stage(Machines[Machine]):
     def node_died(self, node: Machine, power_loss: bool) -> None:
         """Reset the node's client connections, and schedule its restart."""
         super().node_died(node, power_loss)
-        self.hang_up(node)
+        self.disconnect_clients(node)
         how = "loses power" if power_loss else "is killed"
         self.world.after(
             self._lasting(f"node {node.id} {how} and is down"), lambda: self.restart(node)
@@ -134,14 +136,14 @@ class Stage(Machines[Machine]):
     # --- faults: `begin` finds each method by the fault's name --------------------------------
 
     def _any(self, choices: Sequence[Any]) -> Any:
-        return choices[self.world.chance.below(len(choices))]
+        return choices[self.world.rng.below(len(choices))]
 
     def _any_time(self, limits_ms: tuple[int, int]) -> int:
         return self.world.between(*limits_ms) * MILLISECOND
 
     def _lasting(self, event: str) -> int:
         """Record a fault in the timeline, and return its random duration."""
-        lasts = max(0, min(self._any_time(FAULT_MS), self.troubles_end - self.world.now))
+        lasts = max(0, min(self._any_time(FAULT_MS), self.faults_end - self.world.now))
         self.note(f"{event} for {lasts // MILLISECOND} ms")
         return lasts
 
@@ -158,13 +160,13 @@ class Stage(Machines[Machine]):
         node = self._victim()
         links = self.network.isolate(node.id)
         lasts = self._lasting(f"node {node.id} is isolated from the other nodes")
-        self.world.after(lasts, lambda: self.network.mend(links))
+        self.world.after(lasts, lambda: self.network.heal(links))
 
     def _disconnects(self) -> None:
         if wires := self._open_wires():
             node = self._any(wires).machine
             self.note(f"client connections to node {node.id} are reset")
-            self.hang_up(node)
+            self.disconnect_clients(node)
 
     def _leader_changes(self) -> None:
         choices = [
@@ -179,7 +181,7 @@ class Stage(Machines[Machine]):
             self.note(
                 f"node {node.id} transfers leadership of partition {partition} to node {successor}"
             )
-            node.handle(lambda: node.hand_over(partition, successor))
+            node.handle(lambda: node.transfer_leadership(partition, successor))
 
     def _node_pauses(self) -> None:
         node = self._victim()

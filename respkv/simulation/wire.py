@@ -106,7 +106,7 @@ class Wire:
         run_there(lambda: session.connection_made(self._far))
         protocol.connection_made(self.near)
 
-    def break_off(self) -> None:
+    def reset(self) -> None:
         """Reset the connection at both ends."""
         for end in (self.near, self._far):
             end.lose(ConnectionResetError(errno.ECONNRESET, "Connection reset by peer"))

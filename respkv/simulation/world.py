@@ -4,7 +4,7 @@ from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import Final, Protocol
 
-from respkv.simulation.rng import BulkChance
+from respkv.simulation.rng import BulkRng
 from respkv.simulation.violation import Violation
 
 MILLISECOND: Final = 1000  # times are microseconds
@@ -20,7 +20,7 @@ class World:
     def __init__(self, seed: int) -> None:
         self.seed = seed
         self.now = 0
-        self.chance = BulkChance(seed * 2 + 1)
+        self.rng = BulkRng(seed * 2 + 1)
         self.counts: dict[str, int] = {}
         self.trace = 0  # a checksum of all events, to compare two runs
         self._events: list[int] = []  # a heap; each item packs a time and a sequence number
@@ -65,11 +65,11 @@ class World:
 
     def happens(self, per_mille: int) -> bool:
         """Return True `per_mille` times in a thousand."""
-        return per_mille > 0 and self.chance.below(1000) < per_mille
+        return per_mille > 0 and self.rng.below(1000) < per_mille
 
     def between(self, low: int, high: int) -> int:
         """Return an integer in [low, high]."""
-        return low + self.chance.below(high - low + 1)
+        return low + self.rng.below(high - low + 1)
 
 
 class Addressed(Protocol):
@@ -115,6 +115,6 @@ class Network:
         self.cut |= links
         return links
 
-    def mend(self, links: set[tuple[int, int]]) -> None:
+    def heal(self, links: set[tuple[int, int]]) -> None:
         """Restore links that were cut."""
         self.cut -= links

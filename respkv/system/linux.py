@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from respkv.system import cgroup
-from respkv.system.portable import ONLY_WHEN_IDLE
+from respkv.system.portable import IDLE_NICENESS
 from respkv.system.posix import Posix
 
 _PR_SET_PDEATHSIG: Final = 1
@@ -33,7 +33,7 @@ class Linux(Posix):
     def datasync(self, fd: int) -> None:
         os.fdatasync(fd)
 
-    def forget_pages(self, fd: int) -> None:
+    def drop_page_cache(self, fd: int) -> None:
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
 
     def may_map(self, path: str) -> bool:
@@ -42,12 +42,12 @@ class Linux(Posix):
             return False
         return int.from_bytes(status.raw[:4], sys.byteorder) not in _COPY_ON_WRITE
 
-    def end_with_parent(self) -> None:
+    def exit_with_parent(self) -> None:
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
     def lower_priority(self, niceness: int) -> None:
         super().lower_priority(niceness)
-        if niceness >= ONLY_WHEN_IDLE:
+        if niceness >= IDLE_NICENESS:
             with suppress(OSError):  # a sandbox may refuse it
                 os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
 
@@ -70,7 +70,7 @@ class Linux(Posix):
     def clock_ns(self) -> Callable[[], int]:
         return partial(time.clock_gettime_ns, time.CLOCK_BOOTTIME)
 
-    def machine_start(self) -> bytes:
+    def boot_id(self) -> bytes:
         try:
             with open("/proc/sys/kernel/random/boot_id", "rb") as file:
                 return file.read(64).strip()

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
 
 SELECTED_FILES_MAX: Final = 500  # `select` accepts 512 descriptors on Windows
-ONLY_WHEN_IDLE: Final = 20  # this niceness selects idle scheduling, where available
+IDLE_NICENESS: Final = 20  # this niceness selects idle scheduling, where available
 
 
 class System(ABC):
@@ -22,7 +22,7 @@ class System(ABC):
     has_sync_process = False  # needs `fork`, and descriptor passing over packet sockets
     has_unix_sockets = False
     sockets_are_files = False  # `os.write` accepts socket descriptors
-    hang_up = 0  # the signal number of SIGHUP; 0: not available
+    sighup = 0  # the signal number of SIGHUP; 0: not available
 
     # --- files -------------------------------------------------------------------------------
 
@@ -54,7 +54,7 @@ class System(ABC):
     def sync_directory(self, directory: str) -> None:
         """Make creations, renames and removals durable, where a directory can be opened."""
 
-    def forget_pages(self, fd: int) -> None:
+    def drop_page_cache(self, fd: int) -> None:
         """Drop a file's pages from the page cache; the system may ignore this."""
 
     def free_bytes(self, directory: str) -> int:
@@ -92,7 +92,7 @@ class System(ABC):
         """Return whether this process's parent, `process_id`, is still running."""
         return self.is_alive(process_id)
 
-    def end_with_parent(self) -> None:
+    def exit_with_parent(self) -> None:
         """Have this process killed when its parent exits, if supported."""
 
     def lower_priority(self, niceness: int) -> None:
@@ -101,11 +101,11 @@ class System(ABC):
     def volunteer_for_oom_kill(self) -> None:
         """Have the system kill this process before others when memory runs out."""
 
-    def leave_terminal(self) -> None:
+    def daemonize(self) -> None:
         """Daemonize: continue in the background, detached from the terminal."""
         raise OSError("daemonize: this system has no fork; start respkv as a service")
 
-    def end_after(self, cpu_seconds: float) -> None:
+    def set_cpu_watchdog(self, cpu_seconds: float) -> None:
         """Arm or reset a watchdog that dumps the stack and exits after this much CPU time."""
 
     def use_ascii_letters(self) -> None:
@@ -130,7 +130,7 @@ class System(ABC):
         """Return the user and system time of another process; None: unknown."""
         return None
 
-    def machine_start(self) -> bytes:
+    def boot_id(self) -> bytes:
         """Return the machine's boot id; empty: unknown."""
         return b""
 

@@ -21,7 +21,7 @@ class Posix(System):
 
     has_unix_sockets = True
     sockets_are_files = True
-    hang_up = signal.SIGHUP
+    sighup = signal.SIGHUP
 
     def read_at(self, fd: int, size: int, offset: int) -> bytes:
         return os.pread(fd, size, offset)
@@ -74,7 +74,7 @@ class Posix(System):
     def lower_priority(self, niceness: int) -> None:
         os.nice(niceness)
 
-    def leave_terminal(self) -> None:
+    def daemonize(self) -> None:
         if os.fork():
             os._exit(0)
         os.setsid()
@@ -82,7 +82,7 @@ class Posix(System):
             for descriptor in range(3):
                 os.dup2(nothing.fileno(), descriptor)
 
-    def end_after(self, cpu_seconds: float) -> None:
+    def set_cpu_watchdog(self, cpu_seconds: float) -> None:
         faulthandler.register(signal.SIGPROF, chain=True)
         signal.setitimer(signal.ITIMER_PROF, cpu_seconds)
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 import redis.asyncio
 
 from respkv.simulation import patches
-from respkv.simulation.stage import ANY_NODE, Stage
+from respkv.simulation.stage import ANY_NODE, ScenarioCluster
 from respkv.simulation.world import SECOND, World
 
 OVERTIME_SECONDS: Final = 300  # after the last fault; a scenario that takes longer hangs
@@ -20,7 +20,7 @@ POLL_SECONDS: Final = 0.02
 class Simulation:
     """The argument of a scenario: a new, empty simulated cluster under one seed's faults."""
 
-    def __init__(self, stage: Stage, is_replicated: bool) -> None:
+    def __init__(self, stage: ScenarioCluster, is_replicated: bool) -> None:
         self.seed = stage.world.seed
         self.url = f"redis://127.0.0.1:{ANY_NODE}"  # each connection goes to a random live node
         self._stage = stage
@@ -35,11 +35,11 @@ class Simulation:
     @property
     def troubled(self) -> bool:
         """Whether faults are still being injected. Workers loop `while simulation.troubled`."""
-        return self._stage.world.now < self._stage.troubles_end
+        return self._stage.world.now < self._stage.faults_end
 
     async def calm(self) -> None:
         """Wait until fault injection has ended and the cluster has recovered."""
-        while self.troubled or not self._stage.is_whole():
+        while self.troubled or not self._stage.is_healthy():
             await asyncio.sleep(POLL_SECONDS)
 
     def note(self, event: str) -> None:
@@ -48,7 +48,7 @@ class Simulation:
 
 
 @dataclass(frozen=True)
-class Setting:
+class RunConfig:
     """The configuration shared by all seeds of one `simulate` call."""
 
     scenario: Callable[[Simulation], Awaitable[object]]
@@ -61,7 +61,7 @@ class Setting:
         """Run one seed; return its exception, if any, and the event timeline."""
         world = World(seed)
         with patches.following(world), _nodes_silenced():
-            stage = Stage(world, self.nodes, self.options)
+            stage = ScenarioCluster(world, self.nodes, self.options)
             simulation = Simulation(stage, self.options["cluster-enabled"] == "no")
             with contextlib.closing(stage.loop) as loop:
                 stage.begin(self.faults, round(self.seconds * SECOND))
@@ -72,7 +72,9 @@ class Setting:
         return error, events
 
 
-def _failure_of(work: "asyncio.Future[Any]", stage: Stage, seconds: float) -> BaseException | None:
+def _failure_of(
+    work: "asyncio.Future[Any]", stage: ScenarioCluster, seconds: float
+) -> BaseException | None:
     """Run the loop until `work` is done or `seconds` have passed; return the error, if any."""
     loop = stage.loop
 
@@ -100,7 +102,7 @@ def _failure_of(work: "asyncio.Future[Any]", stage: Stage, seconds: float) -> Ba
     )
 
 
-async def _clean_up(stage: Stage, simulation: Simulation) -> None:
+async def _clean_up(stage: ScenarioCluster, simulation: Simulation) -> None:
     """Cancel leftover tasks and close clients, so that they cannot affect the next seed."""
     while left := [task for task in stage.loop.tasks if task is not asyncio.current_task()]:
         for task in left:
@@ -109,7 +111,7 @@ async def _clean_up(stage: Stage, simulation: Simulation) -> None:
     for client in simulation._clients:
         with contextlib.suppress(redis.RedisError):
             await client.aclose()
-    stage.hang_up()
+    stage.disconnect_clients()
     await stage.loop.shutdown_asyncgens()
 
 

@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from respkv.keywords import directives
 from respkv.simulation import patches
-from respkv.simulation.stage import TROUBLES
+from respkv.simulation.stage import FAULTS
 from respkv.system import system
-from respkv.testing.scenario import Setting, Simulation
+from respkv.testing.scenario import RunConfig, Simulation
 
 PASSED, FAILED = b".", b"F"
 PARTITIONS: Final = 4
@@ -33,14 +33,14 @@ def simulate(
     seconds: float = 5.0,
     nodes: int = 3,
     one_server: bool = True,
-    troubles: Collection[str] = TROUBLES,
+    troubles: Collection[str] = FAULTS,
     jobs: int | None = None,
     **options: Any,
 ) -> None:
     """Run an `async` scenario once per seed, against a simulated cluster on virtual time.
 
     The faults named in `troubles` are injected during the first `seconds`. `nodes`, `one_server`
-    and `options` are as for `respkv.Cluster`. Seeds run in `jobs` forked processes, by default one
+    and `options` are as for `respkv.ClusterCoordinator`. Seeds run in `jobs` forked processes, by default one
     per core, and a failing seed is rerun in this process. The environment variable RESPKV_SEED
     overrides `seeds`.
 
@@ -52,10 +52,8 @@ def simulate(
     chosen = [int(only)] if only else list(seeds)
     if not chosen or nodes < 1:
         raise ValueError("simulate() needs at least one seed and one node")
-    if not set(troubles) <= set(TROUBLES):
-        raise ValueError(
-            f"troubles={troubles!r}: expected a list with some of {', '.join(TROUBLES)}"
-        )
+    if not set(troubles) <= set(FAULTS):
+        raise ValueError(f"troubles={troubles!r}: expected a list with some of {', '.join(FAULTS)}")
     if _is_in_loop():
         raise RuntimeError(
             "simulate() runs its own event loop: call it from a synchronous function"
@@ -64,7 +62,9 @@ def simulate(
         "cluster_enabled": not one_server,
         "cluster_partitions": 1 if one_server else PARTITIONS,
     }
-    setting = Setting(scenario, seconds, nodes, sorted(troubles), directives({**shape, **options}))
+    setting = RunConfig(
+        scenario, seconds, nodes, sorted(troubles), directives({**shape, **options})
+    )
     jobs = min(jobs or os.cpu_count() or 1, len(chosen)) if hasattr(os, "fork") else 1
     with patches.installed(), contextlib.closing(_verdicts(setting, chosen, jobs)) as verdicts:
         for done, (seed, verdict) in enumerate(zip(chosen, verdicts, strict=False), 1):
@@ -98,7 +98,7 @@ def _failure(seed: int, error: BaseException | None, events: list[str]) -> Simul
     return failure
 
 
-def _verdicts(setting: Setting, seeds: Sequence[int], jobs: int) -> Generator[bytes, None, None]:
+def _verdicts(setting: RunConfig, seeds: Sequence[int], jobs: int) -> Generator[bytes, None, None]:
     """Yield each seed's result from a forked worker; empty if no worker finished the seed.
 
     A process pool would have to pickle the scenario, and its workers outlive a killed parent.
@@ -122,10 +122,12 @@ def _verdicts(setting: Setting, seeds: Sequence[int], jobs: int) -> Generator[by
             yield os.read(pipes[at % jobs], 1)
 
 
-def _work(setting: Setting, seeds: Sequence[int], write_end: int, parent_pipes: list[int]) -> None:
+def _work(
+    setting: RunConfig, seeds: Sequence[int], write_end: int, parent_pipes: list[int]
+) -> None:
     """Run seeds with output suppressed, write each result to the pipe, and exit."""
     try:
-        system.end_with_parent()
+        system.exit_with_parent()
         for pipe in parent_pipes:
             os.close(pipe)
         gc.freeze()

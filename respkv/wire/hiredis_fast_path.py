@@ -19,7 +19,7 @@ _DOUBTFUL: Final = (b"$-", b"~", b">", b"|")  # null arguments, and other kinds 
 _idle: Final[list[Any]] = []
 
 
-def take_alike(data: bytes, runs: list[Run]) -> bool:
+def parse_with_hiredis(data: bytes, runs: list[Run]) -> bool:
     """Parse the entire chunk as one run; return False, having parsed nothing, if it is not one."""
     if not data.startswith(b"*2\r\n$"):
         return False

@@ -10,7 +10,7 @@ INLINE_BYTES_MAX: Final = 64 << 10
 _PLAIN: Final = bytes(set(range(0x20, 0x7F)) - set(b"\"'"))
 
 
-def take_inline(data: bytes, runs: list[Run]) -> int:
+def parse_inline(data: bytes, runs: list[Run]) -> int:
     """Parse leading lines of unquoted words; return the number of bytes consumed."""
     consumed = 0
     run: list[Argv] = []

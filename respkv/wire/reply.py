@@ -250,7 +250,7 @@ def _encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
     elif isinstance(reply, Pairs):
         if resp == 2:
             parts.append(b"*%d\r\n" % (2 * len(reply.items)))
-            encode_items(in_turn(reply.items, reply.values), resp, parts)
+            encode_items(interleave(reply.items, reply.values), resp, parts)
         else:
             parts.append(b"*%d\r\n" % len(reply.items))
             encode_pairs(reply.items, reply.values, resp, parts)
@@ -266,7 +266,7 @@ def _encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
     elif isinstance(reply, MapReply):
         count = len(reply.keys)
         parts.append(b"*%d\r\n" % (2 * count) if resp == 2 else b"%%%d\r\n" % count)
-        encode_items(in_turn(reply.keys, reply.values), resp, parts)
+        encode_items(interleave(reply.keys, reply.values), resp, parts)
     elif isinstance(reply, bool):
         if resp == 2:
             parts.append(b":1\r\n" if reply else b":0\r\n")
@@ -308,7 +308,7 @@ def _encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
         parts.append(encode(reply, resp))
 
 
-def in_turn(items: list[Any], values: Sequence[Any]) -> list[Any]:
+def interleave(items: list[Any], values: Sequence[Any]) -> list[Any]:
     """Return items and values interleaved."""
     both: list[Any] = [None] * (2 * len(items))
     both[::2] = items

@@ -11,11 +11,11 @@ from typing import Final
 
 from respkv.errors import ProtocolError
 from respkv.wire.digits import COMPILED
-from respkv.wire.hiredis_fast_path import PIPELINE_BYTES_MIN, take_alike
-from respkv.wire.inline import INLINE_BYTES_MAX, split_inline, take_inline
+from respkv.wire.hiredis_fast_path import PIPELINE_BYTES_MIN, parse_with_hiredis
+from respkv.wire.inline import INLINE_BYTES_MAX, parse_inline, split_inline
 from respkv.wire.run import Argv, Run, encode_command
-from respkv.wire.scan import take_by_scanning
-from respkv.wire.split import take_by_splitting
+from respkv.wire.scan import parse_by_scanning
+from respkv.wire.split import parse_by_splitting
 
 BULK_BYTES_MAX: Final = 512 << 20
 MANY_ARGUMENTS: Final = 64
@@ -51,7 +51,7 @@ class RequestParser:
         return len(self._rest)
 
     @property
-    def is_amid_long(self) -> bool:
+    def in_long_argument(self) -> bool:
         """Whether a long argument is still incomplete; reading more of it is cheap."""
         return self._length > LARGE_BYTES and self._at + self._length > len(self._rest)
 
@@ -72,13 +72,13 @@ class RequestParser:
         consumed = 0
         if self.authenticated and (COMPILED or len(data) <= SPLIT_BYTES_MAX):
             if not data or data[0] != 0x2A:  # "*"
-                consumed = take_inline(data, runs)
+                consumed = parse_inline(data, runs)
             elif COMPILED:
-                consumed = take_by_scanning(data, runs)
-            elif len(data) >= PIPELINE_BYTES_MIN and take_alike(data, runs):
+                consumed = parse_by_scanning(data, runs)
+            elif len(data) >= PIPELINE_BYTES_MIN and parse_with_hiredis(data, runs):
                 return runs
             else:
-                consumed = take_by_splitting(data, runs)
+                consumed = parse_by_splitting(data, runs)
         if consumed < len(data):
             self._rest += data[consumed:] if consumed else data
             self._parse_buffer(runs)

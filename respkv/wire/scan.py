@@ -15,7 +15,7 @@ LENGTH_MAX: Final = 1 << 30  # `request.py` reads longer arguments
 COMPARED_BYTES_MAX: Final = 32
 
 
-def take_by_scanning(data: bytes, runs: list[Run]) -> int:
+def parse_by_scanning(data: bytes, runs: list[Run]) -> int:
     """Parse commands up to the first incomplete or unusual one; return the bytes consumed."""
     start: i64 = 0
     run_start: i64 = 0

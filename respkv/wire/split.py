@@ -14,7 +14,7 @@ _NO_NAME: Final = b"\r\n"  # splitting at CRLF never returns this
 _ARRAYS: Final = {b"*%d" % count: count for count in range(1, 65)}
 
 
-def take_by_splitting(data: bytes, runs: list[Run]) -> int:
+def parse_by_splitting(data: bytes, runs: list[Run]) -> int:
     """Parse leading complete commands with short arguments; return the bytes consumed.
 
     A run's bytes are cut from `data` once: tracking the offset of each command would cost more.

@@ -19,7 +19,7 @@ from respkv.wire.reply import (
     encode,
     encode_items,
     encode_pairs,
-    in_turn,
+    interleave,
 )
 
 LONG_ITEMS: Final = 20_000  # fewer take only a few milliseconds
@@ -27,7 +27,7 @@ PART_ITEMS: Final = 500
 PART_BYTES: Final = 256 << 10
 
 
-class LongReply:
+class StreamedReply:
     """The unsent remainder of one reply; it owns the lists of its items and consumes them."""
 
     def __init__(self, reply: Reply, resp: int) -> None:
@@ -106,13 +106,13 @@ class LongReply:
         """Send this reply instead, because the steps have failed."""
         if self._replies:
             failed = self._replies[-1]
-            if isinstance(failed, LongReply):
+            if isinstance(failed, StreamedReply):
                 failed.end_with(reply)
             return
         self._steps = None
         self._prepare(reply)
 
-    def giving_up(self) -> Steps[None]:
+    def discard(self) -> Steps[None]:
         """Incrementally free the remainder of a reply that will not be sent."""
         if self._steps is not None:
             self._steps.close()
@@ -128,8 +128,8 @@ class LongReply:
             yield 0
         while self._replies:
             each = self._replies.pop()
-            if isinstance(each, LongReply):
-                yield from each.giving_up()
+            if isinstance(each, StreamedReply):
+                yield from each.discard()
 
     def _fetch_part(self) -> bool:
         """Replace the items by the next part of the array; return False if there is none."""
@@ -141,7 +141,7 @@ class LongReply:
         return True
 
     @property
-    def is_made(self) -> bool:
+    def is_computed(self) -> bool:
         """Whether only encoding is left, so that no step reads the keyspace any more."""
         return self._steps is None
 
@@ -185,7 +185,7 @@ class LongReply:
 
     def _next_of_replies(self) -> bytes:
         encoded = self._replies[-1]
-        if isinstance(encoded, LongReply):
+        if isinstance(encoded, StreamedReply):
             part = encoded.next_part()
             if part is not None:
                 return part
@@ -206,7 +206,7 @@ class LongReply:
             if self._in_pairs:
                 encode_pairs(items, values, self._resp, parts)
             else:
-                encode_items(in_turn(items, values), self._resp, parts)
+                encode_items(interleave(items, values), self._resp, parts)
         encoded = b"".join(parts)
         self._sent_items += len(items)
         self._sent_bytes += len(encoded)
@@ -240,7 +240,7 @@ def _bytes_in(item: Reply) -> int:
     return len(item) if isinstance(item, (bytes, bytearray)) else 0
 
 
-Encoded = bytes | LongReply
+Encoded = bytes | StreamedReply
 
 
 _SINGLE: Final = frozenset((bytes, bytearray, str, int, float, type(None)))
@@ -252,8 +252,8 @@ def joined(replies: list[Reply]) -> Reply:
 
 
 def encode_or_begin(reply: Reply, resp: int) -> Encoded:
-    """Return a reply's bytes, or a `LongReply` if it has very many items."""
-    return LongReply(reply, resp) if is_long(reply) else encode(reply, resp)
+    """Return a reply's bytes, or a `StreamedReply` if it has very many items."""
+    return StreamedReply(reply, resp) if is_long(reply) else encode(reply, resp)
 
 
 def is_long(reply: Reply) -> bool:

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 import respkv.node.commands  # noqa: F401 - importing it declares the commands
-from respkv.acl.without_quorum import asks_for_users
+from respkv.acl.without_quorum import needs_current_acl
 from respkv.commands.table import resolve
 from respkv.log.filesystem import RealFileSystem
 from respkv.node.acl.files import NAME, UsersFile
@@ -24,7 +24,7 @@ from respkv.node.acl.files import NAME, UsersFile
 )
 def test_login_as_another_user_needs_the_current_acl(call: str, asks: bool) -> None:
     argv = call.encode().split()
-    assert asks_for_users(resolve(argv), argv) == asks
+    assert needs_current_acl(resolve(argv), argv) == asks
 
 
 def test_corrupt_users_file_disables_the_default_user(tmp_path: Path) -> None:

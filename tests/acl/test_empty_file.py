@@ -15,8 +15,8 @@ def start(file: Path, text: str, stored: dict[bytes, bytes], **options: str) -> 
     """Return whether a node with these stored users and this aclfile requires a password."""
     file.write_text(text)
     users = Host(World(1), 1, {"aclfile": str(file), **options}).node.users
-    users.begin_with(stored)
-    return users.asks_password
+    users.load_at_startup(stored)
+    return users.requires_password
 
 
 @pytest.mark.parametrize("text", ["", "\n# generated\n"])

@@ -12,7 +12,7 @@ from tests.conftest import ServerProcess
 from tests.harness.local_cluster import Trio
 from tests.harness.local_replicated import OneServer
 from tests.harness.ports import listening_port
-from tests.harness.text_client import Talk, insist
+from tests.harness.text_client import InlineClient, call_with_retries
 
 pytestmark = pytest.mark.system
 
@@ -27,7 +27,7 @@ FILES = [
 
 
 def as_admin(server: ServerProcess, *lines: str) -> Any:
-    return [insist(server, line, "admin sesame") for line in lines][-1]
+    return [call_with_retries(server, line, "admin sesame") for line in lines][-1]
 
 
 def others_after_restart(server: ServerProcess) -> list[bytes]:
@@ -44,13 +44,13 @@ def test_files_are_loaded_and_saved_as_by_redis(tmp_path: Path) -> None:
 
     def transcript(server: ServerProcess | Reference) -> list[Any]:
         found = []
-        with Talk(server) as talk:
+        with InlineClient(server) as talk:
             for text in FILES:
                 file.write_text(text)
                 found += [text, *talk.all("ACL LOAD", "ACL LIST", "ACL SAVE"), file.read_text()]
             file.unlink()
             found += talk.all("ACL LOAD", "ACL SETUSER a on >pw +@all", "CONFIG SET aclfile x")
-            with Talk(server, "a pw") as one, Talk(server, "a pw") as other:
+            with InlineClient(server, "a pw") as one, InlineClient(server, "a pw") as other:
                 found += [one("ACL SETUSER a <pw"), one("ACL SAVE"), other("PING")]
                 return [*found, one("ACL LOAD"), one("PING"), other("PING"), talk("PING")]
 
@@ -82,7 +82,7 @@ def test_startup_loads_the_file_only_if_it_was_edited(tmp_path: Path, save: str)
         server.kill()
         server.options += ("--requirepass", "other")
         server.start()
-        with Talk(server, "other") as talk:
+        with InlineClient(server, "other") as talk:
             assert talk.until_run("ACL USERS") == [b"default"]
     for path in (server.log, *server.directory.rglob("*")):
         assert not path.is_file() or b"sesame" not in path.read_bytes()
@@ -129,4 +129,4 @@ def test_file_of_one_node_applies_to_all_nodes(tmp_path: Path, kind: type[Trio])
         assert as_admin(first, "ACL USERS") == [b"admin", b"default"]
         assert as_admin(second, "ACL USERS") == [b"admin", b"default"]
         assert second.ask(b"PING").startswith(b"-NOAUTH")
-        assert nodes.faults_logged() == []
+        assert nodes.errors_logged() == []

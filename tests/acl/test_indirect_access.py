@@ -14,8 +14,8 @@ from respkv.commands.table import CONNECTION, INTERNAL, TABLE
 from tests.conftest import ServerProcess
 from tests.harness.local_cluster import replies_of
 from tests.harness.ports import listening_port
-from tests.harness.text_client import Talk
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.text_client import InlineClient
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -33,7 +33,7 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]
         *("--notify-keyspace-events", "KA", "--busy-reply-threshold", "10"),
     )
     with ServerProcess(tmp_path_factory.mktemp("users") / "data", *options) as server:
-        with Talk(server) as admin:
+        with InlineClient(server) as admin:
             replies = admin.all(
                 *("MSET x hidden written hidden", "RPUSH list x", "GEOADD places 1 1 here"),
                 *("XADD xs 1 f hidden", "XGROUP CREATE xs g 0", "XGROUP CREATE a g 0 MKSTREAM"),
@@ -60,7 +60,7 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]
 def test_indirect_access_is_refused_alone_and_in_a_transaction(
     guarded: ServerProcess, line: str
 ) -> None:
-    with Talk(guarded, "bob pw") as bob:
+    with InlineClient(guarded, "bob pw") as bob:
         for replies in (bob.all(line), bob.all("MULTI", line, "EXEC")):
             assert any(word in str(replies) for word in ("NOPERM", "ACL perm", "can't access"))
 
@@ -73,7 +73,7 @@ def test_clients_cannot_call_log_only_commands(guarded: ServerProcess) -> None:
     }
     assert "RESPKV.EVAL" in internal
     for login in ("", "bob pw"):
-        with Talk(guarded, login) as talk:
+        with InlineClient(guarded, login) as talk:
             for name, arity in internal.items():
                 line = name + " 0" * (arity - 1)
                 for reply in (*talk.all(line, line), talk.all("MULTI", line, "DISCARD")[1]):
@@ -84,7 +84,7 @@ def test_clients_cannot_call_log_only_commands(guarded: ServerProcess) -> None:
 def test_commands_after_a_login_in_a_transaction_run_as_the_new_user(
     guarded: ServerProcess, login: str
 ) -> None:
-    with Talk(guarded) as talk:
+    with InlineClient(guarded) as talk:
         replies = talk.all("MULTI", "SET b 1", login, "EXEC", "GET x", "SET x taken")
         assert [str(reply)[:6] for reply in replies[-2:]] == ["NOPERM"] * 2
 
@@ -93,9 +93,9 @@ def test_monitor_slowlog_and_notifications_hide_values_of_forbidden_keys(
     guarded: ServerProcess,
 ) -> None:
     with (
-        Talk(guarded) as admin,
-        Talk(guarded, "bob pw") as monitor,
-        Talk(guarded, "bob pw") as bob,
+        InlineClient(guarded) as admin,
+        InlineClient(guarded, "bob pw") as monitor,
+        InlineClient(guarded, "bob pw") as bob,
     ):
         assert monitor("MONITOR") == b"OK"
         admin.all(
@@ -114,7 +114,7 @@ def test_monitor_slowlog_and_notifications_hide_values_of_forbidden_keys(
 
 
 def test_the_arguments_of_a_running_function_are_not_shown(guarded: ServerProcess) -> None:
-    with Talk(guarded) as admin, Talk(guarded, "bob pw") as bob:
+    with InlineClient(guarded) as admin, InlineClient(guarded, "bob pw") as bob:
         admin.send("FCALL spin 1 x hidden")
         wait_until(lambda: bob("FUNCTION STATS")[1] is not None)
         shown = bob("FUNCTION STATS")
@@ -125,11 +125,11 @@ def test_the_arguments_of_a_running_function_are_not_shown(guarded: ServerProces
 
 def test_tools_work_for_a_user_with_admin_permissions(guarded: ServerProcess) -> None:
     assert probe("ping", ["--port", str(guarded.port), "--user", "bob", "--password", "pw"]) == 0
-    with Talk(guarded, "bob pw") as bob:
+    with InlineClient(guarded, "bob pw") as bob:
         assert "not part of a cluster" in bob("RESPKV.MEMBERS")
         assert bob("RESPKV.USERS 99 ALL").startswith("ERR unknown command")
         assert bob("ACL SETUSER carol on nopass +@all -@admin") == b"OK"
-    with Talk(guarded, "carol any") as carol:
+    with InlineClient(guarded, "carol any") as carol:
         assert carol("RESPKV.MEMBERS").startswith("NOPERM")
 
 
@@ -139,7 +139,9 @@ def test_http_loses_access_when_the_default_user_does(tmp_path: Path) -> None:
 
     def status() -> int:
         try:
-            with direct.open(f"http://127.0.0.1:{port}/kv/x", timeout=PATIENCE_SECONDS) as answer:
+            with direct.open(
+                f"http://127.0.0.1:{port}/kv/x", timeout=WAIT_TIMEOUT_SECONDS
+            ) as answer:
                 return int(answer.status)
         except urllib.error.HTTPError as error:
             with error:
@@ -149,7 +151,7 @@ def test_http_loses_access_when_the_default_user_does(tmp_path: Path) -> None:
 
     with (
         ServerProcess(tmp_path / "data", "--http-port", str(port)) as server,
-        Talk(server) as admin,
+        InlineClient(server) as admin,
     ):
         admin("SET x 1")
         wait_until(lambda: status() == 200)
@@ -166,8 +168,8 @@ def test_http_connection_that_has_not_set_its_name_yet_also_loses_access(
 ) -> None:
     with (
         ServerProcess(tmp_path / "data") as server,
-        socket.create_connection(("127.0.0.1", server.port), PATIENCE_SECONDS) as early,
-        Talk(server) as admin,
+        socket.create_connection(("127.0.0.1", server.port), WAIT_TIMEOUT_SECONDS) as early,
+        InlineClient(server) as admin,
     ):
         assert admin(change) == b"OK"
         early.sendall(naming + b" respkv-http\r\n")

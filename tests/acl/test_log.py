@@ -11,7 +11,7 @@ from tests.acl.test_rules import rule
 from tests.commands.reference import Reference
 from tests.conftest import ServerProcess
 from tests.harness.ports import listening_port
-from tests.harness.text_client import Talk
+from tests.harness.text_client import InlineClient
 
 pytestmark = pytest.mark.system
 
@@ -23,11 +23,11 @@ CALLS = (
 
 
 def transcript(server: ServerProcess | Reference, rules: str) -> list[Any]:
-    with Talk(server) as admin:
+    with InlineClient(server) as admin:
         admin.all(
             "ACL DELUSER t", f"ACL SETUSER t {rules}", "ACL SETUSER t on >pw", "ACL LOG RESET"
         )
-        with Talk(server, "t pw") as user:
+        with InlineClient(server, "t pw") as user:
             replies = [user(call) for call in CALLS]
         return replies + [entry[:10] for entry in admin("ACL LOG 100")]  # without age and client
 

@@ -17,8 +17,8 @@ from tests.cluster.membership.test_bootstrap import wait_for_log
 from tests.cluster.membership.test_scaling import address
 from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
-from tests.harness.local_cluster import Trio, TrioProcess, replies_of
-from tests.harness.text_client import Talk
+from tests.harness.local_cluster import LocalNode, Trio, replies_of
+from tests.harness.text_client import InlineClient
 from tests.harness.wait import wait_until
 from tests.node.host.test_loading import connect, fill
 from tests.node.tls import AT_ONCE, TlsServer
@@ -113,14 +113,14 @@ def test_empty_user_name_is_refused(tmp_path: Path) -> None:
 
 def test_new_node_without_a_replica_enforces_the_acl_of_its_cluster(tmp_path: Path) -> None:
     small = ("--cluster-partitions", "1", "--cluster-replication-factor", "1")
-    with Trio(tmp_path, *small, count=1) as trio, Talk(trio.nodes[0]) as admin:
+    with Trio(tmp_path, *small, count=1) as trio, InlineClient(trio.nodes[0]) as admin:
         assert admin.until_run("ACL SETUSER bob on >pw ~* &* +@all") == b"OK"
         assert admin.until_run("ACL SETUSER default off") == b"OK"
-        new = TrioProcess(tmp_path / "new", "--cluster-join", address(trio.nodes[0]), *small)
+        new = LocalNode(tmp_path / "new", "--cluster-join", address(trio.nodes[0]), *small)
         trio.nodes.append(new)
         new.launch()
         wait_for_log(new, "respkv cluster add")
-        with Talk(new) as unauthenticated:
+        with InlineClient(new) as unauthenticated:
             assert admin.until_run(f"CLUSTER MEET 127.0.0.1 {new.port}") == b"OK"
 
             def is_closed() -> bool:
@@ -129,7 +129,7 @@ def test_new_node_without_a_replica_enforces_the_acl_of_its_cluster(tmp_path: Pa
                 return bool(reply == "closed")
 
             wait_until(is_closed)
-        with Talk(new) as bob:
+        with InlineClient(new) as bob:
             assert bob("PING").startswith("NOAUTH")
             assert bob("AUTH bob pw") == b"OK"
             assert bob.until_run("PUBLISH a b") == 0

@@ -86,8 +86,8 @@ def ours(user: User, rules: list[bytes]) -> bytes:
 
 def dry_run(user: User, argv: list[bytes]) -> bytes:
     """Return the reply of ACL DRYRUN."""
-    refusal = user.refusal(resolve(argv), argv)
-    return b"OK" if refusal is None else DENIAL_MESSAGES[refusal.kind] % refusal.thing
+    refusal = user.denial(resolve(argv), argv)
+    return b"OK" if refusal is None else DENIAL_MESSAGES[refusal.kind] % refusal.target
 
 
 @pytest.mark.reference
@@ -104,8 +104,8 @@ def test_generated_users_have_the_same_permissions_as_in_redis(tmp_path: Path) -
         assert ours(user, rules) == answer, rules
         if answer != b"+OK\r\n":
             continue
-        again = User(user.text())
-        assert again.text() == user.text()
+        again = User(user.describe())
+        assert again.describe() == user.describe()
         replies = redis.call_all([[b"ACL", b"DRYRUN", b"t", *call] for call in calls])
         for call, reply in zip(calls, replies, strict=True):
             reader = hiredis.Reader()

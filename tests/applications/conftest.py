@@ -21,7 +21,7 @@ def one_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
     options = ("--cluster-hold-ms", "60000")  # a busy machine can cause an election at any time
     with OneServer(tmp_path_factory.mktemp("one-server"), *options) as three:
         yield three
-        assert three.faults_logged() == []
+        assert three.errors_logged() == []
 
 
 @pytest.fixture(params=["one node", "a follower"])

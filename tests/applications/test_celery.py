@@ -20,7 +20,7 @@ from celery import Celery, chain, chord, group
 from tests.applications.programs import celery_jobs as jobs
 from tests.applications.programs import celery_tasks as tasks
 from tests.conftest import ServerProcess
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.ecosystem
 
@@ -34,7 +34,7 @@ class Worker:
         self.process: subprocess.Popen[bytes]
 
     def __enter__(self) -> "Worker":
-        deadline = time.monotonic() + PATIENCE_SECONDS
+        deadline = time.monotonic() + WAIT_TIMEOUT_SECONDS
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(
                 [
@@ -81,19 +81,25 @@ def worker(url: str, tmp_path: Path) -> Worker:
 
 def test_tasks_groups_chords_retries_and_delays(app: Celery, url: str, tmp_path: Path) -> None:
     with worker(url, tmp_path):
-        assert tasks.add.delay(1, 2).get(PATIENCE_SECONDS) == 3
-        assert chain(tasks.add.s(1, 2), tasks.add.s(10))().get(PATIENCE_SECONDS) == 13
-        assert group(tasks.add.s(n, n) for n in range(5))().get(PATIENCE_SECONDS) == [0, 2, 4, 6, 8]
-        assert tasks.third_time_lucky.delay().get(PATIENCE_SECONDS) == 2
+        assert tasks.add.delay(1, 2).get(WAIT_TIMEOUT_SECONDS) == 3
+        assert chain(tasks.add.s(1, 2), tasks.add.s(10))().get(WAIT_TIMEOUT_SECONDS) == 13
+        assert group(tasks.add.s(n, n) for n in range(5))().get(WAIT_TIMEOUT_SECONDS) == [
+            0,
+            2,
+            4,
+            6,
+            8,
+        ]
+        assert tasks.third_time_lucky.delay().get(WAIT_TIMEOUT_SECONDS) == 2
         with pytest.raises(ValueError, match="this task fails"):
-            tasks.fails.delay().get(PATIENCE_SECONDS)
-        assert tasks.add.apply_async((3, 4), countdown=0.1).get(PATIENCE_SECONDS) == 7
+            tasks.fails.delay().get(WAIT_TIMEOUT_SECONDS)
+        assert tasks.add.apply_async((3, 4), countdown=0.1).get(WAIT_TIMEOUT_SECONDS) == 7
         soon = datetime.now(UTC) + timedelta(seconds=0.1)
-        assert tasks.add.apply_async((5, 6), eta=soon).get(PATIENCE_SECONDS) == 11
+        assert tasks.add.apply_async((5, 6), eta=soon).get(WAIT_TIMEOUT_SECONDS) == 11
         header = [tasks.add.s(n, 1) for n in range(4)]
-        assert chord(header, tasks.total.s())().get(PATIENCE_SECONDS) == 10
+        assert chord(header, tasks.total.s())().get(WAIT_TIMEOUT_SECONDS) == 10
         result = tasks.add.delay(7, 8)
-        assert result.get(PATIENCE_SECONDS) == 15
+        assert result.get(WAIT_TIMEOUT_SECONDS) == 15
         result.forget()
         assert result.state == "PENDING"
 
@@ -116,16 +122,16 @@ def test_no_task_is_lost_with_its_worker(url: str, tmp_path: Path) -> None:
         jobs.note.apply_async(("later",), countdown=0.1)
         jobs.note.apply_async(("at nine",), eta=datetime.now(UTC) + timedelta(seconds=0.1))
         jobs.third_time_lucky.delay()
-        notes = [client.blpop(["notes"], PATIENCE_SECONDS) for _ in range(53)]
+        notes = [client.blpop(["notes"], WAIT_TIMEOUT_SECONDS) for _ in range(53)]
         assert {text for _, text in filter(None, notes)} == {
             "later", "at nine", "third time lucky", *map(str, range(50)),
         }  # fmt: skip
 
         jobs.outlives_its_worker.delay()
-        assert client.blpop(["started"], PATIENCE_SECONDS) is not None
+        assert client.blpop(["started"], WAIT_TIMEOUT_SECONDS) is not None
         doomed.kill()
         with worker(visible_after_s=1):
-            assert client.blpop(["notes"], PATIENCE_SECONDS) == ("notes", "delivered again")
+            assert client.blpop(["notes"], WAIT_TIMEOUT_SECONDS) == ("notes", "delivered again")
             wait_until(lambda: not client.exists("unacked", "unacked_index"))
         assert int(client.get("deliveries")) >= 2  # it is delivered at least once
     jobs.app.close()
@@ -144,11 +150,11 @@ def test_kombu_messages_are_consumed_acknowledged_and_requeued(
     for number in range(3):
         queue.put({"number": number})
     assert queue.qsize() == 3
-    first = queue.get(timeout=PATIENCE_SECONDS)
+    first = queue.get(timeout=WAIT_TIMEOUT_SECONDS)
     assert first.payload == {"number": 0}
     first.ack()
-    queue.get(timeout=PATIENCE_SECONDS).requeue()
-    rest = [queue.get(timeout=PATIENCE_SECONDS), queue.get(timeout=PATIENCE_SECONDS)]
+    queue.get(timeout=WAIT_TIMEOUT_SECONDS).requeue()
+    rest = [queue.get(timeout=WAIT_TIMEOUT_SECONDS), queue.get(timeout=WAIT_TIMEOUT_SECONDS)]
     assert sorted(message.payload["number"] for message in rest) == [1, 2]
     (again,) = (message for message in rest if message.payload == {"number": 1})
     assert again.delivery_info["redelivered"]
@@ -156,7 +162,7 @@ def test_kombu_messages_are_consumed_acknowledged_and_requeued(
     queue.close()
     connection.default_channel.close()  # requeues the unacknowledged message
     with connection.clone() as other:
-        restored = other.SimpleQueue("jobs").get(timeout=PATIENCE_SECONDS)
+        restored = other.SimpleQueue("jobs").get(timeout=WAIT_TIMEOUT_SECONDS)
         assert restored.payload == {"number": 2}
         restored.ack()
     with redis.Redis.from_url(connection.as_uri()) as client:
@@ -186,5 +192,5 @@ def test_kombu_routes_by_topic_and_delivers_by_priority(connection: kombu.Connec
             kombu.Consumer(channel, [queue], callbacks=[on_message]),
         ):
             while len(received) < len(expected):
-                connection.drain_events(timeout=PATIENCE_SECONDS)
+                connection.drain_events(timeout=WAIT_TIMEOUT_SECONDS)
         assert received == expected

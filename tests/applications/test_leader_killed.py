@@ -15,10 +15,10 @@ import rq
 from redis.sentinel import Sentinel
 
 from tests.applications.programs import celery_jobs, dramatiq_jobs, huey_jobs, kombu_jobs
-from tests.harness.local_cluster import TrioProcess
+from tests.harness.local_cluster import LocalNode
 from tests.harness.local_replicated import OneServer
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.node_client.test_node_client import run_script
 
 pytestmark = pytest.mark.ecosystem
@@ -37,7 +37,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
         node.options += ("--sentinel-port", str(listening_port()))
     with server:
         yield server
-        assert server.faults_logged() == []
+        assert server.errors_logged() == []
 
 
 @pytest.fixture
@@ -74,7 +74,7 @@ def put_in_rq(url: str, texts: Iterable[str]) -> None:
 
 
 def put_in_bullmq(url: str, texts: Iterable[str]) -> None:
-    subprocess.run([*BULLMQ, url, *texts], check=True, timeout=PATIENCE_SECONDS)
+    subprocess.run([*BULLMQ, url, *texts], check=True, timeout=WAIT_TIMEOUT_SECONDS)
 
 
 def python(*arguments: str) -> tuple[str, ...]:
@@ -110,14 +110,14 @@ def test_every_job_of_arq_is_done_once(server: OneServer, tmp_path: Path) -> Non
     """ARQ requires an older redis-py than the other programs, so it gets separate packages."""
     packages = tmp_path / "packages"
     install = [*python("pip", "install", "-q", "--target", str(packages)), "arq==0.28.0"]
-    if subprocess.run(install, timeout=PATIENCE_SECONDS, check=False).returncode:
+    if subprocess.run(install, timeout=WAIT_TIMEOUT_SECONDS, check=False).returncode:
         pytest.skip("no package index to get ARQ from")
     path = os.pathsep.join([str(packages), str(Path.cwd())])
 
     def put(url: str, texts: Iterable[str]) -> None:
         command = [*python("tests.applications.programs.arq_jobs"), url, *texts]
         environment = {**os.environ, "PYTHONPATH": path}
-        subprocess.run(command, env=environment, check=True, timeout=PATIENCE_SECONDS)
+        subprocess.run(command, env=environment, check=True, timeout=WAIT_TIMEOUT_SECONDS)
 
     worker = python("arq", "tests.applications.programs.arq_jobs.WorkerSettings")
     check_queue(server, tmp_path / "worker.log", put, worker, PYTHONPATH=path)
@@ -140,19 +140,19 @@ def check_queue(
         # Enqueue before the worker starts: a script interrupted by the kill would get TRYAGAIN.
         put(url_of(producer_node), before)
         with running(command, log, RESPKV_TEST_URL=url, **environment):
-            leader.process.wait(PATIENCE_SECONDS)
+            leader.process.wait(WAIT_TIMEOUT_SECONDS)
             put(url_of(producer_node), after)
             wait_until(lambda: client.llen("notes") >= len(before + after), log.read_text)
         assert sorted(client.lrange("notes", 0, -1)) == sorted(before + after)
 
 
-def leader_and_followers(server: OneServer) -> tuple[TrioProcess, list[TrioProcess]]:
+def leader_and_followers(server: OneServer) -> tuple[LocalNode, list[LocalNode]]:
     """Return leader and followers from one lookup: a restarted node may regain leadership."""
     leader = server.leader()
     return leader, [node for node in server.nodes if node is not leader]
 
 
-def url_of(node: TrioProcess) -> str:
+def url_of(node: LocalNode) -> str:
     return f"redis://127.0.0.1:{node.port}/0"
 
 
@@ -195,7 +195,7 @@ def test_every_increment_is_applied_once(
         leader.kill()
         assert [process.poll() for process in processes] != [0, 0], "killed too late"
         for process in processes:
-            process.wait(PATIENCE_SECONDS)
+            process.wait(WAIT_TIMEOUT_SECONDS)
         logs = "".join(log.read_text() for log in tmp_path.glob("*.log"))
         assert [process.returncode for process in processes] == [0, 0], logs
         assert int(client.get("counter")) == 2 * times

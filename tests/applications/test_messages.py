@@ -75,4 +75,4 @@ def test_redis_py_subscriber_reconnects_after_its_node_restarts(tmp_path: Path) 
             finally:
                 thread.stop()
                 thread.join(SECONDS)
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []

@@ -21,7 +21,7 @@ def test_resque_pops_jobs_with_scripts(server: ServerProcess) -> None:
 def test_resque_in_a_single_node_cluster(tmp_path: Path) -> None:
     with Trio(tmp_path, count=1) as cluster:
         run_script(RESQUE, "Cluster", cluster.nodes[0].port)
-        assert cluster.faults_logged() == []
+        assert cluster.errors_logged() == []
 
 
 def test_bullmq(server: ServerProcess) -> None:
@@ -38,4 +38,4 @@ def test_jobs_continue_when_their_leader_is_killed(
         leader = cluster.leader_of(slot)
         other = next(node for node in cluster.nodes if node is not leader)
         run_script(script, *arguments, other.port, leader.process.pid)
-        assert cluster.faults_logged() == []
+        assert cluster.errors_logged() == []

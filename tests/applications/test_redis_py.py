@@ -12,7 +12,7 @@ import redis
 from redis.asyncio.cluster import RedisCluster as AsyncRedisCluster
 
 from tests.applications.programs.stream_replies import ids_of
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.ecosystem
 
@@ -325,7 +325,7 @@ async def test_asyncio_consumers_wait_for_their_producers(async_client: Any) -> 
     lowest = asyncio.create_task(async_client.bzpopmin("{wait}zset", timeout=0))
     moved = asyncio.create_task(async_client.blmove("{wait}a", "{wait}b", 0))
     read = asyncio.create_task(async_client.xread({"{wait}stream": "$"}, block=0))
-    async with asyncio.timeout(PATIENCE_SECONDS):
+    async with asyncio.timeout(WAIT_TIMEOUT_SECONDS):
         while await blocked_clients(async_client) < waiting + 4:
             await asyncio.sleep(0)
     await async_client.rpush("{wait}list", "first", "second")

@@ -9,7 +9,7 @@ import redis
 
 from tests.applications.programs.stream_replies import entries_of
 from tests.harness.local_cluster import Trio
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.ecosystem
 
@@ -34,9 +34,9 @@ def test_every_acknowledged_reading_is_consumed_when_the_leader_is_killed(tmp_pa
         for thread in (producer, *consumers):
             thread.start()
         try:
-            assert half_sent.wait(PATIENCE_SECONDS)
-            doomed.strike()
-            producer.join(PATIENCE_SECONDS)
+            assert half_sent.wait(WAIT_TIMEOUT_SECONDS)
+            doomed.kill_nowait()
+            producer.join(WAIT_TIMEOUT_SECONDS)
             assert len(sent) == READINGS
             with redis.RedisCluster("127.0.0.1", other.port, decode_responses=True) as client:
                 wait_until(lambda: not is_behind(client), lambda: str(client.xinfo_groups(STREAM)))
@@ -45,10 +45,10 @@ def test_every_acknowledged_reading_is_consumed_when_the_leader_is_killed(tmp_pa
         finally:
             stopped.set()
             for thread in consumers:
-                thread.join(PATIENCE_SECONDS)
+                thread.join(WAIT_TIMEOUT_SECONDS)
         assert stored == sent == seen
         doomed.process.wait()
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def is_behind(client: redis.RedisCluster) -> bool:

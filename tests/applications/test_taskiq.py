@@ -15,7 +15,7 @@ from taskiq import AsyncBroker, TaskiqError
 from tests.applications.programs.taskiq_tasks import broker_of
 from tests.conftest import ServerProcess
 from tests.harness.local_cluster import Trio
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.ecosystem
 
@@ -47,10 +47,10 @@ async def exercise(broker: AsyncBroker) -> None:
     assert lucky
     assert fails
     sent = [await add.kiq(n, 1) for n in range(20)]
-    results = await asyncio.gather(*(task.wait_result(0.02, PATIENCE_SECONDS) for task in sent))
+    results = await asyncio.gather(*(task.wait_result(0.02, WAIT_TIMEOUT_SECONDS) for task in sent))
     assert [result.return_value for result in results] == list(range(1, 21))
-    assert (await (await lucky.kiq()).wait_result(0.02, PATIENCE_SECONDS)).return_value == 3
-    failed = await (await fails.kiq()).wait_result(0.02, PATIENCE_SECONDS)
+    assert (await (await lucky.kiq()).wait_result(0.02, WAIT_TIMEOUT_SECONDS)).return_value == 3
+    failed = await (await fails.kiq()).wait_result(0.02, WAIT_TIMEOUT_SECONDS)
     assert failed.is_err
     assert "this task fails" in str(failed.error)
 
@@ -81,21 +81,21 @@ async def test_tasks_of_a_cluster_while_the_leader_of_the_queues_is_killed(tmp_p
             workers.enter_context(worker(kind, url, tmp_path))
         try:
             await asyncio.gather(*map(exercise, brokers))
-            doomed.strike()
+            doomed.kill_nowait()
             numbers = range(20)
             await asyncio.gather(*(sum_of(b, n, 1000) for b in brokers for n in numbers))
         finally:
             for broker in brokers:
                 await broker.shutdown()
         doomed.process.wait()
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 async def sum_of(broker: AsyncBroker, x: int, y: int) -> None:
     """Run an `add` task, and resend it if its outcome is unknown."""
     add = broker.find_task("add")
     assert add
-    async with asyncio.timeout(2 * PATIENCE_SECONDS):
+    async with asyncio.timeout(2 * WAIT_TIMEOUT_SECONDS):
         while True:
             try:
                 task = await add.kiq(x, y)

@@ -17,7 +17,7 @@ from redis.retry import Retry
 from respkv.admin.client import RespClient
 from respkv.cli.cluster import fetch_owner
 from tests.harness.dev_cluster import DevCluster, free_ports, is_alive, respkv
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -35,7 +35,7 @@ def status(cluster: DevCluster) -> dict[int, str]:
 
 def key_led_by_node_1(cluster: DevCluster) -> str:
     keys = (f"key:{number}" for number in range(1000))
-    with RespClient("127.0.0.1", cluster.port, timeout=PATIENCE_SECONDS) as client:
+    with RespClient("127.0.0.1", cluster.port, timeout=WAIT_TIMEOUT_SECONDS) as client:
         return next(
             key for key in keys if fetch_owner(client, key)["owner"]["port"] == cluster.port
         )
@@ -169,7 +169,7 @@ def test_no_node_outlives_the_supervisor(tmp_path: Path, number: signal.Signals)
         cluster.control("pause", "2")
         assert all(map(is_alive, cluster.pids()))
         cluster.process.send_signal(number)
-        assert cluster.process.wait(PATIENCE_SECONDS) == (
+        assert cluster.process.wait(WAIT_TIMEOUT_SECONDS) == (
             -number if number == signal.SIGKILL else 0
         )
         wait_until(lambda: not any(map(is_alive, cluster.pids())))
@@ -184,7 +184,7 @@ def test_stop_shuts_down_and_updates_the_state_file(tmp_path: Path) -> None:
             zip(cluster.ports, cluster.pids(), strict=True)
         )
         assert cluster.control("stop") == "stopped\n"
-        assert cluster.process.wait(PATIENCE_SECONDS) == 0
+        assert cluster.process.wait(WAIT_TIMEOUT_SECONDS) == 0
         state = state_file(tmp_path)
         assert state["pid"] == 0
         assert [node["pid"] for node in state["nodes"]] == [0, 0, 0]

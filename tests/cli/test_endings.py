@@ -11,7 +11,7 @@ import pytest
 from tests.conftest import ServerProcess
 from tests.harness.dev_cluster import environment
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system
 
@@ -42,7 +42,7 @@ def test_a_closed_pipe_exits_silently(command: str, server: ServerProcess) -> No
     try:
         result = subprocess.run(
             [sys.executable, "-m", "respkv", *command.split()],
-            stdout=writer, stderr=subprocess.PIPE, timeout=PATIENCE_SECONDS, env=environment(),
+            stdout=writer, stderr=subprocess.PIPE, timeout=WAIT_TIMEOUT_SECONDS, env=environment(),
         )  # fmt: skip
     finally:
         os.close(writer)
@@ -56,7 +56,7 @@ def test_a_closed_pipe_exits_silently(command: str, server: ServerProcess) -> No
 def test_ctrl_c_exits_silently(command: str) -> None:
     """The command is interrupted while it waits for a server that never replies."""
     with socket.create_server(("127.0.0.1", 0)) as silent_server:
-        silent_server.settimeout(PATIENCE_SECONDS)
+        silent_server.settimeout(WAIT_TIMEOUT_SECONDS)
         process = subprocess.Popen(
             [sys.executable, "-m", "respkv", *command.split(), "--port", str(silent_server.getsockname()[1])],
             stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment(),
@@ -66,7 +66,7 @@ def test_ctrl_c_exits_silently(command: str) -> None:
             connection, _ = silent_server.accept()
             with connection:
                 process.send_signal(signal.SIGINT)
-                assert process.communicate(timeout=PATIENCE_SECONDS) == (b"", b"")
+                assert process.communicate(timeout=WAIT_TIMEOUT_SECONDS) == (b"", b"")
         finally:
             process.kill()
             process.communicate()

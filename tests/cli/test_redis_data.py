@@ -10,7 +10,7 @@ import redis
 from tests.commands.reference import Reference
 from tests.conftest import ServerProcess
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system
 
@@ -34,7 +34,7 @@ def test_the_printed_command_migrates_redis_data(tmp_path: Path, password: str) 
                 client.save()
         server = ServerProcess(directory, "--requirepass", password)
         server.launch()
-        assert server.process.wait(PATIENCE_SECONDS) == 1
+        assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 1
         log = server.log.read_text()
         assert f"{directory}/dump.rdb contains redis-server data" in log
         server.directory = tmp_path / "data"
@@ -64,5 +64,5 @@ def test_aof_files_and_renamed_dumps_are_detected(tmp_path: Path, name: str) -> 
         for file in server.directory.glob("wal-*"):
             file.unlink()
         server.launch()
-        assert server.process.wait(PATIENCE_SECONDS) == 1
+        assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 1
         assert f"{name} contains redis-server data" in server.log.read_text()

@@ -12,7 +12,7 @@ from tests.harness.simulated import SimulatedCluster
 def shared_trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trio]:
     with Trio(tmp_path_factory.mktemp("trio")) as three:
         yield three
-        assert three.faults_logged() == []
+        assert three.errors_logged() == []
 
 
 @pytest.fixture

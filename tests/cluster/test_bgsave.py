@@ -7,7 +7,7 @@ import pytest
 
 from respkv.cluster.topology import METADATA
 from tests.cluster.failover.test_catch_up import wait_for_save
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.system
 PARTITIONS = 8
 
 
-def saved(node: TrioProcess) -> list[int]:
+def saved(node: LocalNode) -> list[int]:
     """Save, and return the partition of each snapshot that the node has taken since its start."""
     assert node.call("BGSAVE") == b"Background saving started"
     wait_for_save(node)
@@ -36,4 +36,4 @@ def test_one_save_covers_every_partition_and_the_node_starts_from_it(tmp_path: P
         node.kill()
         trio.start(node)
         assert sum(other.call("DBSIZE") for other in trio.nodes) == 200
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []

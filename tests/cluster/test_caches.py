@@ -62,7 +62,7 @@ def test_a_lagging_follower_catches_up_from_the_leaders_disk(count: int, size: i
         assert int(leader.info("memory")["mem_log_cache"]) <= CACHE_BYTES
         cluster.start(follower)
         assert follower.call("GET", "counter") == b"%d" % count
-        assert follower.machine.keepers[0].installed == 0  # no snapshot was needed
+        assert follower.machine.snapshot_managers[0].installed == 0  # no snapshot was needed
 
 
 def test_a_deposed_leader_rebuilds_its_state_from_disk_without_its_uncommitted_script() -> None:

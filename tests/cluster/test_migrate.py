@@ -29,5 +29,5 @@ def test_keys_leave_from_the_node_that_leads_them(tmp_path: Path) -> None:
         assert leader.call("EXISTS", "{a}1", "{a}2") == 0
         assert target.mget("{a}1", "{a}2") == [b"one", b"two"]
         assert leader.call("MIGRATE", *to, "{a}1", "0", "5000") == b"NOKEY"
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
     reference.close()

@@ -14,9 +14,9 @@ import redis.asyncio
 
 from tests.harness.client import RawClient
 from tests.harness.cluster import Node
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 from tests.harness.simulated import SimulatedCluster
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 
 @contextlib.contextmanager
@@ -241,7 +241,7 @@ def test_redis_py_cluster_listens_to_channels_and_shard_channels(
         wait_until(lambda: listener.get_message(timeout=1))
         for node in cluster.nodes:
             node.call("PUBLISH", "news", "hello")
-            received = listener.get_message(timeout=PATIENCE_SECONDS)
+            received = listener.get_message(timeout=WAIT_TIMEOUT_SECONDS)
             assert (received["type"], received["data"]) == ("message", b"hello")
         for channel in channels:
             listener.ssubscribe(channel)
@@ -272,7 +272,7 @@ def test_redis_py_cluster_listens_to_channels_and_shard_channels(
 # --- real processes -------------------------------------------------------------------------------
 
 
-def queued_bytes(sender: TrioProcess, receiver: TrioProcess) -> int:
+def queued_bytes(sender: LocalNode, receiver: LocalNode) -> int:
     node_id = receiver.call("CLUSTER", "MYID")
     found = sender.call("CLUSTER", "LINKS")
     links = [dict(zip(words[::2], words[1::2], strict=True)) for words in found]
@@ -328,7 +328,7 @@ def test_messages_beyond_the_peer_queue_limit_are_dropped_and_counted(tmp_path: 
             )
             assert listener.reply() == [b"message", b"later", b"again"]
         assert int(paused.info("respkv")["publications_received"]) > 0
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 @pytest.mark.system
@@ -372,7 +372,7 @@ def test_clients_that_resubscribe_after_a_kill_receive_messages(tmp_path: Path) 
                     )
                 )
                 assert back.reply() == [b"message", b"news", b"it is back"]
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 @pytest.mark.system
@@ -383,9 +383,9 @@ async def test_redis_py_asyncio_receives_messages_from_other_nodes(trio: Trio) -
         here.pubsub(ignore_subscribe_messages=True) as listener,
     ):
         await listener.subscribe("news")
-        await listener.get_message(timeout=PATIENCE_SECONDS)
+        await listener.get_message(timeout=WAIT_TIMEOUT_SECONDS)
         assert await there.publish("news", "hello") == 0
-        async with asyncio.timeout(PATIENCE_SECONDS):
+        async with asyncio.timeout(WAIT_TIMEOUT_SECONDS):
             while (received := await listener.get_message(timeout=1)) is None:
                 pass
         assert received["data"] == b"hello"

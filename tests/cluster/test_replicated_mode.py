@@ -8,7 +8,7 @@ import redis
 
 from tests.harness.errors import error_of
 from tests.harness.simulated import SimulatedReplicatedCluster
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 ADD_BOTH = """
 redis.call('INCRBY', KEYS[1], ARGV[1])
@@ -93,9 +93,9 @@ def test_messages_and_invalidations_cross_nodes(server: SimulatedReplicatedClust
     one, other, _ = server.clients
     with one.pubsub() as subscriber:
         subscriber.subscribe("channel")
-        assert subscriber.get_message(timeout=PATIENCE_SECONDS)["type"] == "subscribe"
+        assert subscriber.get_message(timeout=WAIT_TIMEOUT_SECONDS)["type"] == "subscribe"
         other.publish("channel", "hello")
-        assert subscriber.get_message(timeout=PATIENCE_SECONDS)["data"] == b"hello"
+        assert subscriber.get_message(timeout=WAIT_TIMEOUT_SECONDS)["data"] == b"hello"
 
 
 def test_wait_counts_the_other_nodes_that_have_the_write(
@@ -187,11 +187,11 @@ def test_each_subscriber_receives_a_keyspace_notification_once(
     subscribers = [client.pubsub() for client in server.clients]
     for pubsub in subscribers:
         pubsub.subscribe("__keyspace@0__:notified")
-        assert pubsub.get_message(timeout=PATIENCE_SECONDS)["type"] == "subscribe"
+        assert pubsub.get_message(timeout=WAIT_TIMEOUT_SECONDS)["type"] == "subscribe"
     server.clients[1].set("notified", 1)
     server.clients[2].delete("notified")
     for pubsub in subscribers:
-        events = [pubsub.get_message(timeout=PATIENCE_SECONDS)["data"] for _ in range(2)]
+        events = [pubsub.get_message(timeout=WAIT_TIMEOUT_SECONDS)["data"] for _ in range(2)]
         assert events == [b"set", b"del"]
         assert pubsub.get_message(timeout=0.05) is None
         pubsub.close()

@@ -6,9 +6,9 @@ import pytest
 import redis
 
 from tests.harness.http_server import HttpServer
-from tests.harness.local_cluster import TrioProcess
+from tests.harness.local_cluster import LocalNode
 from tests.harness.local_replicated import OneServer
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system
 
@@ -20,9 +20,12 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
         yield server
 
 
-def one_connection(node: TrioProcess, **options: object) -> redis.Redis:
+def one_connection(node: LocalNode, **options: object) -> redis.Redis:
     return redis.Redis(
-        port=node.port, socket_timeout=PATIENCE_SECONDS, single_connection_client=True, **options
+        port=node.port,
+        socket_timeout=WAIT_TIMEOUT_SECONDS,
+        single_connection_client=True,
+        **options,
     )
 
 

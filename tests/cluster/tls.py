@@ -6,7 +6,7 @@ from typing import Any
 from redis import RedisCluster
 
 from tests.harness.certificates import Authority, Issued
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 from tests.harness.ports import listening_port
 
 
@@ -35,7 +35,7 @@ class TlsTrio(Trio):
             for node in self.nodes:
                 node.peers = peers
 
-    def enable_tls(self, node: TrioProcess, wanted: str = "yes") -> None:
+    def enable_tls(self, node: LocalNode, wanted: str = "yes") -> None:
         """Give a node a TLS port and a certificate before it starts."""
         self.tls_ports[node.port] = listening_port()
         own = self.authority.issue(f"node{node.port}")
@@ -50,7 +50,7 @@ class TlsTrio(Trio):
         own = ("--cert", self.client.cert, "--key", self.client.key)
         return ("--tls", "--cacert", self.authority.cert, *own)
 
-    def connect(self, node: TrioProcess) -> "RedisCluster[Any]":
+    def connect(self, node: LocalNode) -> "RedisCluster[Any]":
         """Return a redis-py cluster client that connects only over TLS."""
         return RedisCluster(
             host="127.0.0.1",

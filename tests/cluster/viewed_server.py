@@ -13,7 +13,7 @@ from pathlib import Path
 from respkv.cli.server import parse_arguments
 from respkv.cluster.view import ClusterView, NodeInfo
 from respkv.keyspace.keyspace import Keyspace
-from respkv.node.cluster_service import Follower, Link, Publications
+from respkv.node.cluster_service import Follower, Link, PublishCounters
 from respkv.node.node import Node
 from respkv.node.serve import serve
 
@@ -37,7 +37,7 @@ class FakeCluster:
 
     messages_sent = 12
     messages_received = 34
-    publications = Publications(0, 0, 0)
+    publications = PublishCounters(0, 0, 0)
 
     def __init__(self, node: Node, view: ClusterView) -> None:
         self.view = view

@@ -7,7 +7,7 @@ from functools import cache
 from typing import Final
 
 import respkv.node.commands  # noqa: F401  (declares all commands)
-from respkv.clock import Chance
+from respkv.clock import Rng
 from respkv.commands.introspection.describe import text_of
 from respkv.commands.introspection.syntax import Argument, parse_syntax
 from respkv.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, Command
@@ -59,7 +59,7 @@ class Words:
         self._usual = usual.encode().split()
         self._rare = rare.encode().split()
 
-    def pick(self, rng: Chance) -> bytes:
+    def pick(self, rng: Rng) -> bytes:
         """Return a random argument."""
         words = self._rare if self._rare and rng.below(10) == 0 else self._usual
         return words[rng.below(len(words))]
@@ -137,10 +137,10 @@ def _keys_of(group: str) -> Words:
     return Words(KEYS.get(group, ALL_KEYS), ALL_KEYS)
 
 
-class Calls:
+class CallGenerator:
     """Generates calls. Every key is prefixed with `tag`, which keeps all keys in one slot."""
 
-    def __init__(self, rng: Chance, tag: bytes = b"") -> None:
+    def __init__(self, rng: Rng, tag: bytes = b"") -> None:
         self._rng = rng
         self._tag = tag
         self._keys = Words("x")
@@ -152,7 +152,7 @@ class Calls:
             split(line.replace("KEY:", self._tag.decode())) for line in SETUP.strip().splitlines()
         ]
 
-    def of(self, command: Command) -> Argv:
+    def generate(self, command: Command) -> Argv:
         """Return a random call of `command`."""
         self._keys = _keys_of(command.group)
         self._is_lex = b"LEX" in command.name
@@ -161,9 +161,9 @@ class Calls:
             argv += self._argument(argument)
         return self._mutated(argv) if self._rng.below(10) == 0 else argv
 
-    def of_any(self) -> Argv:
+    def generate_any(self) -> Argv:
         """Return a random call of a random command."""
-        return self.of(COMMANDS[self._rng.below(len(COMMANDS))])
+        return self.generate(COMMANDS[self._rng.below(len(COMMANDS))])
 
     def _argument(self, argument: Argument) -> Argv:
         rng = self._rng

@@ -9,11 +9,11 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from respkv.commands.table import READONLY, RUNS_FIRST, WRITE, Command, resolve
+from respkv.commands.table import READONLY, SPECULATIVE, WRITE, Command, resolve
 from respkv.entry import SEMANTICS, Entry
-from respkv.errors import CommandError, TakesLong
+from respkv.errors import CommandError, ScriptTooSlow
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.lru_lfu import Accesses
+from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.replica.apply.replay import apply_entry
 from respkv.scripts.preemption import Run
@@ -222,10 +222,10 @@ class Ours:
         except CommandError as error:
             return encode(error, resp)
         self._begin()
-        if command.flags & RUNS_FIRST:
+        if command.flags & SPECULATIVE:
             return encode(self._run_script(command, argv), resp)
         keyspace.applying = bool(command.flags & WRITE)
-        keyspace.may_park = False  # there is no client to block
+        keyspace.may_block = False  # there is no client to block
         before = keyspace.digest() if self._proves and keyspace.size() < 100 else b""
         expired = keyspace.expired
         try:
@@ -248,8 +248,8 @@ class Ours:
     def call_while(self, argv: Argv, is_time_up: Callable[[], bool]) -> bytes:
         """Like `call`, but kill a script as soon as `is_time_up` returns true."""
         run = Run(lambda: self.call(argv), is_time_up)
-        while not run.go_on():
-            run.must_end = True
+        while not run.resume():
+            run.must_abort = True
         return run.result
 
     def check_replicas(self) -> None:
@@ -263,11 +263,11 @@ class Ours:
     def _run_script(self, command: Command, argv: Argv) -> Reply:
         """Run a script as a leader does: once, replicating its effects to the follower."""
         keyspace = self.keyspace
-        keyspace.applying = keyspace.may_park = False
+        keyspace.applying = keyspace.may_block = False
         effects = EffectRecorder(keyspace, self._db)
         try:
             if command.flags & READONLY:
-                with contextlib.suppress(TakesLong):
+                with contextlib.suppress(ScriptTooSlow):
                     return command.handler(keyspace, argv)
             keyspace.effects = effects
             return command.handler(keyspace, argv)
@@ -292,7 +292,7 @@ class Ours:
         """Apply an entry on the follower."""
         apply_entry(self._follower, entry)
 
-    def turn_to(self, now_ms: int) -> None:
+    def set_log_time(self, now_ms: int) -> None:
         """Fix the log time of all later entries."""
         self._now_ms = now_ms
 
@@ -306,8 +306,8 @@ class Ours:
 
 def _with_other_options(keyspace: Keyspace) -> Keyspace:
     keyspace.limits = Limits()
-    keyspace.limits.take(lambda _: 0)
-    keyspace.follow_accesses(Accesses(counts=True, log_factor=0, decay_minutes=0, since_ms=0))
+    keyspace.limits.configure(lambda _: 0)
+    keyspace.track_accesses(AccessTracker(counts=True, log_factor=0, decay_minutes=0, since_ms=0))
     return keyspace
 
 

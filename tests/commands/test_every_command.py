@@ -10,14 +10,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.commands.table import BLOCKING, TABLE, Command
 from respkv.keyspace.debug_digest import dataset_digest, shown
 from respkv.keyspace.types.values import Value
 from tests.commands.comparison import EXAMPLES, comparable, shared
-from tests.commands.generated_calls import COMMANDS, Calls
+from tests.commands.generated_calls import COMMANDS, CallGenerator
 from tests.commands.reference import Argv, Ours, Reference
-from tests.harness.long_threshold import made_long
+from tests.harness.long_threshold import lowered_threshold
 
 # These give deadlines that depend on timing
 SOON: Final = frozenset(b"1 2 3 5 100 17 GT LT".split())
@@ -52,9 +52,9 @@ def redis_reply(server: Reference, argv: Argv, resp: int, command: Command | Non
 @settings(parent=shared, max_examples=max(10, EXAMPLES // 4))
 @given(st.integers(0, 1 << 62), st.sampled_from([2, 3]))
 def test_calls_of_a_command(reference: Reference, command: Command, seed: int, resp: int) -> None:
-    generator = Calls(SeededChance(seed))
-    calls = [generator.of(command) for _ in range(12)]
-    with made_long(seed % 2 == 1):
+    generator = CallGenerator(SeededRng(seed))
+    calls = [generator.generate(command) for _ in range(12)]
+    with lowered_threshold(seed % 2 == 1):
         check(
             reference, generator.setup(), [argv for argv in calls if _is_deterministic(argv)], resp
         )
@@ -65,12 +65,12 @@ def test_calls_of_a_command(reference: Reference, command: Command, seed: int, r
 def test_calls_of_any_command(
     reference: Reference, seed: int, resp: int, incrementally: bool
 ) -> None:
-    generator = Calls(SeededChance(seed))
-    calls = [generator.of_any() for _ in range(40)]
+    generator = CallGenerator(SeededRng(seed))
+    calls = [generator.generate_any() for _ in range(40)]
     deterministic = [
         argv for argv in calls if _is_deterministic(argv) and not _asks_for_encoding(argv)
     ]
-    with made_long(incrementally):
+    with lowered_threshold(incrementally):
         check(reference, generator.setup(), deterministic, resp)
 
 

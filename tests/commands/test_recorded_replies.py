@@ -13,7 +13,7 @@ NOW_MS = 1_798_000_000_000
 
 @pytest.mark.parametrize("case", COMMANDS, ids=KEY)
 def test_commands_reply_as_recorded(case: Case, handlers: Ours) -> None:
-    handlers.turn_to(NOW_MS)  # no time passes, so a stall changes no TTL
+    handlers.set_log_time(NOW_MS)  # no time passes, so a stall changes no TTL
     assert case.differences(handlers) == []
     handlers.check_replicas()
 

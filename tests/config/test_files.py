@@ -108,7 +108,7 @@ def test_disabled_safety_directives_are_accepted(tmp_path: Path) -> None:
         b"user default on nopass sanitize-payload ~* &* +@all\n",
     )
     assert config["requirepass"] == ""
-    assert config.take_warnings() == []
+    assert config.pop_warnings() == []
 
 
 def test_password_of_the_default_user_is_enforced(tmp_path: Path) -> None:
@@ -206,7 +206,7 @@ def test_suspicious_characters_cause_a_warning(
 ) -> None:
     config = read(tmp_path, b"requirepass " + argument)
     assert to_bytes(config["requirepass"]) == argument
-    (warning,) = config.take_warnings()
+    (warning,) = config.pop_warnings()
     assert f"line 1: the value of 'requirepass' has {message}" in warning
 
 

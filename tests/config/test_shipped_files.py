@@ -174,7 +174,7 @@ def test_shipped_file_is_accepted_with_one_log_line(tmp_path: Path, version: str
     file.write_text(SHIPPED[version])
     config = read_config(str(file), [])
     assert config["client-output-buffer-limit"]["pubsub"].hard == 32 << 20
-    (warning,) = config.take_warnings()
+    (warning,) = config.pop_warnings()
     names = warning.partition("these options have no meaning here: ")[2].split(", ")
     assert "appendonly" in names  # the file sets it to no
     assert "hz" not in names  # the file sets the default value

@@ -1,6 +1,6 @@
 """An in-memory Raft group: the test delivers, drops or cuts messages, and syncs the disks."""
 
-from respkv.clock import Chance
+from respkv.clock import Rng
 from respkv.consensus.configuration import Configuration
 from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
 from respkv.consensus.messages import Message
@@ -30,7 +30,7 @@ class Member:
     def __init__(self, node_id: int, voters: list[int], terms: list[int], term: int) -> None:
         self.id = node_id
         self._voters = voters
-        self.rng: Chance = LongestTimeout()
+        self.rng: Rng = LongestTimeout()
         # Durable state: all that survives a restart.
         self.term = term
         self.vote = 0

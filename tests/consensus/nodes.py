@@ -1,6 +1,6 @@
 """Several Raft groups on the same nodes, with their pair heartbeats, driven by the test."""
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.consensus.messages import Message
 from respkv.consensus.pair_heartbeat import PairHeartbeats, PairMessage
 from respkv.consensus.raft import LEADER
@@ -16,7 +16,7 @@ class Nodes:
     def __init__(self, size: int = 3, partitions: int = 3, seed: int = -1) -> None:
         self.groups = [Group(size) for _ in range(partitions)]
         if seed >= 0:
-            rng = SeededChance(seed)
+            rng = SeededRng(seed)
             for group in self.groups:
                 for member in group.members.values():
                     member.rng = rng

@@ -1,11 +1,11 @@
 """Log time never decreases, however the leader obtained its log (DESIGN: log time)."""
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.consensus.raft import LEADER, Raft
 
 
 def test_a_leader_with_a_fully_compacted_log_continues_from_the_snapshots_time() -> None:
-    raft = Raft(1, [1], 1, 0, 0, 0, [], SeededChance(1))
+    raft = Raft(1, [1], 1, 0, 0, 0, [], SeededRng(1))
     assert raft.install_snapshot(7, 1, 5_000)
     raft.campaign()
     assert raft.role == LEADER

@@ -11,7 +11,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.consensus.configuration import Configuration
 from respkv.errors import InvariantViolation, NotLeader, NotReady
 from tests.consensus.group import Group
@@ -26,7 +26,7 @@ class MembershipHistories(Histories):
         super().begin(size, seed)
         self.group = Group(size, spares=3)
         for member in self.group.members.values():
-            member.rng = SeededChance(seed + member.id)
+            member.rng = SeededRng(seed + member.id)
             member.start()
 
     @rule(member=picks, promote=st.booleans())

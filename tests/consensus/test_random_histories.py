@@ -9,7 +9,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
 from respkv.consensus.raft import LEADER
 from respkv.entry import Entry
@@ -26,7 +26,7 @@ class Histories(RuleBasedStateMachine):
     @initialize(size=st.sampled_from([3, 5]), seed=picks)
     def begin(self, size: int, seed: int) -> None:
         self.group = Group(size)
-        self.rng = SeededChance(seed)
+        self.rng = SeededRng(seed)
         for member in self.group.members.values():
             member.rng = self.rng
             member.start()

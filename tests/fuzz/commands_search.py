@@ -14,15 +14,15 @@ from contextlib import nullcontext
 from random import Random
 from typing import Final
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.commands.table import CONNECTION, INTERNAL, SCRIPT, TABLE, Command
 from respkv.keyspace.rdb.listpack import pack_listpack
 from respkv.keyspace.rdb.payload import body_bytes, seal
 from respkv.keyspace.rdb.primitives import pack_length
-from tests.commands.generated_calls import ALL_KEYS, Calls
+from tests.commands.generated_calls import ALL_KEYS, CallGenerator
 from tests.commands.reference import Argv, Ours
 from tests.fuzz.crash_search import ChildSearch
-from tests.harness.long_threshold import made_long
+from tests.harness.long_threshold import lowered_threshold
 
 CALLS_PER_SEED: Final = 50
 INCREMENTAL_EVERY: Final = 7  # one seed in this many builds all replies incrementally
@@ -85,7 +85,7 @@ class Search:
         """`on_call` receives each call before it runs."""
         self._on_call = on_call
         self._commands = declared()
-        self._setup = Calls(SeededChance(0)).setup()
+        self._setup = CallGenerator(SeededRng(0)).setup()
         self._rng: Random
         self._ours: Ours
         self._large_calls = 0
@@ -98,13 +98,13 @@ class Search:
             Exception: an internal error, which no client must be able to cause.
         """
         rng = self._rng = Random(seed)
-        calls = Calls(SeededChance(seed))
+        calls = CallGenerator(SeededRng(seed))
         self._begin(proves=seed % VERIFIED_EVERY == 0)
-        with made_long(True) if seed % INCREMENTAL_EVERY == 0 else nullcontext():
+        with lowered_threshold(True) if seed % INCREMENTAL_EVERY == 0 else nullcontext():
             if seed % RESTORED_EVERY == 0:
                 self._restore_damaged()
             for _ in range(CALLS_PER_SEED):
-                self._call(self._edged(calls.of(rng.choice(self._commands))))
+                self._call(self._edged(calls.generate(rng.choice(self._commands))))
                 if self._large_calls == LARGE_CALLS:
                     self._begin(proves=False)
         if self._ours.is_followed:  # false if the keyspace grew too large and was reset

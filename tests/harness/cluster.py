@@ -9,20 +9,20 @@ from typing import Any, Generic, TypeVar
 
 import hiredis
 
-from respkv.cluster.info_parser import fields_told
-from respkv.cluster.initial_cluster import Genesis
-from respkv.cluster.topology import Register
+from respkv.cluster.info_parser import parse_info
+from respkv.cluster.initial_cluster import InitialCluster
+from respkv.cluster.topology import Topology
 from respkv.cluster.view import first_slot
 from respkv.keyspace.slots import slot_of
 from respkv.node.cluster.early_replacement import METADATA_SEMANTICS
 from tests.harness.client import RawClient, Word
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 NOT_RUN = ("MOVED ", "CLUSTERDOWN ", "MASTERDOWN ", "TRYAGAIN ", "LOADING ")
 
 
 class Node(ABC):
-    """One node of a cluster. `launch` and `resume` return at once; those of `Cluster` wait."""
+    """One node of a cluster. `launch` and `resume` return at once; those of `ClusterCoordinator` wait."""
 
     port: int
 
@@ -40,7 +40,7 @@ class Node(ABC):
         """Continue after a pause."""
 
     @abstractmethod
-    def connect(self, seconds: float = PATIENCE_SECONDS) -> Any:
+    def connect(self, seconds: float = WAIT_TIMEOUT_SECONDS) -> Any:
         """Return a socket that is connected to the client port, with this timeout."""
 
     @abstractmethod
@@ -62,7 +62,7 @@ class Node(ABC):
             client.call("HELLO", "3")
         return client
 
-    def call(self, *argv: Word, seconds: float = PATIENCE_SECONDS) -> Any:
+    def call(self, *argv: Word, seconds: float = WAIT_TIMEOUT_SECONDS) -> Any:
         """Send one command on a new connection; an error is returned as a `hiredis.ReplyError`."""
         with RawClient(self.connect(seconds)) as client:
             return client.call(*argv)
@@ -74,13 +74,13 @@ class Node(ABC):
 
     def info(self, *sections: str) -> dict[str, str]:
         """Return the fields of INFO."""
-        return fields_told(self.call("INFO", *sections).decode())
+        return parse_info(self.call("INFO", *sections).decode())
 
     def blocked_clients(self) -> int:
         """Return how many clients are in a blocking command."""
         return int(self.info("clients")["blocked_clients"])
 
-    def led_slots(self, seconds: float = PATIENCE_SECONDS) -> list[tuple[int, int, int]]:
+    def led_slots(self, seconds: float = WAIT_TIMEOUT_SECONDS) -> list[tuple[int, int, int]]:
         """Return (first slot, last slot, leader's port) as this node sees it; empty on an error.
 
         CLUSTER SLOTS is not used, because it also shows nodes that are about to regain leadership.
@@ -99,9 +99,9 @@ NodeType = TypeVar("NodeType", bound=Node)
 
 def preferred_leaders(membership: dict[str, Any]) -> list[tuple[int, str]]:
     """Return each partition's first slot and its preferred leader's id, from a membership file."""
-    initial_cluster = Genesis.decode(membership["genesis"].encode())
+    initial_cluster = InitialCluster.decode(membership["genesis"].encode())
     if membership.get("register"):
-        topology = Register.decode(membership["register"])
+        topology = Topology.decode(membership["register"])
         members = [topology.members[number].member for number in topology.placement()[1]]
     else:
         members = [initial_cluster.members[number - 1] for number in initial_cluster.placement()[1]]
@@ -119,7 +119,7 @@ def is_topology_stable(memberships: list[dict[str, Any]]) -> bool:
     if len(stored) > 1 or not all(stored):
         return False
     return not any(
-        placement.may_move for placement in Register.decode(stored.pop()).places.values()
+        placement.may_move for placement in Topology.decode(stored.pop()).placements.values()
     )
 
 
@@ -282,7 +282,7 @@ class Cluster(Generic[NodeType]):
             for slot in range(first, last + 1)
         }
 
-    def faults_logged(self) -> list[str]:
+    def errors_logged(self) -> list[str]:
         """Return log lines that indicate a bug: no injected fault explains them."""
         return [
             f"{node.port}: {line}"
@@ -303,7 +303,7 @@ class ReplicatedCluster(Cluster[NodeType]):
         seen = set()
         for node in self.running():
             try:
-                fields = fields_told(
+                fields = parse_info(
                     node.call("INFO", "replication", "persistence", seconds=1).decode()
                 )
             except (OSError, AttributeError):

@@ -13,7 +13,7 @@ from respkv.cli.cluster import fetch_nodes
 from respkv.cli.dev_cluster import HTTP_PORT_OFFSET
 from tests.harness.cluster import preferred_leaders
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 BUS_PORT_OFFSET = 10_000
 
@@ -91,7 +91,7 @@ class DevCluster:
 
         `ready` only means that every slot has some leader; a node that started late gets its share later.
         """
-        state = dev_state.order(dev_state.control_path(self.port), "status")
+        state = dev_state.send_request(dev_state.control_path(self.port), "status")
         preferred = preferred_leaders(
             json.loads(Path(state["directory"], "node-1", "cluster").read_text())
         )
@@ -118,7 +118,7 @@ class DevCluster:
         if self.process.poll() is None:
             self.process.send_signal(signal.SIGTERM)
             try:
-                self.process.wait(PATIENCE_SECONDS)
+                self.process.wait(WAIT_TIMEOUT_SECONDS)
             except subprocess.TimeoutExpired:
                 self.process.kill()  # and the kernel kills the nodes
                 self.process.wait()

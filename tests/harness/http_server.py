@@ -11,7 +11,7 @@ import httpx
 
 from tests.harness.dev_cluster import environment
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 
 class HttpServer:
@@ -49,7 +49,7 @@ class HttpServer:
             request.data = json.dumps(body).encode()
             request.add_header("Content-Type", "application/json")
         try:
-            with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as answer:
+            with urllib.request.urlopen(request, timeout=WAIT_TIMEOUT_SECONDS) as answer:
                 return answer.status, json.load(answer)
         except urllib.error.HTTPError as error:
             with error:
@@ -67,18 +67,18 @@ class HttpServer:
 
     def text(self, path: str) -> str:
         """Return the body of a GET as text."""
-        with urllib.request.urlopen(self.address + path, timeout=PATIENCE_SECONDS) as answer:
+        with urllib.request.urlopen(self.address + path, timeout=WAIT_TIMEOUT_SECONDS) as answer:
             text: str = answer.read().decode()
             return text
 
     def client(self) -> httpx.Client:
         """Return an httpx client with this server as its base URL."""
-        return httpx.Client(base_url=self.address, timeout=PATIENCE_SECONDS)
+        return httpx.Client(base_url=self.address, timeout=WAIT_TIMEOUT_SECONDS)
 
     def __exit__(self, *_: object) -> None:
         self.process.terminate()
         try:
-            self.process.wait(PATIENCE_SECONDS)
+            self.process.wait(WAIT_TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired:
             self.process.kill()
             self.process.wait()

@@ -14,14 +14,14 @@ from tests.harness.client import RawClient
 from tests.harness.cluster import Cluster, Node
 from tests.harness.fault_proxy import FaultProxy
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 # Longer than the stalls of a busy machine, so leaders stay where they are. A killed leader is still
 # replaced at once, since its port refuses connections.
 LONG_ELECTION_TIMEOUT = ("--cluster-election-timeout-ms", "5000")
 
 
-class TrioProcess(ServerProcess, Node):
+class LocalNode(ServerProcess, Node):
     """One node process; `default_timeout` selects the product's election timeout."""
 
     peers = ""
@@ -58,7 +58,7 @@ class TrioProcess(ServerProcess, Node):
         """Whether the process exists."""
         return self.process.poll() is None
 
-    def strike(self) -> None:
+    def kill_nowait(self) -> None:
         """Send SIGKILL without waiting; with a lossy disk, simulate a power loss."""
         if "--lossy" in self.program:
             os.killpg(self.process.pid, signal.SIGKILL)
@@ -73,7 +73,7 @@ class TrioProcess(ServerProcess, Node):
         """Send SIGCONT."""
         self.process.send_signal(signal.SIGCONT)
 
-    def connect(self, seconds: float = PATIENCE_SECONDS) -> socket.socket:
+    def connect(self, seconds: float = WAIT_TIMEOUT_SECONDS) -> socket.socket:
         """Return a socket that is connected to the client port, with this timeout."""
         return socket.create_connection(("127.0.0.1", self.port), seconds)
 
@@ -101,7 +101,7 @@ def reset(connection: socket.socket) -> None:
     connection.close()
 
 
-class Trio(Cluster[TrioProcess]):
+class Trio(Cluster[LocalNode]):
     """Three nodes, or `count` of them; a context manager that begins with a settled cluster.
 
     Tests that pause or cut off a leader, and the fault rounds, pass `default_timeout`. A cluster that
@@ -120,7 +120,7 @@ class Trio(Cluster[TrioProcess]):
     ) -> None:
         self.proxy = proxy
         self.nodes = [
-            TrioProcess(directory / f"node{number}", *options, program=program)
+            LocalNode(directory / f"node{number}", *options, program=program)
             for number in range(1, count + 1)
         ]
         peers = " ".join(f"127.0.0.1:{node.port}" for node in self.nodes)
@@ -148,6 +148,6 @@ class Trio(Cluster[TrioProcess]):
                 node.process.send_signal(signal.SIGTERM)
         for node in started:
             try:
-                node.process.wait(PATIENCE_SECONDS)
+                node.process.wait(WAIT_TIMEOUT_SECONDS)
             except subprocess.TimeoutExpired:
                 node.kill()

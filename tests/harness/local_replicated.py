@@ -6,10 +6,10 @@ from typing import Any, Self
 import redis
 
 from tests.harness.cluster import ReplicatedCluster
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 
 
-class OneServer(Trio, ReplicatedCluster[TrioProcess]):
+class OneServer(Trio, ReplicatedCluster[LocalNode]):
     """Nodes in replicated mode; a context manager. `clients` has a redis-py client for each."""
 
     def __init__(self, directory: Path, *options: str, **others: Any) -> None:

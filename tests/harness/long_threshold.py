@@ -11,7 +11,7 @@ _NAMES = {"LONG_ITEMS": streamed_reply.LONG_ITEMS, "LONG_CANDIDATES": query.LONG
 
 
 @contextlib.contextmanager
-def made_long(lowered: bool) -> Iterator[None]:
+def lowered_threshold(lowered: bool) -> Iterator[None]:
     """If `lowered`, make replies incremental from two items on, within the `with` block."""
     _set_threshold(2 if lowered else 0)
     try:

@@ -27,7 +27,7 @@ from respkv.simulation.stage import FIRST_CLIENT_PORT, NoSnapshots
 from respkv.simulation.world import MILLISECOND, World
 from tests.harness.cluster import Cluster, Node, ReplicatedCluster
 from tests.harness.sockets import Task, VirtualSocket, connection_class
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.simulation.model.limits import Limits
 
 # Not pytest's modules, which must go on measuring real time.
@@ -80,7 +80,7 @@ class _Machine(Machine):
     def carry(self, number: int, messages: list[tuple[int, PeerMessage]]) -> None:
         """Deliver the messages of a turn after a fixed delay, unless the link is cut."""
         network = self._network
-        frame = Frame(self.id, network.places[number], messages)
+        frame = Frame(self.id, network.machine_of[number], messages)
         if (frame.sender, frame.recipient) not in network.network.cut:
             self.world.after(MILLISECOND, lambda: network._deliver(frame))
 
@@ -100,7 +100,7 @@ class _Network(Machines[_Machine]):
 
     def __init__(self, world: World, count: int, options: dict[str, str]) -> None:
         super().__init__(world, count)
-        self.nodes = {number: _Machine(self, number, options) for number in self.places}
+        self.nodes = {number: _Machine(self, number, options) for number in self.machine_of}
         self.current: _Machine | None = None  # the machine whose code is running
         self.failure: Exception | None = None  # the first exception in any node
         self._sockets: list[VirtualSocket] = []
@@ -161,7 +161,7 @@ class SimulatedNode(Node):
         world = self._network.world
         self.machine.may_exit = True
         self.launch()
-        deadline = world.now + round(PATIENCE_SECONDS * 1000) * MILLISECOND
+        deadline = world.now + round(WAIT_TIMEOUT_SECONDS * 1000) * MILLISECOND
         while self.is_running:
             assert world.now < deadline, f"the node keeps running:\n{self.log_text()}"
             world.run_until(world.now + POLL_INTERVAL)
@@ -183,7 +183,7 @@ class SimulatedNode(Node):
         """Delay every fsync until `seconds` from now."""
         self.machine.disk_hangs_until = self.machine.world.now + round(seconds * 1000) * MILLISECOND
 
-    def connect(self, seconds: float = PATIENCE_SECONDS) -> VirtualSocket:
+    def connect(self, seconds: float = WAIT_TIMEOUT_SECONDS) -> VirtualSocket:
         return self._network.connect(self.port, seconds)
 
     def redis(self, single_connection_client: bool = False, **options: Any) -> redis.Redis:
@@ -208,7 +208,7 @@ class SimulatedNode(Node):
 
     def _client_options(self, options: dict[str, Any]) -> dict[str, Any]:
         kind = connection_class(self._network.connect)
-        return {"connection_class": kind, "socket_timeout": PATIENCE_SECONDS, **options}
+        return {"connection_class": kind, "socket_timeout": WAIT_TIMEOUT_SECONDS, **options}
 
     def open_links(self) -> int:
         return sum(link.up for link in self.machine.member.network.links.values())
@@ -258,7 +258,7 @@ class SimulatedCluster(Cluster[SimulatedNode]):
         for error in (self._network.failure, *[task.error for task in self._tasks]):
             if error is not None:
                 raise error
-        assert self.faults_logged() == []
+        assert self.errors_logged() == []
 
     def spawn(self, work: Callable[[], Any]) -> Task:
         """Run a client concurrently with the test, starting when the test next waits."""
@@ -277,7 +277,7 @@ class SimulatedCluster(Cluster[SimulatedNode]):
         network = self._network.network
         links = network.isolate(node.machine.id)
         if not inbound:
-            network.mend({link for link in links if link[1] == node.machine.id})
+            network.heal({link for link in links if link[1] == node.machine.id})
 
     def heal(self, settle: bool = True) -> None:
         """End all cuts, and by default wait until the cluster has settled."""

@@ -11,7 +11,7 @@ from redis._parsers import _RESP2Parser, _RESP3Parser
 from respkv.simulation.machine import Machine
 from respkv.simulation.wire import Wire
 from respkv.simulation.world import SECOND, World
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 
 class Task(greenlet):
@@ -38,7 +38,9 @@ class Task(greenlet):
 
     def result(self) -> Any:
         """Wait for the task to finish; return its result, or raise its exception."""
-        assert _block(self._world, lambda: self.dead, PATIENCE_SECONDS), "the task did not finish"
+        assert _block(self._world, lambda: self.dead, WAIT_TIMEOUT_SECONDS), (
+            "the task did not finish"
+        )
         error, self.error = self.error, None
         if error is not None:
             raise error
@@ -83,7 +85,7 @@ class VirtualSocket:
     def recv(self, size: int) -> bytes:
         """Return received bytes, or none at the end of the connection."""
         self._reader = getcurrent()
-        seconds = PATIENCE_SECONDS if self._seconds is None else self._seconds
+        seconds = WAIT_TIMEOUT_SECONDS if self._seconds is None else self._seconds
         is_readable = _block(self._world, lambda: self._received or self._has_ended, seconds)
         self._reader = None
         if not is_readable:
@@ -112,7 +114,7 @@ class VirtualSocket:
 
     def reset(self) -> None:
         """Close the connection by a reset, so that the node does not take it for half-closed."""
-        self.wire.break_off()
+        self.wire.reset()
 
     # --- the event loop and protocol methods that `Wire` calls ---------------------------------
 

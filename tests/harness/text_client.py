@@ -6,7 +6,7 @@ from typing import Any, Protocol
 import hiredis
 
 from tests.harness.cluster import NOT_RUN, Node
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 
 class HasPort(Protocol):
@@ -15,19 +15,21 @@ class HasPort(Protocol):
     port: int
 
 
-class Talk:
+class InlineClient:
     """Sends inline commands. Errors are returned as strings, and a disconnect as "closed"."""
 
     def __init__(self, server: HasPort, login: str = "") -> None:
         if isinstance(server, Node):  # the node may be simulated
             self._socket = server.connect()
         else:
-            self._socket = socket.create_connection(("127.0.0.1", server.port), PATIENCE_SECONDS)
+            self._socket = socket.create_connection(
+                ("127.0.0.1", server.port), WAIT_TIMEOUT_SECONDS
+            )
         self._reader = hiredis.Reader()
         if login:
             assert self(f"AUTH {login}") == b"OK"
 
-    def __enter__(self) -> "Talk":
+    def __enter__(self) -> "InlineClient":
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -69,12 +71,12 @@ class Talk:
         return replies[-1]
 
 
-def insist(server: HasPort, line: str, login: str = "default sesame") -> Any:
+def call_with_retries(server: HasPort, line: str, login: str = "default sesame") -> Any:
     """Return the reply to an idempotent command; reconnect if a leader or ACL change closes it."""
     replies: list[Any] = []
 
     def is_answered() -> bool:
-        with Talk(server) as client:
+        with InlineClient(server) as client:
             logged_in = client(f"AUTH {login}") if login else b"OK"
             assert logged_in in (b"OK", "closed"), logged_in
             replies.append(client.until_run(line))

@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-PATIENCE_SECONDS: Final = 60.0  # far longer than any operation, even on a busy machine
+WAIT_TIMEOUT_SECONDS: Final = 60.0  # far longer than any operation, even on a busy machine
 _PAUSE_SECONDS: Final = 0.005  # leaves the CPU to the processes under test
 
 
@@ -16,7 +16,7 @@ class TimedOut(AssertionError):
 def wait_until(
     condition: Callable[[], object],
     explain: Callable[[], str] | None = None,
-    seconds: float = PATIENCE_SECONDS,
+    seconds: float = WAIT_TIMEOUT_SECONDS,
 ) -> None:
     """Return once the condition holds.
 
@@ -32,10 +32,10 @@ def wait_until(
 
 async def until(condition: Callable[[], object], explain: Callable[[], str] | None = None) -> None:
     """Wait as `wait_until` does, but asynchronously; `condition` runs on the event loop."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + WAIT_TIMEOUT_SECONDS
     while not condition():
         if time.monotonic() > deadline:
-            raise TimedOut(_timeout_message(explain, PATIENCE_SECONDS))
+            raise TimedOut(_timeout_message(explain, WAIT_TIMEOUT_SECONDS))
         await asyncio.sleep(_PAUSE_SECONDS)
 
 

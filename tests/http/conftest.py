@@ -22,7 +22,7 @@ def http_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[HttpServe
     directory = tmp_path_factory.mktemp("http-trio")
     with Trio(directory) as trio, HttpServer(trio.nodes[0].port) as process:
         yield process
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 @pytest.fixture(params=["http_standalone", "http_cluster"])

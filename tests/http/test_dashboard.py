@@ -10,8 +10,8 @@ import redis
 from playwright.sync_api import Browser, ConsoleMessage, Page, expect, sync_playwright
 
 from tests.harness.dev_cluster import DevCluster
-from tests.harness.local_cluster import TrioProcess
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.local_cluster import LocalNode
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.ecosystem
 
@@ -20,7 +20,7 @@ HTML = "<img src=x onerror=window.hacked=1>"
 # Whatever the tab key should stop at.
 REACHABLE = "a[href], button, input, select, textarea, [tabindex='0']"
 
-expect.set_options(timeout=PATIENCE_SECONDS * 1000)
+expect.set_options(timeout=WAIT_TIMEOUT_SECONDS * 1000)
 
 
 @pytest.fixture(scope="module")
@@ -50,7 +50,7 @@ def browser():
 def page(cluster, browser: Browser):
     """The dashboard; no page may write an error to the browser's console."""
     page = browser.new_page()
-    page.set_default_timeout(PATIENCE_SECONDS * 1000)
+    page.set_default_timeout(WAIT_TIMEOUT_SECONDS * 1000)
     errors = []
     page.on("pageerror", lambda error: errors.append(str(error)))
 
@@ -177,7 +177,7 @@ def test_a_killed_node_is_seen_live_and_nothing_is_lost(page, cluster):
 
 
 def test_a_node_that_waits_is_added_and_removed(page, cluster, tmp_path):
-    newcomer = TrioProcess(tmp_path / "node", "--cluster-join", f"127.0.0.1:{cluster.port}")
+    newcomer = LocalNode(tmp_path / "node", "--cluster-join", f"127.0.0.1:{cluster.port}")
     newcomer.launch()
     try:
         open_page(page, "Nodes")
@@ -196,7 +196,7 @@ def test_a_node_that_waits_is_added_and_removed(page, cluster, tmp_path):
         dialog.get_by_role("button", name="Remove").click()
         expect(page.locator(".node")).to_have_count(3)
         expect(page.get_by_role("heading", name="Moving replicas")).to_have_count(0)
-        assert newcomer.process.wait(PATIENCE_SECONDS) == 0
+        assert newcomer.process.wait(WAIT_TIMEOUT_SECONDS) == 0
     finally:
         if newcomer.is_running:
             newcomer.stop()

@@ -8,7 +8,7 @@ import pytest
 
 from tests.harness.http_server import HttpServer, value_of
 from tests.harness.local_cluster import Trio
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.http.test_kv import pages
 
 pytestmark = pytest.mark.system
@@ -62,7 +62,7 @@ def test_a_leader_is_killed_under_load(tmp_path):
         )
         for writer in writers:
             writer.stopped.set()
-            writer.join(PATIENCE_SECONDS)
+            writer.join(WAIT_TIMEOUT_SECONDS)
         with process.client() as http:
             for writer in writers:
                 value = value_of(http.get(f"/kv/{writer.key}"))
@@ -124,7 +124,7 @@ def test_key_listing_is_complete_while_leaders_move(tmp_path):
 
 def get_page(http: httpx.Client, options: dict[str, str]) -> httpx.Response:
     """Return a page, retrying on 503."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + WAIT_TIMEOUT_SECONDS
     while True:
         page = http.get("/kv", params=options)
         if page.status_code == 200:

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from respkv.http.json_values import merged, shown, stored_form
+from respkv.http.json_values import merged, stored_form, value_member
 from tests.harness.http_server import value_of
 from tests.harness.wait import wait_until
 
@@ -154,7 +154,7 @@ def test_values_are_compatible_with_redis_clients(http):
 
 @given(ANY_JSON)
 def test_json_round_trips(value):
-    assert json.loads(b"{%b}" % shown(stored_form(value))) == {"value": value}
+    assert json.loads(b"{%b}" % value_member(stored_form(value))) == {"value": value}
 
 
 @settings(max_examples=30, deadline=None, suppress_health_check=list(HealthCheck))

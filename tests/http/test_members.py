@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from tests.harness.http_server import HttpServer
-from tests.harness.local_cluster import TrioProcess
+from tests.harness.local_cluster import LocalNode
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.system
 def joining_node(tmp_path: Path, http_cluster: HttpServer):  # type: ignore[no-untyped-def]
     """A node that waits to be added to the cluster."""
     member = http_cluster.get("/cluster/nodes")["members"][0]
-    node = TrioProcess(tmp_path / "node", "--cluster-join", member["address"])
+    node = LocalNode(tmp_path / "node", "--cluster-join", member["address"])
     node.launch()
     yield node
     if node.is_running:
@@ -37,7 +37,7 @@ def settled(http: HttpServer, node_id: str = "") -> Any:
 
 
 def test_a_node_is_added_drained_reactivated_and_removed(
-    http_cluster: HttpServer, joining_node: TrioProcess
+    http_cluster: HttpServer, joining_node: LocalNode
 ) -> None:
     http = http_cluster
     assert http.ask("/kv/balance", "PUT", {"value": 100})[0] in (200, 201)

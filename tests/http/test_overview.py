@@ -15,7 +15,7 @@ from respkv.keyspace.slots import slot_of
 from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import Trio
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.system
 @contextlib.contextmanager
 def events_of(http: HttpServer) -> Iterator[Iterator[Any]]:
     """Subscribe to `/events`; each item is one overview."""
-    with urllib.request.urlopen(http.address + "/events", timeout=PATIENCE_SECONDS) as stream:
+    with urllib.request.urlopen(http.address + "/events", timeout=WAIT_TIMEOUT_SECONDS) as stream:
         assert stream.headers["Content-Type"].startswith("text/event-stream")
         yield (json.loads(line[5:]) for line in stream if line.startswith(b"data:"))
 
@@ -115,7 +115,7 @@ def test_a_killed_leader_is_reported_with_its_successor(tmp_path: Path) -> None:
         with HttpServer(survivor.port) as http, events_of(http) as events:
             before = next(
                 found
-                for found in itertools.islice(events, int(PATIENCE_SECONDS))
+                for found in itertools.islice(events, int(WAIT_TIMEOUT_SECONDS))
                 if found["state"] == "ok"
             )
             assert before["is_cluster"]
@@ -129,7 +129,7 @@ def test_a_killed_leader_is_reported_with_its_successor(tmp_path: Path) -> None:
             # The state may briefly be "down" during the election.
             after = next(
                 found
-                for found in itertools.islice(events, int(PATIENCE_SECONDS))
+                for found in itertools.islice(events, int(WAIT_TIMEOUT_SECONDS))
                 if found["state"] == "degraded"
             )
             assert f"127.0.0.1:{leader.port} does not answer" in after["reason"]
@@ -144,7 +144,7 @@ def test_a_killed_leader_is_reported_with_its_successor(tmp_path: Path) -> None:
             leader.start()
             assert next(
                 found
-                for found in itertools.islice(events, int(PATIENCE_SECONDS))
+                for found in itertools.islice(events, int(WAIT_TIMEOUT_SECONDS))
                 if found["state"] == "ok"
             )
 

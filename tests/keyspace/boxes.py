@@ -1,6 +1,6 @@
 """A minimal container type, for testing how the keyspace handles non-string values."""
 
-from respkv.keyspace.strings.packed import AS_THEY_ARE, Packer
+from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.values import LOADERS, Container
 
@@ -26,7 +26,7 @@ class Box(Container):
     def copy(self) -> Container:
         return Box(list(self.items))
 
-    def dump(self, packer: Packer = AS_THEY_ARE) -> bytes:
+    def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
         return b",".join(self.items)
 
     def free_some(self, items: int) -> int:

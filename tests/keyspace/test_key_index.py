@@ -4,10 +4,10 @@ from random import Random
 
 import pytest
 
-from respkv.keyspace.key_index import IN_DICT, RECORD_BYTES, Positions
+from respkv.keyspace.key_index import IN_DICT, RECORD_BYTES, KeyIndex
 
 
-def noted(positions: Positions) -> int:
+def record_count(positions: KeyIndex) -> int:
     """Return the number of records in the index; a removed key must leave none behind."""
     buckets = [bucket for tier in positions._tiers for bucket in tier.buckets if bucket]
     return len(positions._first) + sum(map(len, buckets)) // RECORD_BYTES
@@ -23,7 +23,7 @@ class Colliding(bytes):
 @pytest.mark.parametrize("kind", [bytes, Colliding])
 def test_the_last_key_takes_the_position_of_a_removed_one(kind: type[bytes]) -> None:
     rng = Random(1)
-    positions, model = Positions(), []
+    positions, model = KeyIndex(), []
     created = 0
     for wanted in (5 * IN_DICT, IN_DICT, 4 * IN_DICT + 1, 10, 2 * IN_DICT, 0):
         while len(model) != wanted:
@@ -37,5 +37,5 @@ def test_the_last_key_takes_the_position_of_a_removed_one(kind: type[bytes]) -> 
                 model[at] = model[-1]
                 model.pop()
         assert positions.keys == model
-        assert noted(positions) == len(model)
+        assert record_count(positions) == len(model)
         assert list(map(positions.position, model)) == list(range(len(model)))

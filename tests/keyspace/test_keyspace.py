@@ -7,7 +7,7 @@ import pytest
 from respkv.commands.strings import incr
 from respkv.errors import InvariantViolation, LogTimeBehind
 from respkv.keyspace.keyspace import COUNTED_SINGLY, Keyspace
-from respkv.keyspace.lru_lfu import Accesses
+from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.types.values import type_name
 from tests.keyspace.boxes import Box
 
@@ -211,11 +211,11 @@ def test_repeatedly_moved_deadlines_do_not_accumulate() -> None:
 
 def test_rng_is_determined_by_the_log_while_applying_and_varies_between_reads() -> None:
     one, other = at(1), at(1)
-    assert one.chance().below(1 << 60) == other.chance().below(1 << 60)
+    assert one.rng().below(1 << 60) == other.rng().below(1 << 60)
     one.position = 1
-    assert one.chance().below(1 << 60) != other.chance().below(1 << 60)
+    assert one.rng().below(1 << 60) != other.rng().below(1 << 60)
     other.applying = False
-    assert other.chance().below(1 << 60) != other.chance().below(1 << 60)
+    assert other.rng().below(1 << 60) != other.rng().below(1 << 60)
 
 
 def test_random_key_finds_the_only_key_that_has_not_expired() -> None:
@@ -310,7 +310,7 @@ def test_dropped_memory_is_freed_in_slices() -> None:
 
 def test_key_created_by_incr_has_zero_idle_time() -> None:
     keyspace = at(1_000)
-    keyspace.follow_accesses(Accesses(False, 0, 0, 1_000))
+    keyspace.track_accesses(AccessTracker(False, 0, 0, 1_000))
     at(61_000, keyspace)
     incr(keyspace, [b"INCR", b"new"])
     assert keyspace.idle_ms(b"new") == 0

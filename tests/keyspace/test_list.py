@@ -7,11 +7,11 @@ import pytest
 
 from respkv.commands.lists import lrange
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.strings.digests import TextHashes
-from respkv.keyspace.strings.packed import AS_THEY_ARE
-from respkv.keyspace.strings.shared import SharedTexts
+from respkv.keyspace.strings.digests import StringHasher
+from respkv.keyspace.strings.packed import VERBATIM_PACKER
+from respkv.keyspace.strings.shared import SharedStrings
 from respkv.keyspace.types.list import List, load
-from respkv.wire.streamed_reply import LongReply
+from respkv.wire.streamed_reply import StreamedReply
 
 
 def some_items(rng: Random, count: int, kinds: int) -> list[bytes]:
@@ -98,12 +98,12 @@ def test_dump_and_digest_do_not_depend_on_packing(longest: int) -> None:
     items = [b"%d" % number for number in range(10_000)]
     items[5_000:5_020] = [b"x" * longest] * 20
     list_ = List(items)
-    for packer in (AS_THEY_ARE, TextHashes()):
+    for packer in (VERBATIM_PACKER, StringHasher()):
         assert list_.dump(packer)[4:] == packer.pack(items)
-    texts = SharedTexts()
+    texts = SharedStrings()
     dumped = list_.dump(texts)
-    assert dumped[4:] == SharedTexts().pack(items)
-    assert load(dumped, [bytes(text) for text in texts.take_new()]).all() == items
+    assert dumped[4:] == SharedStrings().pack(items)
+    assert load(dumped, [bytes(text) for text in texts.pop_new()]).all() == items
 
 
 @pytest.mark.parametrize("work", ["dump", "load", "LRANGE"])
@@ -115,7 +115,7 @@ def test_bulk_operations_do_not_unpack_all_items_at_once(work: str) -> None:
     tracemalloc.start()
     try:
         if work == "LRANGE":
-            reply = LongReply(lrange(keyspace, b"LRANGE l 0 -1".split()), 2)
+            reply = StreamedReply(lrange(keyspace, b"LRANGE l 0 -1".split()), 2)
             assert sum(part.count(b"$") for part in iter(reply.next_part, None)) == count
         else:
             assert list_.dump() == dumped if work == "dump" else len(load(dumped)) == count

@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from respkv.keyspace.keyspace import Keyspace
 from tests.keyspace.boxes import Box
-from tests.keyspace.test_key_index import noted
+from tests.keyspace.test_key_index import record_count
 
 KEYS = [b"key%d" % number for number in range(12)]
 DATABASES = 3
@@ -60,7 +60,7 @@ def apply(keyspace: Keyspace, step: tuple[str, bytes, int]) -> object:
 def check(keyspace: Keyspace) -> None:
     """Check that the three views of a database agree."""
     for database in keyspace.databases:
-        assert len(database.keys) == noted(database.positions)
+        assert len(database.keys) == record_count(database.positions)
         assert set(database.keys) == set(database.values)
         assert all(database.positions.position(key) == at for at, key in enumerate(database.keys))
         deadlines = database.deadlines

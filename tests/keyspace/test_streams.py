@@ -34,7 +34,7 @@ def test_sorted_ids_are_a_sorted_list(steps: list[tuple[str, tuple[int, int, int
             found = [number for number in sorted(expected) if number >= start][:count]
             assert ids.not_below(start, count) == found
         else:
-            taken = ids.take_last(count)
+            taken = ids.pop_last(count)
             assert taken == sorted(expected)[len(expected) - len(taken) :]
             assert taken or not expected
             expected.difference_update(taken)

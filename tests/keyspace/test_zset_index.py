@@ -6,7 +6,7 @@ from random import Random
 import pytest
 from sortedcontainers import SortedList
 
-from respkv.keyspace.types.zset_index import BLOCK_MAX, GROUP_SHIFT, Entry, Order
+from respkv.keyspace.types.zset_index import BLOCK_MAX, GROUP_SHIFT, Entry, ScoreIndex
 
 HIGHEST = b"\xff" * 20  # sorts after every member
 
@@ -18,7 +18,7 @@ def score_of(rng: Random, distinct: int) -> float:
     return float(rng.randrange(distinct))
 
 
-def check(order: Order, entries: SortedList, rng: Random) -> None:
+def check(order: ScoreIndex, entries: SortedList, rng: Random) -> None:
     """Check every query at some random positions and at both ends."""
     count = len(entries)
     assert len(order) == count
@@ -31,19 +31,19 @@ def check(order: Order, entries: SortedList, rng: Random) -> None:
         assert order.rank(score, member) == entries.index((score, member))
         for text in (member, member + b"-", b"", HIGHEST):
             below, through = entries.bisect_left((score, text)), entries.bisect((score, text))
-            assert order.rank_of_text(score, text, past=False) == below
-            assert order.rank_of_text(score, text, past=True) == through
+            assert order.rank_of_member(score, text, past=False) == below
+            assert order.rank_of_member(score, text, past=True) == through
     for score in (-inf, -0.5, 0.5, entries[count // 2][0], inf):
         assert order.rank_of_score(score, past=False) == entries.bisect_left((score, b""))
         assert order.rank_of_score(score, past=True) == entries.bisect((score, HIGHEST))
 
 
-def update(order: Order, entries: list[Entry]) -> None:
+def update(order: ScoreIndex, entries: list[Entry]) -> None:
     order.update([score for score, _ in entries], [member for _, member in entries])
 
 
-def order_of(entries: list[Entry]) -> Order:
-    order = Order()
+def order_of(entries: list[Entry]) -> ScoreIndex:
+    order = ScoreIndex()
     update(order, entries)
     return order
 
@@ -83,7 +83,7 @@ def test_index_behaves_like_a_sorted_list(distinct: int) -> None:
     assert order.remove_slice(0, len(entries)) == list(entries)
     assert len(order) == 0
     assert order.slice(0, 10) == []
-    assert order.rank_of_score(1.0, past=True) == order.rank_of_text(1.0, b"m", past=True) == 0
+    assert order.rank_of_score(1.0, past=True) == order.rank_of_member(1.0, b"m", past=True) == 0
     order.add(2.0, b"again")
     assert order.slice(0, 1) == [(2.0, b"again")]
     check(copied, remaining, rng)

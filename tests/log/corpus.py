@@ -9,7 +9,7 @@ import time
 from collections import Counter
 from collections.abc import Iterable
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.entry import Entry
 from respkv.log.damage import LogDamaged, UnknownFormat
 from respkv.log.files import join
@@ -53,7 +53,7 @@ class SealedLog:
     """A sealed WAL with a conflict, a snapshot, and dropped and copied partitions."""
 
     def __init__(self) -> None:
-        self.disk = FaultyDisk(SeededChance(2026))
+        self.disk = FaultyDisk(SeededRng(2026))
         self._wal = open_wal(self.disk)
         self.states = [self._state()]  # after each batch
         self.snapshots: dict[int, tuple[int, int]] = {}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.entry import Entry
 from respkv.log.damage import LogDamaged
 from respkv.log.files import join
@@ -71,7 +71,7 @@ def test_an_emptied_directory_is_refused_while_its_identity_is_there() -> None:
 
 def test_an_unsealed_last_batch_is_recovered_or_discarded_atomically() -> None:
     """Durability rule 3: the batch is the unit of recovery, for all partitions in it."""
-    disk = FaultyDisk(SeededChance(5))
+    disk = FaultyDisk(SeededRng(5))
     wal = open_wal(disk)
     wal.add_entries(0, [Entry(1, 1, 5, b"first")])
     wal.write()
@@ -104,7 +104,7 @@ def test_an_unsealed_last_batch_is_recovered_or_discarded_atomically() -> None:
 
 def test_a_snapshot_with_a_bit_flip_or_truncation_is_refused() -> None:
     """A snapshot is renamed only once it is complete and synced, so no part may be missing."""
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     chunks = [b"a chunk " * 5, b"another " * 7]
     writer = SnapshotWriter(disk, DIRECTORY, 0, 12, 3)
     for chunk in chunks:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.entry import Entry
 from respkv.log.files import join
 from respkv.log.records import FIRST_BATCH_AT, unpack_batch, unpack_segment_header
@@ -103,7 +103,7 @@ def check(disk: FaultyDisk, promises: Promises) -> None:
 
 
 def operations_of_scenario() -> int:
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     scenario(disk, Promises())
     return disk.operations
 
@@ -115,7 +115,7 @@ def test_acknowledged_entries_and_votes_survive_a_crash_at_every_disk_operation(
     """Durability rules 1, 2 and 7 (log/DESIGN.md): acknowledged implies present after recovery."""
     for operation in range(operations_of_scenario()):
         for seed in range(3 if power_loss else 1):
-            disk = FaultyDisk(SeededChance(seed), crash_at=operation)
+            disk = FaultyDisk(SeededRng(seed), crash_at=operation)
             promises = Promises()
             with pytest.raises(SimulatedCrash):
                 scenario(disk, promises)
@@ -125,7 +125,7 @@ def test_acknowledged_entries_and_votes_survive_a_crash_at_every_disk_operation(
 def test_a_crash_at_every_disk_operation_of_recovery_changes_nothing() -> None:
     """Recovery truncates, zeroes and deletes files, and must be idempotent if interrupted."""
     for operation in range(0, operations_of_scenario(), 5):
-        disk = FaultyDisk(SeededChance(operation), crash_at=operation)
+        disk = FaultyDisk(SeededRng(operation), crash_at=operation)
         promises = Promises()
         with pytest.raises(SimulatedCrash):
             scenario(disk, promises)
@@ -146,7 +146,7 @@ def test_after_a_failure_and_a_restart_the_log_holds_what_the_disk_has() -> None
     """After a failed sync, the page cache may show data that never reached the disk."""
     lost = 0
     for operation in range(operations_of_scenario()):
-        disk = FaultyDisk(SeededChance(operation))
+        disk = FaultyDisk(SeededRng(operation))
         disk.fail_at = operation
         promises = Promises()
         with pytest.raises(OSError, match="injected"):
@@ -160,7 +160,7 @@ def test_after_a_failure_and_a_restart_the_log_holds_what_the_disk_has() -> None
 
 
 def test_the_scenario_recycles_copies_forward_and_outgrows_segments() -> None:
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     promises = Promises()
     scenario(disk, promises)
     wal = open_wal(disk.after_kill())
@@ -175,7 +175,7 @@ def test_stale_batches_of_a_recycled_segment_are_never_valid() -> None:
     """Durability rule 3: each use of a segment has a salt of its own, synced before any batch."""
     stale = 0
     for seed in range(40):
-        disk = FaultyDisk(SeededChance(seed))
+        disk = FaultyDisk(SeededRng(seed))
         wal = open_wal(disk)
         for index in range(1, 30):
             wal.add_entries(0, [Entry(1, index, 1, b"of the first use " * 5)])

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.consensus.entry_log import EntryLog
 from respkv.entry import COMMANDS, VOID, Entry
 from respkv.log.damage import LogDamaged
@@ -25,7 +25,7 @@ def read_all(wal: Wal, partition: int, first: int, last: int) -> list[Entry]:
 @pytest.mark.parametrize("seed", range(20))
 def test_read_entries_match_the_log_after_conflicts_snapshots_and_restarts(seed: int) -> None:
     rng = random.Random(seed)
-    disk = FaultyDisk(SeededChance(seed))
+    disk = FaultyDisk(SeededRng(seed))
     wal = Wal.open(disk, "data", SEGMENT_BYTES)
     logs: dict[int, list[Entry]] = {0: [], 1: []}
     covered = {0: 0, 1: 0}
@@ -65,7 +65,7 @@ def test_read_entries_match_the_log_after_conflicts_snapshots_and_restarts(seed:
 
 
 def test_an_entry_that_has_changed_on_disk_is_reported_with_its_file() -> None:
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     wal = Wal.open(disk, "data", SEGMENT_BYTES)
     wal.add_entries(0, [Entry(1, 1, 0, bytes(1000))])
     wal.write()

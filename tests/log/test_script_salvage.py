@@ -6,8 +6,8 @@ import pytest
 
 import respkv.node.commands  # noqa: F401 - that scripts may ask for
 from respkv.cli.wal import wal as run
-from respkv.clock import SeededChance
-from respkv.cluster.initial_cluster import Genesis, Member
+from respkv.clock import SeededRng
+from respkv.cluster.initial_cluster import InitialCluster, Member
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.files import FileSystem
@@ -63,7 +63,7 @@ def count_of(fs: FileSystem, directory: str) -> bytes:
 
 
 def test_the_mark_names_the_command_that_runs_and_none_afterwards() -> None:
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     mark = ScriptMark(disk, DIRECTORY, IN_SERVER)
     keyspace = Keyspace()
     marked: list[tuple[int, int, int]] = []
@@ -71,7 +71,7 @@ def test_the_mark_names_the_command_that_runs_and_none_afterwards() -> None:
     def publish(_: bytes, message: bytes, __: bool) -> None:
         found = read_mark(disk, DIRECTORY, IN_SERVER)
         assert found is not None
-        assert found.text == PUBLISH
+        assert found.source == PUBLISH
         assert (found.partition, found.term) == (7, 1)
         marked.append((found.index, found.number, int(message)))
 
@@ -98,7 +98,7 @@ def test_the_mark_names_the_command_that_runs_and_none_afterwards() -> None:
 
 
 def test_a_full_disk_does_not_prevent_scripts_from_running() -> None:
-    disk = FaultyDisk(SeededChance(1), capacity=100)
+    disk = FaultyDisk(SeededRng(1), capacity=100)
     keyspace = Keyspace()
     marks = ScriptMarks(0, ScriptMark(disk, DIRECTORY, IN_SERVER))
     apply_entry(keyspace, entry(1, [b"EVAL", INCREMENT, b"1", b"count"]), marks)
@@ -136,7 +136,7 @@ def test_salvage_on_a_cluster_member_advises_repeating_it_on_every_replica(
     fs, directory = RealFileSystem(), str(tmp_path)
     write_log(fs, directory)
     members = [Member(digit * 40, "", 7000, 17000, "", "host") for digit in "123"]
-    Membership(fs, directory).join(Genesis("c", 16, 3, members), [])
+    Membership(fs, directory).join(InitialCluster("c", 16, 3, members), [])
     assert run(["salvage", directory, "--accept-loss"]) == 0
     assert "on every node of the cluster that holds partition 0" in capsys.readouterr().out
     assert count_of(fs, directory) == b"3"
@@ -146,14 +146,14 @@ def test_salvage_on_a_cluster_member_advises_repeating_it_on_every_replica(
 def test_a_crash_at_every_disk_operation_leaves_the_old_log_or_the_new_one(
     power_loss: bool,
 ) -> None:
-    intact = FaultyDisk(SeededChance(1))
+    intact = FaultyDisk(SeededRng(1))
     write_log(intact, DIRECTORY)
     outcomes = set()
     for seed in range(5):
         for operation in range(100):
             disk = intact.after_kill().durable_image()
             ScriptMark(disk, DIRECTORY, IN_SERVER).begin(0, 1, 2, 1, INCREMENT)
-            disk.chance = SeededChance(seed)
+            disk.rng = SeededRng(seed)
             loss = find_script(disk, DIRECTORY, recover(disk, DIRECTORY).partitions)
             assert loss is not None
             disk.operations, disk.crash_at = 0, operation

@@ -5,13 +5,13 @@ import errno
 
 import pytest
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.entry import Entry
 from respkv.errors import InvariantViolation
 from respkv.log.damage import LogDamaged
 from respkv.log.files import DirectoryLocked, join
 from respkv.log.segment import read_entries
-from respkv.log.spares import NoRoom
+from respkv.log.spares import DiskFull
 from respkv.log.wal import Wal
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.log.spares import fill_spares
@@ -30,7 +30,7 @@ def entry(index: int, term: int = 1) -> Entry:
 
 def test_a_torn_batch_among_unsynced_ones_is_discarded_and_not_reported_as_damage() -> None:
     """With everysec several batches are unsynced, so a gap among them breaks no guarantee."""
-    disk = FaultyDisk(SeededChance(3))
+    disk = FaultyDisk(SeededRng(3))
     wal = open_wal(disk)
     wal.add_entries(0, [entry(1)])
     wal.write()
@@ -39,7 +39,7 @@ def test_a_torn_batch_among_unsynced_ones_is_discarded_and_not_reported_as_damag
         wal.add_entries(0, [entry(index)])
         wal.write()
     for seed in range(200):
-        disk.chance = SeededChance(seed)
+        disk.rng = SeededRng(seed)
         recovered = open_wal(disk.after_power_loss()).recovered[0]
         assert [e.index for e in recovered.entries] == list(range(1, len(recovered.entries) + 1))
         assert recovered.entries[0].index == 1
@@ -48,7 +48,7 @@ def test_a_torn_batch_among_unsynced_ones_is_discarded_and_not_reported_as_damag
 def test_discarded_batches_never_reappear() -> None:
     """Otherwise a later batch with the same salt could appear valid after a new batch."""
     for seed in range(300):
-        disk = FaultyDisk(SeededChance(seed))
+        disk = FaultyDisk(SeededRng(seed))
         wal = open_wal(disk)
         for index in range(1, 5):
             wal.add_entries(0, [entry(index)])
@@ -68,7 +68,7 @@ def test_discarded_batches_never_reappear() -> None:
 def test_recovery_syncs_data_that_was_only_in_the_page_cache() -> None:
     """Durability rule 1: a replica that has exposed an entry must not lose it afterwards."""
     for seed in range(20):
-        disk = FaultyDisk(SeededChance(seed))
+        disk = FaultyDisk(SeededRng(seed))
         wal = open_wal(disk)
         wal.add_entries(0, [entry(1)])
         wal.write()
@@ -78,7 +78,7 @@ def test_recovery_syncs_data_that_was_only_in_the_page_cache() -> None:
 
 
 def test_a_directory_is_free_again_once_its_log_is_closed_or_refused() -> None:
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     open_wal(disk).close()
     disk.flip_bit(join(DIRECTORY, "wal-0000000000000001"), 3)
     for _ in range(2):
@@ -87,7 +87,7 @@ def test_a_directory_is_free_again_once_its_log_is_closed_or_refused() -> None:
 
 
 def test_a_dropped_partition_may_come_back_in_a_later_batch_only() -> None:
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     wal = open_wal(disk)
     wal.add_hard_state(3, 9, 2)
     wal.add_entries(3, [entry(1, 9)])
@@ -106,7 +106,7 @@ def test_a_dropped_partition_may_come_back_in_a_later_batch_only() -> None:
 
 
 def test_entries_with_a_gap_are_refused_before_they_are_written() -> None:
-    wal = open_wal(FaultyDisk(SeededChance(1)))
+    wal = open_wal(FaultyDisk(SeededRng(1)))
     wal.add_entries(0, [entry(1), entry(2)])
     with pytest.raises(InvariantViolation, match="does not follow 2"):
         wal.add_entries(0, [entry(4)])
@@ -114,7 +114,7 @@ def test_entries_with_a_gap_are_refused_before_they_are_written() -> None:
 
 def test_closed_segments_give_the_entries_that_were_not_replaced() -> None:
     """Snapshots are built from closed segments while later segments are being written."""
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     wal = open_wal(disk)
     for term, first in ((1, 1), (2, 21), (3, 16)):
         for index in range(first, first + 20):
@@ -134,7 +134,7 @@ def test_closed_segments_give_the_entries_that_were_not_replaced() -> None:
 
 def test_a_readded_partition_is_read_from_closed_segments_after_its_new_snapshot() -> None:
     """A replica is dropped and added again, possibly from an older snapshot."""
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     wal = open_wal(disk)
     wal.add_snapshot(1, 89, 1)
     wal.add_entries(1, [entry(index) for index in range(90, 96)])
@@ -153,7 +153,7 @@ def test_a_readded_partition_is_read_from_closed_segments_after_its_new_snapshot
 
 def test_a_restarted_node_knows_which_partitions_pin_its_segments() -> None:
     """Durability rule 7: copying forward counts after a restart as it does before."""
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     wal = open_wal(disk)
     wal.add_entries(1, [entry(1), entry(2)])
     wal.add_entries(2, [entry(1)])
@@ -176,7 +176,7 @@ def test_a_restarted_node_knows_which_partitions_pin_its_segments() -> None:
 
 
 def test_closed_segments_report_allocated_and_used_bytes() -> None:
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     wal = open_wal(disk)
     for index in (1, 2, 3):
         wal.add_entries(0, [entry(index)])
@@ -190,7 +190,7 @@ def test_closed_segments_report_allocated_and_used_bytes() -> None:
 
 def test_a_write_to_a_full_disk_can_be_retried_once_there_is_space() -> None:
     """Durability rule 9: the failed write wrote nothing, so no data is lost."""
-    disk = FaultyDisk(SeededChance(1), capacity=SEGMENT_BYTES + 200)
+    disk = FaultyDisk(SeededRng(1), capacity=SEGMENT_BYTES + 200)
     wal = open_wal(disk)
     index = 0
 
@@ -201,7 +201,7 @@ def test_a_write_to_a_full_disk_can_be_retried_once_there_is_space() -> None:
             wal.add_entries(0, [entry(index)])
             wal.write()
 
-    with pytest.raises(NoRoom):
+    with pytest.raises(DiskFull):
         fill()
     assert not wal.roll()
     assert wal.full
@@ -213,7 +213,7 @@ def test_a_write_to_a_full_disk_can_be_retried_once_there_is_space() -> None:
 
 
 def test_a_second_server_on_the_directory_is_refused() -> None:
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     open_wal(disk)
     with pytest.raises(DirectoryLocked):
         open_wal(disk)
@@ -221,7 +221,7 @@ def test_a_second_server_on_the_directory_is_refused() -> None:
 
 def test_a_failed_sync_is_never_retried() -> None:
     """Durability rule 6: the page cache may have dropped what failed to reach the disk."""
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     wal = open_wal(disk)
     wal.add_entries(0, [entry(1)])
     wal.write()
@@ -233,7 +233,7 @@ def test_a_failed_sync_is_never_retried() -> None:
 
 
 def test_a_full_disk_is_reported_before_segments_run_out_and_clears_with_space() -> None:
-    disk = FaultyDisk(SeededChance(1), capacity=SEGMENT_BYTES + 100)
+    disk = FaultyDisk(SeededRng(1), capacity=SEGMENT_BYTES + 100)
     wal = open_wal(disk)
     fill_spares(wal)
     assert wal.full
@@ -246,15 +246,15 @@ def test_a_full_disk_is_reported_before_segments_run_out_and_clears_with_space()
 
 
 def test_a_batch_stays_pending_on_a_full_disk_and_is_written_later() -> None:
-    disk = FaultyDisk(SeededChance(1), capacity=SEGMENT_BYTES + 100)
+    disk = FaultyDisk(SeededRng(1), capacity=SEGMENT_BYTES + 100)
     wal = open_wal(disk)
     index = 0
     while not wal.full:
         index += 1
         wal.add_entries(0, [entry(index)])
-        with contextlib.suppress(NoRoom):
+        with contextlib.suppress(DiskFull):
             wal.write()
-    with pytest.raises(NoRoom):
+    with pytest.raises(DiskFull):
         wal.write()
     assert not wal.roll()
     disk.capacity *= 10
@@ -266,16 +266,16 @@ def test_a_batch_stays_pending_on_a_full_disk_and_is_written_later() -> None:
 
 def test_a_batch_that_gets_enospc_in_preallocated_space_is_written_later() -> None:
     """Copy-on-write file systems can return ENOSPC when preallocated blocks are overwritten."""
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     wal = open_wal(disk)
     fill_spares(wal)
-    spares = wal.bytes_at_hand()
+    spares = wal.preallocated_bytes()
     wal.add_entries(0, [entry(1)])
     disk.fail_next = errno.ENOSPC
-    with pytest.raises(NoRoom):
+    with pytest.raises(DiskFull):
         wal.write()
     assert wal.full
-    assert wal.bytes_at_hand() < spares  # a spare was deleted to free space
+    assert wal.preallocated_bytes() < spares  # a spare was deleted to free space
     wal.add_entries(0, [entry(2)])
     assert wal.write() == wal.next_lsn - 1
     wal.sync()

@@ -7,7 +7,7 @@ python -m tests.manual.options_table --write   writes them into docs/configurati
 import sys
 from typing import Final
 
-from respkv.config.ignored_directives import ELSEWHERE
+from respkv.config.ignored_directives import IGNORED
 from respkv.config.option import Option
 from respkv.config.options import ALIASES, OPTIONS
 from respkv.config.parsers import INT32_MAX
@@ -101,14 +101,14 @@ def tables() -> str:
     """Return the generated part of the page, in Markdown."""
     rows = [
         f"| `{option.name}` | {values_of(option).strip()} | {_settings(option)} "
-        f"| {option.text.replace('*', chr(92) + '*')} |"
+        f"| {option.description.replace('*', chr(92) + '*')} |"
         for option in OPTIONS.values()
-        if option.text
+        if option.description
     ]
     ignored = [
         f"| `{name}` | {_settings(option)} |"
         for name, option in sorted(OPTIONS.items())
-        if not option.text and name not in REFUSED_VALUES
+        if not option.description and name not in REFUSED_VALUES
     ]
     return "\n".join(
         [
@@ -136,7 +136,7 @@ def tables() -> str:
             "A configuration file may contain these, but CONFIG does not know them. The server logs those",
             "that differ from their defaults.",
             "",
-            f"{_names(sorted(ELSEWHERE))}.",
+            f"{_names(sorted(IGNORED))}.",
             "",
             "### Refused directives",
             "",

@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 import pytest
 
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.manual.pages import DOCS
 
 pytestmark = [pytest.mark.system, pytest.mark.usefixtures("redis_programs")]
@@ -86,7 +86,7 @@ class Operator:
         def succeeds() -> bool:
             with self._spawn(script, self._terminal, subprocess.PIPE) as process:
                 try:
-                    output = process.communicate(timeout=PATIENCE_SECONDS)[0].decode()
+                    output = process.communicate(timeout=WAIT_TIMEOUT_SECONDS)[0].decode()
                 except subprocess.TimeoutExpired:
                     os.killpg(process.pid, signal.SIGKILL)
                     output = process.communicate()[0].decode()

@@ -22,7 +22,7 @@ from respkv.cli.server import parse_arguments
 from tests.conftest import ServerProcess
 from tests.harness.dev_cluster import environment, free_ports, respkv
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS, until, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, until, wait_until
 from tests.processes.injection.full_disk import full_flag, make_full
 
 pytestmark = pytest.mark.system
@@ -84,7 +84,7 @@ def test_the_image_answers_other_machines_whatever_it_is_started_with(
         assert list((tmp_path / "data").glob("wal-*"))
     finally:
         server.terminate()
-        assert server.wait(PATIENCE_SECONDS) == 0
+        assert server.wait(WAIT_TIMEOUT_SECONDS) == 0
 
 
 def test_a_file_says_more_than_the_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -230,7 +230,7 @@ class Composed:
         for process in self._running.values():
             process.terminate()
         try:
-            return [process.wait(PATIENCE_SECONDS) for process in self._running.values()]
+            return [process.wait(WAIT_TIMEOUT_SECONDS) for process in self._running.values()]
         finally:
             for process in self._running.values():
                 process.kill()
@@ -276,7 +276,7 @@ async def test_composes_nodes_serve_clients_in_other_containers_and_on_this_mach
             page = "http://{}:{}/status".format(*composed.outside("127.0.0.1", 8080))
 
             def counted() -> tuple[int, int]:
-                status = httpx.get(page, timeout=PATIENCE_SECONDS).json()
+                status = httpx.get(page, timeout=WAIT_TIMEOUT_SECONDS).json()
                 return status.get("nodes_up"), status.get("keys")
 
             # Leaders may still move. In a thread, as this loop forwards the port.

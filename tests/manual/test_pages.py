@@ -45,7 +45,7 @@ def test_the_option_tables_are_current() -> None:
 
 
 def test_every_documented_option_names_its_values() -> None:
-    documented = [option for option in OPTIONS.values() if option.text]
+    documented = [option for option in OPTIONS.values() if option.description]
     missing = [option.name for option in documented if not options_table.values_of(option)]
     assert not missing, "add them to KINDS in tests/manual/options_table.py"
 

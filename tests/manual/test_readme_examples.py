@@ -20,7 +20,7 @@ import redis
 
 from respkv.cli.dev_cluster import HTTP_PORT_OFFSET
 from tests.harness.dev_cluster import free_ports
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.manual.generated import ROOT
 
 README = (ROOT / "README.md").read_text()
@@ -57,7 +57,7 @@ class Terminal:
         """Run a command that must succeed, and return its output."""
         done = subprocess.run(
             self._shell(command), cwd=self._directory, env=self._environment,
-            capture_output=True, text=True, timeout=PATIENCE_SECONDS,
+            capture_output=True, text=True, timeout=WAIT_TIMEOUT_SECONDS,
         )  # fmt: skip
         assert done.returncode == 0, (command, done.stdout, done.stderr, self.log())
         return done.stdout
@@ -83,7 +83,7 @@ class Terminal:
         for process in self._background:
             process.terminate()
             try:
-                process.wait(PATIENCE_SECONDS)
+                process.wait(WAIT_TIMEOUT_SECONDS)
             except subprocess.TimeoutExpired:
                 os.killpg(process.pid, signal.SIGKILL)
                 process.wait()
@@ -126,6 +126,6 @@ def test_the_server_of_the_install_line_serves_the_dashboard(terminal: Terminal)
 @pytest.mark.parametrize("mode", ["standalone", "replicated", "cluster"])
 def test_each_mode_starts_with_its_command(terminal: Terminal, mode: str) -> None:
     terminal.start(MODE_COMMANDS[mode])
-    with redis.Redis("127.0.0.1", terminal.port, socket_timeout=PATIENCE_SECONDS) as client:
+    with redis.Redis("127.0.0.1", terminal.port, socket_timeout=WAIT_TIMEOUT_SECONDS) as client:
         assert client.info("cluster")["cluster_enabled"] == (mode == "cluster")
     assert ("node 3" in terminal.log()) == (mode != "standalone")

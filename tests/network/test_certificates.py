@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.network.tls.certificates import ends_of
+from respkv.network.tls.certificates import parse_expiries
 from tests.harness.certificates import Authority
 
 pytestmark = pytest.mark.system
@@ -18,13 +18,13 @@ def test_expiry_of_each_certificate_in_a_file_is_read(tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     days = (1, 20_000, -1)
     files = [Path(authority.issue(str(end), days=end).cert).read_text() for end in days]
-    ends = ends_of("a comment\n" + "\n".join(files))
+    ends = parse_expiries("a comment\n" + "\n".join(files))
     assert [round((end - time.time()) / DAY) for end in ends] == list(days)
 
 
 @pytest.mark.parametrize("text", ["", "x", "-----BEGIN CERTIFICATE-----\n-----END CERTIFICATE"])
 def test_file_may_contain_no_certificates(text: str) -> None:
-    assert ends_of(text) == []
+    assert parse_expiries(text) == []
 
 
 def test_a_damaged_certificate_is_refused(tmp_path: Path) -> None:
@@ -35,4 +35,4 @@ def test_a_damaged_certificate_is_refused(tmp_path: Path) -> None:
         [lines[0], "%", lines[-1]],
     ):
         with pytest.raises(ValueError, match=r"."):
-            ends_of("\n".join(damaged))
+            parse_expiries("\n".join(damaged))

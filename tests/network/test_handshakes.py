@@ -3,7 +3,7 @@
 import asyncio
 import time
 
-from respkv.network.tls.handshake_queue import TURN_SECONDS, Handshakes
+from respkv.network.tls.handshake_queue import TURN_SECONDS, HandshakeQueue
 
 STEPS = 40
 
@@ -18,7 +18,7 @@ async def test_other_tasks_run_between_handshakes() -> None:
             pass
         done.append(number)
 
-    handshakes = Handshakes()
+    handshakes = HandshakeQueue()
     for number in range(STEPS):
         handshakes.add(lambda number=number: step(number))
     while len(done) < STEPS:
@@ -32,7 +32,7 @@ async def test_failed_handshake_does_not_delay_others() -> None:
     failures: list[object] = []
     asyncio.get_running_loop().set_exception_handler(lambda _, context: failures.append(context))
     done = asyncio.Event()
-    handshakes = Handshakes()
+    handshakes = HandshakeQueue()
     handshakes.add(lambda: [][0])
     handshakes.add(done.set)
     async with asyncio.timeout(60):

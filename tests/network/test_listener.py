@@ -12,7 +12,7 @@ import redis
 from tests.commands.reference import Reference, Served, Server
 from tests.conftest import ServerProcess
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -146,7 +146,7 @@ def test_client_listeners_follow_bind_and_config_set(tmp_path: Path) -> None:
 def test_server_without_any_listener_does_not_start(tmp_path: Path, places: list[str]) -> None:
     server = ServerProcess(tmp_path / "data", *places)
     server.launch()
-    assert server.process.wait(PATIENCE_SECONDS) == 1
+    assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 1
     assert "nobody could connect: name a --port" in server.log.read_text()
 
 
@@ -184,7 +184,7 @@ def test_unusable_unix_socket_path_is_reported(tmp_path: Path, name: str, why: s
     (tmp_path / "file").write_text("of somebody")
     server = ServerProcess(tmp_path / "data", "--unixsocket", str(tmp_path / name))
     server.launch()
-    assert server.process.wait(PATIENCE_SECONDS) == 1
+    assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 1
     assert f"cannot listen on {tmp_path / name}: {why}" in server.log.read_text()
     assert "choose another --unixsocket" in server.log.read_text()
     assert (tmp_path / "file").read_text() == "of somebody"

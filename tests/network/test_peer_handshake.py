@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.entry import SEMANTICS, UNTOLD_SEMANTICS
+from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
 from respkv.network.peer.handshake import (
     NONCE_BYTES,
     REASONS,
@@ -102,22 +102,22 @@ def test_unknown_semantics_are_refused_by_both_sides_whatever_follows_them() -> 
 
 
 def test_release_that_lacks_the_active_semantics_is_refused_in_both_directions() -> None:
-    dialer, acceptor = pair(dialer=of_release(UNTOLD_SEMANTICS, "a"))
+    dialer, acceptor = pair(dialer=of_release(DEFAULT_SEMANTICS, "a"))
     with pytest.raises(WrongVersion):
         dialer.proof(acceptor.challenge(dialer.hello()))
-    dialer, acceptor = pair(acceptor=of_release(UNTOLD_SEMANTICS, "b"))
+    dialer, acceptor = pair(acceptor=of_release(DEFAULT_SEMANTICS, "b"))
     with pytest.raises(WrongVersion):
         acceptor.challenge(dialer.hello())
 
 
 def test_node_that_supports_the_active_semantics_but_has_not_activated_them_is_accepted() -> None:
-    run_handshake(*pair(dialer=Identity("a", "cluster", SECRET, UNTOLD_SEMANTICS)))
-    run_handshake(*pair(acceptor=Identity("b", "cluster", SECRET, UNTOLD_SEMANTICS)))
+    run_handshake(*pair(dialer=Identity("a", "cluster", SECRET, DEFAULT_SEMANTICS)))
+    run_handshake(*pair(acceptor=Identity("b", "cluster", SECRET, DEFAULT_SEMANTICS)))
 
 
 def test_previous_release_is_accepted_until_newer_semantics_are_active() -> None:
-    upgraded = Identity("b", "cluster", SECRET, UNTOLD_SEMANTICS)
-    wire = run_handshake(*pair(dialer=of_release(UNTOLD_SEMANTICS, "a"), acceptor=upgraded))
+    upgraded = Identity("b", "cluster", SECRET, DEFAULT_SEMANTICS)
+    wire = run_handshake(*pair(dialer=of_release(DEFAULT_SEMANTICS, "a"), acceptor=upgraded))
     assert {message[:2] for message in wire[:2]} == {b"\x03\x00"}
 
 

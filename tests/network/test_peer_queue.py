@@ -39,7 +39,7 @@ class Receiver:
         self.frames = 0
 
     def take(self, queue: PeerQueue, bytes_max: int) -> None:
-        for kind, flags, body in self.splitter.feed(b"".join(queue.take(bytes_max))):
+        for kind, flags, body in self.splitter.feed(b"".join(queue.pop_frames(bytes_max))):
             self.frames += 1
             if kind == MESSAGES:
                 for start, end in message_bounds(body):
@@ -77,7 +77,7 @@ def test_appends_of_a_partition_stay_in_order_and_all_arrive(
     while queue.bytes:
         receiver.take(queue, BODY_BYTES_MAX)
     assert queue.messages == 0
-    assert queue.messages_taken == len(receiver.received) == len(steps)
+    assert queue.messages_dequeued == len(receiver.received) == len(steps)
     for partition in range(3):
         for kind in ("append", "heartbeat"):
             numbers = [one[2] for one in receiver.received if one[:2] == (partition, kind)]
@@ -108,7 +108,7 @@ def test_batches_for_the_leader_may_be_large_and_stay_in_order() -> None:
         assert queue.add(0, Forward(1, 2, 1, 1, number, False, bytes(size)))
     joiner = ChunkJoiner()
     numbers = []
-    for kind, flags, body in FrameSplitter().feed(b"".join(queue.take(8 << 20))):
+    for kind, flags, body in FrameSplitter().feed(b"".join(queue.pop_frames(8 << 20))):
         joined = joiner.add(flags, body) if kind == CHUNK else None
         if joined is not None:
             message = decode_message(joined, 0, len(joined))[1]
@@ -138,7 +138,7 @@ def test_full_queue_refuses_data_but_accepts_heartbeats_up_to_a_second_bound() -
     assert heartbeats > 1000
     assert queue.bytes < (1 << 20) + CONTROL_BYTES_RESERVED + 100
     queue.clear()
-    assert (queue.bytes, queue.messages, queue.take(1)) == (0, 0, [])
+    assert (queue.bytes, queue.messages, queue.pop_frames(1)) == (0, 0, [])
     assert queue.add(1, append(1, 5 << 20))  # the largest entry fits into an empty queue
 
 

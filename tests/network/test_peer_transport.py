@@ -16,7 +16,7 @@ from respkv.network.peer import protocol
 from respkv.network.peer.handshake import NONCE_BYTES, Acceptor, Dialer, Identity
 from respkv.network.peer.protocol import CHALLENGE, HELLO, PROOF, REFUSAL, SLICE_BYTES, WELCOME
 from respkv.network.peer.send_queue import CHUNK, MESSAGES, PeerQueue, message_bounds
-from respkv.network.peer.transport import STRANGERS_MAX, PeerNetwork
+from respkv.network.peer.transport import UNAUTHENTICATED_MAX, PeerNetwork
 from respkv.replica.protocol.codec import PeerMessage, decode_message
 from respkv.replica.protocol.snapshot_transfer import SnapshotChunk
 from respkv.wire.frames import MORE, Frame, FrameSplitter, pack_frame
@@ -370,7 +370,7 @@ async def test_flood_is_read_in_slices_that_let_other_tasks_run(
     queue = PeerQueue(1 << 30)
     for number in range(20_000):
         queue.add(0, append(2, number, 400))
-    flood = b"".join(queue.take(1 << 30))
+    flood = b"".join(queue.pop_frames(1 << 30))
     async with authenticated(node) as raw:
         loop = asyncio.get_running_loop()
         slices: list[int] = []
@@ -401,7 +401,7 @@ async def test_unauthenticated_connection_cannot_announce_a_large_frame(cluster:
 
 async def test_unauthenticated_connections_are_bounded(cluster: Cluster) -> None:
     node = await knows_node_1(cluster)
-    silent = [await asyncio.open_connection(HOST, node.port) for _ in range(STRANGERS_MAX)]
+    silent = [await asyncio.open_connection(HOST, node.port) for _ in range(UNAUTHENTICATED_MAX)]
     try:
         async with connected(node.port) as raw:
             assert await raw.frame() is None
@@ -502,7 +502,7 @@ async def test_second_connection_of_a_peer_closes_the_first(cluster: Cluster) ->
         assert await first.frame() is None
         queue = PeerQueue(1 << 20)
         queue.add(0, heartbeat(2, 5))
-        second.writer.write(b"".join(queue.take(1 << 20)))
+        second.writer.write(b"".join(queue.pop_frames(1 << 20)))
         await cluster.until(lambda: node.delivered == [("heartbeat", 5)])
 
 
@@ -664,7 +664,7 @@ async def test_message_with_a_wrong_sender_or_recipient_is_refused(
     queue.add(0, heartbeat(2, 1))
     queue.add(0, heartbeat(recipient, 2, sender=sender))
     async with authenticated(node) as raw:
-        raw.writer.write(b"".join(queue.take(1 << 20)))
+        raw.writer.write(b"".join(queue.pop_frames(1 << 20)))
         assert await raw.frame() is None
     assert node.inbox == []
 
@@ -679,7 +679,7 @@ async def test_drain_reads_messages_that_arrived_while_the_node_was_paused(
             queue.add(0, heartbeat(2, number))
         descriptor = raw.writer.get_extra_info("socket").fileno()
         with socket.socket(fileno=os.dup(descriptor)) as direct:
-            direct.sendall(b"".join(queue.take(1 << 20)))  # the loop does not run meanwhile
+            direct.sendall(b"".join(queue.pop_frames(1 << 20)))  # the loop does not run meanwhile
         await node.network.drain()
         assert node.delivered == [("heartbeat", number) for number in range(10)]
 
@@ -693,5 +693,5 @@ async def test_a_message_cut_off_by_the_end_of_a_connection_is_not_delivered(
     async with authenticated(node) as raw:
         queue = PeerQueue(1 << 20)
         queue.add(0, heartbeat(2, 1))
-        raw.writer.write(b"".join(queue.take(1 << 20)))
+        raw.writer.write(b"".join(queue.pop_frames(1 << 20)))
         await cluster.until(lambda: node.delivered == [("heartbeat", 1)])

@@ -17,7 +17,7 @@ def read(reader: ReplyReader, *chunks: bytes) -> list[Any]:
     found = []
     for chunk in chunks:
         reader.feed(chunk)
-        while (reply := reader.take()) is not UNFINISHED:
+        while (reply := reader.next_reply()) is not UNFINISHED:
             found.append(str(reply) if isinstance(reply, hiredis.ReplyError) else reply)
     return found
 

@@ -10,17 +10,17 @@ from pathlib import Path
 import pytest
 import uvloop
 
-from respkv.cluster.bootstrap import FormingNode
+from respkv.cluster.bootstrap import Bootstrapper
 from respkv.config import Config
 from respkv.log.filesystem import RealFileSystem
 from respkv.network.peer.tls import PeerTls
-from respkv.node.cluster.bootstrap import form
+from respkv.node.cluster.bootstrap import run_bootstrap
 from respkv.node.multiraft.cluster_file import Membership
 from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import reset
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system
 
@@ -39,7 +39,9 @@ def suspended(server: ServerProcess | HttpServer) -> Iterator[None]:
 def send_and_reset(server: ServerProcess | HttpServer, port: int, request: bytes) -> None:
     """Reset before the server accepts, so that it can read the request but not the peer address."""
     with suspended(server):
-        connection = socket.create_connection(("127.0.0.1", port), PATIENCE_SECONDS, (REMOTE, 0))
+        connection = socket.create_connection(
+            ("127.0.0.1", port), WAIT_TIMEOUT_SECONDS, (REMOTE, 0)
+        )
         connection.sendall(request)
         reset(connection)
 
@@ -99,11 +101,13 @@ def test_bootstrap_retries_when_a_peer_resets_the_connection(tmp_path: Path, tur
     async def run(listener: socket.socket) -> None:
         config = Config()
         config.set("cluster-peers", f"127.0.0.1:{listener.getsockname()[1]}", "the test")
-        node = FormingNode(Membership(RealFileSystem(), str(tmp_path)), config)
-        bootstrapping = asyncio.create_task(form(node, PeerTls()))
+        node = Bootstrapper(Membership(RealFileSystem(), str(tmp_path)), config)
+        bootstrapping = asyncio.create_task(run_bootstrap(node, PeerTls()))
         dying = asyncio.create_task(die_twice(listener))
         ended, _ = await asyncio.wait(
-            (bootstrapping, dying), timeout=PATIENCE_SECONDS, return_when=asyncio.FIRST_COMPLETED
+            (bootstrapping, dying),
+            timeout=WAIT_TIMEOUT_SECONDS,
+            return_when=asyncio.FIRST_COMPLETED,
         )
         assert ended == {dying}
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from respkv.network.resolver import ASKED_AT_ONCE_MAX, NameResolver
-from tests.harness.wait import PATIENCE_SECONDS, until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, until
 
 
 def answer(*addresses: str) -> list[Any]:
@@ -44,7 +44,7 @@ async def test_concurrent_lookups_are_bounded_including_cancelled_ones() -> None
 
     def resolve(host: str, *_: object) -> list[Any]:
         asked.append(host)
-        asyncio.run_coroutine_threadsafe(open_.wait(), loop).result(PATIENCE_SECONDS)
+        asyncio.run_coroutine_threadsafe(open_.wait(), loop).result(WAIT_TIMEOUT_SECONDS)
         return answer("10.0.0.1")
 
     names = NameResolver(resolve)
@@ -81,5 +81,5 @@ asyncio.run(main())
 
 def test_hung_name_server_does_not_prevent_exit() -> None:
     run = [sys.executable, "-c", PROGRAM]
-    ended = subprocess.run(run, capture_output=True, timeout=PATIENCE_SECONDS, check=True)
+    ended = subprocess.run(run, capture_output=True, timeout=WAIT_TIMEOUT_SECONDS, check=True)
     assert ended.stderr == b""

@@ -5,14 +5,16 @@ from pathlib import Path
 
 import pytest
 
-from respkv.cluster.initial_cluster import Genesis, Member
+from respkv.cluster.initial_cluster import InitialCluster, Member
 from respkv.cluster.replacements import Replacement
 from respkv.log.damage import LogDamaged
 from respkv.log.filesystem import RealFileSystem
 from respkv.node.multiraft.cluster_file import Membership, is_member
 from tests.conftest import ServerProcess
 
-INITIAL_CLUSTER = Genesis("c", 16, 2, [Member(d * 40, "", 7000, 17000, "", "host") for d in "12"])
+INITIAL_CLUSTER = InitialCluster(
+    "c", 16, 2, [Member(d * 40, "", 7000, 17000, "", "host") for d in "12"]
+)
 
 
 def test_the_identity_is_persisted_and_each_start_is_counted(tmp_path: Path) -> None:
@@ -22,7 +24,7 @@ def test_the_identity_is_persisted_and_each_start_is_counted(tmp_path: Path) -> 
     first.join(
         INITIAL_CLUSTER, [Replacement("1" * 40, Member("3" * 40, "", 7002, 17002, "", "host"))]
     )
-    first.keep_peer("2" * 40, {"port": 7009})
+    first.persist_peer("2" * 40, {"port": 7009})
     second = Membership(fs, directory)
     assert (second.node_id, second.is_confirmed) == (first.node_id, True)
     assert [each.member.node_id for each in second.replacements] == ["3" * 40]

@@ -8,7 +8,7 @@ import redis
 from tests.conftest import ServerProcess
 from tests.harness.local_cluster import Trio
 from tests.harness.local_replicated import OneServer
-from tests.harness.text_client import Talk
+from tests.harness.text_client import InlineClient
 
 pytestmark = pytest.mark.system
 
@@ -30,7 +30,7 @@ CLUSTER_COMMANDS = "CLUSTER INFO; CLUSTER NODES; CLUSTER SHARDS"
 
 def run_all(server: ServerProcess, *lists: str) -> None:
     for commands in (EXPORTER, DATADOG, INSIGHT, *lists):
-        with Talk(server) as talk:
+        with InlineClient(server) as talk:
             for line in commands.split(";"):
                 assert not isinstance(talk.until_run(line.strip()), str), line
     with redis.Redis(port=server.port) as client:

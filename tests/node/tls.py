@@ -14,7 +14,7 @@ from redis.retry import Retry
 from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority, Issued
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 AT_ONCE = Retry(NoBackoff(), 0)  # redis-py's own retries would take seconds
 
@@ -65,7 +65,7 @@ class TlsServer(ServerProcess):
                 "ssl_keyfile": self.client.key,
                 "decode_responses": True,
                 "retry": AT_ONCE,
-                "socket_timeout": PATIENCE_SECONDS,
+                "socket_timeout": WAIT_TIMEOUT_SECONDS,
                 **options,
             }
         )

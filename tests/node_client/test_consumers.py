@@ -11,7 +11,7 @@ import pytest
 import redis
 
 from tests.harness.local_cluster import Trio
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.node_client.test_node_client import HERE
 
 pytestmark = pytest.mark.ecosystem
@@ -73,7 +73,7 @@ def test_blocked_consumers_see_no_error_during_a_rolling_restart(tmp_path: Path)
             expected = {f"{key} {item}" for each in keys.values() for key in each}
             for line in sorted(expected):
                 assert isinstance(trio.at_leader("RPUSH", line.split()[0].encode(), item), int)
-            received = {lines.get(timeout=PATIENCE_SECONDS) for _ in expected}
+            received = {lines.get(timeout=WAIT_TIMEOUT_SECONDS) for _ in expected}
             assert received == expected
 
         deliver_to_all("first")
@@ -86,4 +86,4 @@ def test_blocked_consumers_see_no_error_during_a_rolling_restart(tmp_path: Path)
         deliver_to_all("end")
         for thread in threads:
             thread.join()
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []

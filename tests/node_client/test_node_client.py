@@ -8,7 +8,7 @@ import pytest
 from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
 from tests.harness.local_cluster import Trio
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.node.tls import TlsServer
 
 pytestmark = pytest.mark.ecosystem
@@ -25,13 +25,13 @@ def test_typical_commands_through_node_redis(server: ServerProcess, resp: int) -
 def test_typical_commands_through_node_redis_cluster(tmp_path: Path, resp: int) -> None:
     with Trio(tmp_path) as trio:
         run_client("cluster.mjs", trio.nodes[0].port, resp)
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def test_typical_commands_through_ioredis_cluster(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         run_client("ioredis_cluster.mjs", trio.nodes[0].port)
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def test_ioredis_connects_over_tls_as_an_acl_user(tmp_path: Path) -> None:
@@ -48,7 +48,7 @@ def test_messages_through_ioredis(server: ServerProcess) -> None:
 def test_messages_through_ioredis_cluster(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         run_client("ioredis_pubsub.mjs", "cluster", trio.nodes[0].port)
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 @pytest.mark.parametrize("client", ["ioredis", "node-redis"])
@@ -72,8 +72,8 @@ def test_cluster_clients_follow_leadership_transfers_and_survive_a_failover(
             finally:
                 run.kill()
         assert run.returncode == 0, output
-        assert doomed.process.wait(PATIENCE_SECONDS) != 0
-        assert trio.faults_logged() == []
+        assert doomed.process.wait(WAIT_TIMEOUT_SECONDS) != 0
+        assert trio.errors_logged() == []
 
 
 def run_client(name: str, *arguments: int | str) -> None:

@@ -78,7 +78,7 @@ class Rounds:
 
     def run(self, number: int, fault: Fault) -> Round:
         """Run one round."""
-        logged_before = set(self._trio.faults_logged())
+        logged_before = set(self._trio.errors_logged())
         seen = Observations()
         context = FaultContext(self._trio, self._rng, seen)
         asyncio.run(self._load(fault, context, number))
@@ -95,7 +95,7 @@ class Rounds:
         for slot, transactions in seen.slots.items():
             broken += [f"slot {slot!r}: {found}" for found in anomalies(transactions)]
             known += sum(transaction.known for transaction in transactions)
-        logged = [line for line in self._trio.faults_logged() if line not in logged_before]
+        logged = [line for line in self._trio.errors_logged() if line not in logged_before]
         errors = [*broken, *seen.unexpected[:5], *logged]
         return Round(
             number, fault.__name__, self._disk, seen.acknowledged, seen.unknown, seen.refused,

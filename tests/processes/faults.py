@@ -11,9 +11,9 @@ import hiredis
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.records import FIRST_BATCH_AT
 from respkv.log.recovery import recover
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 from tests.harness.raw_client import Connection
-from tests.harness.wait import PATIENCE_SECONDS, until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, until
 from tests.processes.injection.full_disk import full_flag
 from tests.processes.injection.wrong_clock import set_clock
 from tests.processes.load.cluster_writers import Observations
@@ -46,19 +46,19 @@ class FaultContext:
     in_flight_at_kills: int = 0
 
     @property
-    def nodes(self) -> list[TrioProcess]:
+    def nodes(self) -> list[LocalNode]:
         """The nodes of the cluster."""
         return self.trio.nodes
 
-    async def leader(self) -> TrioProcess:
+    async def leader(self) -> LocalNode:
         """Return the leader of a random key."""
         key = b"{key:%d}" % self.rng.randrange(96)
         return await asyncio.to_thread(self.trio.leader_of, key)
 
-    async def leading_least(self) -> TrioProcess:
+    async def leading_least(self) -> LocalNode:
         """Return the node that leads the fewest slots, and so is mostly a follower."""
 
-        def count() -> TrioProcess:
+        def count() -> LocalNode:
             slots = {node.port: 0 for node in self.nodes}
             for first, last, leader in self.nodes[0].led_slots():
                 slots[leader] += last - first + 1
@@ -66,22 +66,22 @@ class FaultContext:
 
         return await asyncio.to_thread(count)
 
-    def kill(self, *nodes: TrioProcess) -> None:
+    def kill(self, *nodes: LocalNode) -> None:
         """Kill these nodes simultaneously with SIGKILL; on lossy disks that is a power loss."""
         for node in nodes:
             self.in_flight_at_kills += self.seen.in_flight[node.port]
-            node.strike()
+            node.kill_nowait()
         for node in nodes:
             node.process.wait()
 
-    async def start(self, *nodes: TrioProcess) -> None:
+    async def start(self, *nodes: LocalNode) -> None:
         """Start these nodes simultaneously, and wait until they answer."""
         for node in nodes:
             node.launch()
         for node in nodes:
             await asyncio.to_thread(node.wait_ready)
 
-    async def stop(self, node: TrioProcess) -> None:
+    async def stop(self, node: LocalNode) -> None:
         """Stop a node with SIGTERM, and check its exit code."""
         code = await asyncio.to_thread(node.stop)
         if code != 0:
@@ -232,7 +232,7 @@ async def flip_bit(context: FaultContext) -> None:
     logged_before = len(node.log_text())
     node.launch()
     try:
-        code = await asyncio.to_thread(node.process.wait, PATIENCE_SECONDS)
+        code = await asyncio.to_thread(node.process.wait, WAIT_TIMEOUT_SECONDS)
         logged = node.log_text()[logged_before:]
         if code == 0 or str(path) not in logged or "is damaged at byte " not in logged:
             raise Unexpected(f"{path} damaged at {offset}, status {code}:\n{logged}")
@@ -242,7 +242,7 @@ async def flip_bit(context: FaultContext) -> None:
     await context.start(node)
 
 
-async def _fill_log(context: FaultContext, node: TrioProcess, writes: int) -> None:
+async def _fill_log(context: FaultContext, node: LocalNode, writes: int) -> None:
     """Write large values through a node, as long as it leads a partition."""
     connection = await Connection.open(node.port)
     try:
@@ -257,7 +257,7 @@ async def _fill_log(context: FaultContext, node: TrioProcess, writes: int) -> No
         connection.close()
 
 
-async def _lead_and_fill_log(context: FaultContext, node: TrioProcess, writes: int) -> None:
+async def _lead_and_fill_log(context: FaultContext, node: LocalNode, writes: int) -> None:
     if node.port not in await asyncio.to_thread(context.trio.leaders):
         await asyncio.to_thread(node.call, "CLUSTER", "FAILOVER")
     await _fill_log(context, node, writes)
@@ -270,7 +270,7 @@ async def fill_disk(context: FaultContext) -> None:
     logged_before = len(full.log_text())
     flag.touch()
     try:
-        async with asyncio.timeout(PATIENCE_SECONDS):
+        async with asyncio.timeout(WAIT_TIMEOUT_SECONDS):
             while "writes: MISCONF No room" not in full.log_text()[logged_before:]:
                 await _lead_and_fill_log(context, full, BULK_WRITES_MAX)
             while full.port in await asyncio.to_thread(context.trio.leaders):
@@ -280,12 +280,12 @@ async def fill_disk(context: FaultContext) -> None:
         await context.served()
     finally:
         flag.unlink()
-    async with asyncio.timeout(PATIENCE_SECONDS):
+    async with asyncio.timeout(WAIT_TIMEOUT_SECONDS):
         while not await asyncio.to_thread(_writes_again, context.trio, full):
             await asyncio.sleep(0.05)
 
 
-def _writes_again(trio: Trio, node: TrioProcess) -> bool:
+def _writes_again(trio: Trio, node: LocalNode) -> bool:
     try:
         return bool(node.call("SET", trio.key_led_now(node, "bulk"), "small") == b"OK")
     except LookupError:

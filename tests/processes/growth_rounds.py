@@ -17,7 +17,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 from tests.processes.cluster_rounds import Round, Rounds
 from tests.processes.faults import Fault, FaultContext
 from tests.processes.replace_rounds import PARTITIONS, REPLACED_BY_SECONDS, logged, node_id
@@ -27,13 +27,13 @@ MOVING_SECONDS: Final = 1.0  # the fault comes within this time of the request
 _numbers = itertools.count(1)
 
 
-def _start_admin_command(contact: TrioProcess, *words: str) -> "subprocess.Popen[str]":
+def _start_admin_command(contact: LocalNode, *words: str) -> "subprocess.Popen[str]":
     command = [sys.executable, "-m", "respkv", "cluster", *words, "--port", str(contact.port)]
     command += ["--timeout", str(REPLACED_BY_SECONDS)]
     return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
 
-async def _finish(contact: TrioProcess, words: tuple[str, ...], fault: Callable[[], None]) -> None:
+async def _finish(contact: LocalNode, words: tuple[str, ...], fault: Callable[[], None]) -> None:
     """Run an admin command during a fault; retry it once if the fault made it fail."""
     command = _start_admin_command(contact, *words)
     await asyncio.sleep(MOVING_SECONDS * random.random())
@@ -48,12 +48,12 @@ async def _finish(contact: TrioProcess, words: tuple[str, ...], fault: Callable[
 
 
 async def _join_and_leave(
-    context: FaultContext, choose: Callable[[TrioProcess], TrioProcess | None]
+    context: FaultContext, choose: Callable[[LocalNode], LocalNode | None]
 ) -> None:
     """Add a node and remove it; during each step, restart the node that `choose` returns."""
     contact = context.rng.choice(context.nodes)
     directory = contact.directory.parent / f"new{next(_numbers)}"
-    joining_node = TrioProcess(
+    joining_node = LocalNode(
         directory, "--cluster-join", f"127.0.0.1:{contact.port}", default_timeout=True
     )
 

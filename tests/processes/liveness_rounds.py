@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 
 STEPS: Final = 20
 HEALED_EVERY: Final = 4  # steps, on average
@@ -27,7 +27,7 @@ class Rounds:
         self.done: list[str] = []
         self._trio = trio
         self._rng = rng
-        self._paused: set[TrioProcess] = set()
+        self._paused: set[LocalNode] = set()
 
     def run(self, steps: int) -> None:
         """Take random steps, then heal the cluster."""
@@ -40,20 +40,20 @@ class Rounds:
                 self._heal()
         self._heal()
 
-    def _kill(self, node: TrioProcess) -> None:
+    def _kill(self, node: LocalNode) -> None:
         if node.is_running:
             node.kill()
             self._paused.discard(node)
 
-    def _stop(self, node: TrioProcess) -> None:
+    def _stop(self, node: LocalNode) -> None:
         if node.is_running and node not in self._paused:
             node.stop()
 
-    def _start(self, node: TrioProcess) -> None:
+    def _start(self, node: LocalNode) -> None:
         if not node.is_running:
             node.launch()
 
-    def _pause(self, node: TrioProcess) -> None:
+    def _pause(self, node: LocalNode) -> None:
         if node.is_running:
             node.pause()
             self._paused.add(node)
@@ -86,7 +86,7 @@ def run(directory: Path, seed: int, steps: int = STEPS) -> list[str]:
             rounds.run(steps)
         except AssertionError as error:
             raise AssertionError(f"seed {seed}, after {', '.join(rounds.done)}") from error
-        if faults := trio.faults_logged():
+        if faults := trio.errors_logged():
             raise AssertionError(f"seed {seed}, after {', '.join(rounds.done)}: {faults}")
     return rounds.done
 

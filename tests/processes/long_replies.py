@@ -21,7 +21,7 @@ from typing import Final
 import hiredis
 
 from respkv.keyspace.slots import slot_of
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 from tests.processes.load.cluster_writers import Connection
 
 FILL_PIPELINE: Final = 1_000
@@ -106,7 +106,7 @@ def _run_reader(
     asyncio.run(read())
 
 
-def _elections(nodes: list[TrioProcess]) -> int:
+def _elections(nodes: list[LocalNode]) -> int:
     texts = [node.call("INFO", "respkv").decode() for node in nodes]
     return sum(
         int(count) for text in texts for count in re.findall(r"elections_started:(\d+)", text)

@@ -20,9 +20,9 @@ from pathlib import Path
 
 from respkv.cluster.view import BUS_PORT_OFFSET
 from tests.conftest import ServerProcess
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 from tests.harness.local_replicated import OneServer
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 INTACT = "whole"
 REQUIRED = (
@@ -43,7 +43,7 @@ def check(fill: Path, expected: Path, port: int, *options: str) -> str:
             stdin=expected_file,
             capture_output=True,
             text=True,
-            timeout=PATIENCE_SECONDS,
+            timeout=WAIT_TIMEOUT_SECONDS,
             check=False,
         )
     return (done.stdout + done.stderr).strip().splitlines()[-1]
@@ -70,7 +70,7 @@ def check_three(fill: Path, folder: Path) -> str:
     node_mode = () if is_replicated else ("--cluster-enabled", "yes")
     log = folder / "dev-cluster.log"
     wait_until(
-        lambda: all(map(_is_free, ports)), lambda: f"{ports} are in use", 2 * PATIENCE_SECONDS
+        lambda: all(map(_is_free, ports)), lambda: f"{ports} are in use", 2 * WAIT_TIMEOUT_SECONDS
     )
     words = [sys.executable, "-m", "respkv", "dev-cluster", "--dir", str(directory)]
     if is_replicated:
@@ -94,7 +94,7 @@ def check_three(fill: Path, folder: Path) -> str:
             return check(fill, folder / "three.json", joining_node.port, *client_mode)
     finally:
         process.terminate()
-        process.wait(PATIENCE_SECONDS)
+        process.wait(WAIT_TIMEOUT_SECONDS)
 
 
 @contextlib.contextmanager
@@ -117,7 +117,7 @@ def _added_node(folder: Path, port: int, *options: str) -> Iterator[ServerProces
 def _run_admin_command(port: int, *words: str) -> None:
     command = [sys.executable, "-m", "respkv", "cluster", *words, "--port", str(port)]
     done = subprocess.run(
-        command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
+        command, capture_output=True, text=True, timeout=WAIT_TIMEOUT_SECONDS, check=False
     )
     if done.returncode != 0:
         raise RuntimeError(f"respkv cluster {words[0]}: {done.stdout}{done.stderr}")
@@ -134,7 +134,7 @@ def _is_free(port: int) -> bool:
     return False
 
 
-def _answers(node: TrioProcess) -> bool:
+def _answers(node: LocalNode) -> bool:
     return node.ask(b"PING") == b"+PONG\r\n"
 
 

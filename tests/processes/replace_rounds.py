@@ -16,7 +16,7 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 from tests.processes.cluster_rounds import Round, Rounds
 from tests.processes.faults import Fault, FaultContext
 
@@ -27,7 +27,7 @@ SAVED_BY_SECONDS: Final = 150.0
 PARTITIONS: Final = "8"  # each starts its own process for a snapshot
 
 
-def node_id(node: TrioProcess) -> str:
+def node_id(node: LocalNode) -> str:
     """Return the id under which a node runs."""
     found = node.call("CLUSTER", "MYID")
     assert isinstance(found, bytes)
@@ -35,7 +35,7 @@ def node_id(node: TrioProcess) -> str:
 
 
 def start_replace_command(
-    contact: TrioProcess, old_id: str, *options: str
+    contact: LocalNode, old_id: str, *options: str
 ) -> "subprocess.Popen[str]":
     """Start `respkv cluster replace`."""
     command = [sys.executable, "-m", "respkv", "cluster", "replace", old_id]
@@ -43,7 +43,7 @@ def start_replace_command(
     return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
 
-async def logged(node: TrioProcess, text: str) -> None:
+async def logged(node: LocalNode, text: str) -> None:
     async with asyncio.timeout(LOGGED_BY_SECONDS):
         while text not in node.log_text():
             await asyncio.sleep(0.02)
@@ -55,7 +55,7 @@ async def _finish(command: "subprocess.Popen[str]") -> None:
         raise RuntimeError(f"respkv cluster replace: {shown}")
 
 
-async def _lose(context: FaultContext) -> tuple[TrioProcess, list[TrioProcess], str]:
+async def _lose(context: FaultContext) -> tuple[LocalNode, list[LocalNode], str]:
     """Kill a node and restart it empty; return it, the other nodes, and its old id."""
     lost = context.rng.choice(context.nodes)
     others = [node for node in context.nodes if node is not lost]
@@ -102,7 +102,7 @@ async def damage_log(context: FaultContext) -> None:
 
 async def _begin_replacement(
     context: FaultContext,
-) -> tuple[TrioProcess, list[TrioProcess], "subprocess.Popen[str]"]:
+) -> tuple[LocalNode, list[LocalNode], "subprocess.Popen[str]"]:
     """Return a replacement that is catching up, the other nodes, and the running command."""
     lost, others, old_id = await _lose(context)
     command = start_replace_command(others[0], old_id)

@@ -21,7 +21,7 @@ import redis
 import redis.asyncio
 
 from respkv.keyspace.slots import slot_of
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 
 KEYS: Final = 64  # per writer, spread over the slots
 SETTLED_BY_SECONDS: Final = 60.0
@@ -153,7 +153,7 @@ def roll(directory: Path, rounds: int, writers: int, *options: str) -> RollingRe
                     during(result, f"stop {number}", lambda node=node: stop(node))
                     during(result, f"start {number}", lambda node=node: start(trio, node, shares))
         read_back(trio, result)
-        result.errors += trio.faults_logged()
+        result.errors += trio.errors_logged()
     return result
 
 
@@ -166,13 +166,13 @@ def during(result: RollingResult, name: str, act: Callable[[], object]) -> None:
     phase.seconds = time.monotonic() - begun
 
 
-def stop(node: TrioProcess) -> None:
+def stop(node: LocalNode) -> None:
     """Stop a node with SIGTERM, and check its exit code."""
     if node.stop() != 0:
         raise RuntimeError(f"node {node.port} did not stop cleanly:\n{node.log_text()}")
 
 
-def start(trio: Trio, node: TrioProcess, shares: dict[int, int]) -> None:
+def start(trio: Trio, node: LocalNode, shares: dict[int, int]) -> None:
     """Start a node, and wait until leadership is distributed as in `shares` again."""
     node.start()
     ends = time.monotonic() + SETTLED_BY_SECONDS
@@ -193,7 +193,7 @@ def shares_of(trio: Trio) -> dict[int, int]:
 def read_back(trio: Trio, result: RollingResult) -> None:
     """Check that every key holds its last acknowledged value, or that of a later attempt."""
     trio.wait_ready()
-    ports: dict[int, TrioProcess] = {node.port: node for node in trio.nodes}
+    ports: dict[int, LocalNode] = {node.port: node for node in trio.nodes}
     slots = trio.nodes[0].led_slots()
     for key, acknowledged in result.acknowledged.items():
         slot = slot_of(key)

@@ -18,12 +18,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.commands.table import Argv, keys_of, resolve
 from respkv.entry import SEMANTICS
 from respkv.errors import CommandError
 from respkv.wire.run import encode_command
-from tests.commands.generated_calls import ALL_KEYS, Calls
+from tests.commands.generated_calls import ALL_KEYS, CallGenerator
 from tests.harness.local_cluster import Trio, replies_of
 from tests.harness.releases import unpack
 from tests.harness.wait import wait_until
@@ -59,8 +59,8 @@ class MixedWorkload:
 
     def __init__(self, trio: Trio) -> None:
         self._trio = trio
-        self._rng = SeededChance(1)
-        self._calls = {tag: Calls(self._rng, tag) for tag in TAGS}
+        self._rng = SeededRng(1)
+        self._calls = {tag: CallGenerator(self._rng, tag) for tag in TAGS}
         for tag, calls in self._calls.items():
             large = [
                 line.replace("{}", tag.decode()).encode().split() for line in LARGE.split("\n")
@@ -91,7 +91,7 @@ class MixedWorkload:
 
     def _call(self, tag: bytes) -> Argv:
         while True:
-            argv = self._calls[tag].of_any()
+            argv = self._calls[tag].generate_any()
             with suppress(CommandError, IndexError):
                 keys = keys_of(resolve(argv), argv)
                 if keys and b"BLOCK" not in argv and all(key.startswith(tag) for key in keys):
@@ -153,7 +153,7 @@ def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
             workload.check()
             time.sleep(BEFORE_SECONDS)
         read_back(trio, result)
-        result.errors += trio.faults_logged()
+        result.errors += trio.errors_logged()
     return result
 
 

@@ -19,7 +19,7 @@ from pathlib import Path
 from tests.conftest import ServerProcess
 from tests.harness.raw_client import Connection
 from tests.harness.reports import write_report
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.processes.load.writers import Verdict, WriteOutcomes, judge, write
 
 WRITERS = 16
@@ -66,7 +66,7 @@ async def _load_then_kill(
         if number % SNAPSHOT_EVERY == 0:
             await client.call([b"BGSAVE"])
             is_awaited = number % SNAPSHOT_AWAITED_EVERY == 0
-            until = time.monotonic() + (PATIENCE_SECONDS if is_awaited else rng.uniform(0, 0.3))
+            until = time.monotonic() + (WAIT_TIMEOUT_SECONDS if is_awaited else rng.uniform(0, 0.3))
             snapshot = "running"
             while time.monotonic() < until and snapshot == "running":
                 info = (await client.call([b"INFO", b"persistence"]))[0]
@@ -78,7 +78,7 @@ async def _load_then_kill(
         else:
             server.kill()
         client.close()
-        await asyncio.wait_for(asyncio.gather(*writers), PATIENCE_SECONDS)
+        await asyncio.wait_for(asyncio.gather(*writers), WAIT_TIMEOUT_SECONDS)
     finally:
         for task in writers:
             task.cancel()

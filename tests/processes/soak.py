@@ -19,7 +19,7 @@ import time
 from collections import Counter, defaultdict
 from pathlib import Path
 
-from tests.harness.local_cluster import TrioProcess, reset
+from tests.harness.local_cluster import LocalNode, reset
 from tests.harness.local_replicated import OneServer
 from tests.harness.reports import write_report
 from tests.harness.wait import wait_until
@@ -49,7 +49,7 @@ class Workload:
         self._random = random.Random(seed)
         self._numbers = itertools.count()
 
-    def round(self, node: TrioProcess) -> None:
+    def round(self, node: LocalNode) -> None:
         """Run each kind of client work once against this node."""
         self._write(node)
         self._run_scripts(node)
@@ -57,7 +57,7 @@ class Workload:
         for cancellation in CANCELLATIONS:
             self._cancel(node, cancellation)
 
-    def _write(self, node: TrioProcess) -> None:
+    def _write(self, node: LocalNode) -> None:
         commands: list[list[bytes | str]] = [
             ["SET", f"key:{self._random.randrange(KEYS)}", bytes(self._random.randrange(20_000))]
             for _ in range(20)
@@ -65,20 +65,20 @@ class Workload:
         commands.append(["SET", f"expiring:{next(self._numbers)}", "1", "PX", "100"])
         self.done["writes"] += node.pipeline(*commands).count(b"OK")
 
-    def _run_scripts(self, node: TrioProcess) -> None:
+    def _run_scripts(self, node: LocalNode) -> None:
         scripts = [
             f"return redis.call('SET', KEYS[1], '{next(self._numbers):01000}')" for _ in range(10)
         ]
         replies = node.pipeline(*[["EVAL", script, "1", "scripted"] for script in scripts])
         self.done["scripts"] += replies.count(b"OK")
 
-    def _subscribe(self, node: TrioProcess) -> None:
+    def _subscribe(self, node: LocalNode) -> None:
         name = f"name:{next(self._numbers)}"
         with node.raw_client(resp=3) as client:
             client.pipeline("CLIENT TRACKING ON", f"WATCH {name}", f"SUBSCRIBE {name}")
         self.done["subscribers that left"] += 1
 
-    def _cancel(self, node: TrioProcess, cancellation: str) -> None:
+    def _cancel(self, node: LocalNode, cancellation: str) -> None:
         with node.raw_client() as client:
             client_id = str(client.call("CLIENT", "ID"))
             client.send_all(self._random.choice(BLOCKING_CALLS))
@@ -93,7 +93,7 @@ class Workload:
         self.done["cancelled blocking calls"] += 1
 
 
-def depose_leader(cluster: OneServer, victim: TrioProcess, done: Counter[str]) -> None:
+def depose_leader(cluster: OneServer, victim: LocalNode, done: Counter[str]) -> None:
     """Pause the leader until another node leads; if that is the victim, kill it in turn."""
     leader = cluster.leader()
     others = [node for node in cluster.nodes if node is not leader]
@@ -110,7 +110,7 @@ def depose_leader(cluster: OneServer, victim: TrioProcess, done: Counter[str]) -
         cluster.resume(leader)
 
 
-def _leads(node: TrioProcess) -> bool:
+def _leads(node: LocalNode) -> bool:
     return node.info("replication")["role"] == "master"
 
 

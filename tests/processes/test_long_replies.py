@@ -7,7 +7,7 @@ import pytest
 
 from respkv.wire.run import encode_command
 from tests.harness.local_cluster import Trio, replies_of
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.long_replies import ask_while_writing
 
 pytestmark = pytest.mark.system
@@ -23,7 +23,7 @@ def test_every_round_names_every_key_while_others_write(tmp_path: Path) -> None:
 def test_keys_replies_in_order_matches_and_omits_expired_keys(tmp_path: Path) -> None:
     with Trio(tmp_path, "--cluster-partitions", "2") as trio:
         node = trio.leader_of(b"{tag}")
-        with socket.create_connection(("127.0.0.1", node.port), PATIENCE_SECONDS) as connection:
+        with socket.create_connection(("127.0.0.1", node.port), WAIT_TIMEOUT_SECONDS) as connection:
             commands = [[b"SET", b"{tag}:%d" % key, b"v"] for key in range(5_000)]
             commands += [[b"SET", b"{tag}:gone", b"v", b"PX", b"1"]]
             connection.sendall(b"".join(map(encode_command, commands)))
@@ -40,13 +40,15 @@ def test_keys_replies_in_order_matches_and_omits_expired_keys(tmp_path: Path) ->
 def test_a_client_that_disconnects_during_keys_is_cleaned_up(tmp_path: Path) -> None:
     with Trio(tmp_path, "--cluster-partitions", "2") as trio:
         node = trio.leader_of(b"{tag}")
-        with socket.create_connection(("127.0.0.1", node.port), PATIENCE_SECONDS) as connection:
+        with socket.create_connection(("127.0.0.1", node.port), WAIT_TIMEOUT_SECONDS) as connection:
             commands = [[b"SET", b"{tag}:%d" % key, b"v"] for key in range(20_000)]
             connection.sendall(b"".join(map(encode_command, commands)))
             assert replies_of(connection, 20_000) == [b"OK"] * 20_000
         for _ in range(5):
-            with socket.create_connection(("127.0.0.1", node.port), PATIENCE_SECONDS) as connection:
+            with socket.create_connection(
+                ("127.0.0.1", node.port), WAIT_TIMEOUT_SECONDS
+            ) as connection:
                 connection.sendall(encode_command([b"KEYS", b"*"]))
         wait_until(lambda: b"connected_clients:1\r\n" in node.call("INFO", "clients"))
         assert len(node.call("KEYS", "{tag}:1999?")) == 10
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []

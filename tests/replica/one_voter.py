@@ -3,11 +3,11 @@
 from typing import Any
 
 from respkv import commands  # noqa: F401  (importing it declares them)
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.commands.table import resolve
 from respkv.consensus.messages import VOTE_REPLY, Message
 from respkv.log.wal import Wal
-from respkv.replica.client import Client, Wait
+from respkv.replica.client import BlockedCallHandle, Client
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.recovery import recovering_replica
 from respkv.simulation.faulty_disk import FaultyDisk
@@ -23,9 +23,9 @@ class RecordingClient(Client):
     def __init__(self) -> None:
         super().__init__()
         self.closed = False
-        self.waits: list[Wait] = []
+        self.waits: list[BlockedCallHandle] = []
 
-    def park(self, wait: Wait) -> None:
+    def block(self, wait: BlockedCallHandle) -> None:
         """Record the blocked call, so that the test can end it."""
         self.waits.append(wait)
 
@@ -42,7 +42,7 @@ class OneVoter:
 
     def __init__(self, disk: FaultyDisk, follower: int = 0) -> None:
         """`follower`, if given, is a second voter that grants its vote and then stays silent."""
-        self.chance = SeededChance(1)
+        self.chance = SeededRng(1)
         self.audience = self
         self.now = 1_700_000_000_000
         self.disk = disk

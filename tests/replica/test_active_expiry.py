@@ -1,6 +1,6 @@
 """Active expiry: the leader deletes expired keys that no client reads."""
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import HandClient, OneVoter
 
@@ -15,7 +15,7 @@ def size_after_three_seconds(node: OneVoter) -> bytes:
 
 
 def test_expired_keys_stay_until_active_expiry_is_switched_on() -> None:
-    node = OneVoter(FaultyDisk(SeededChance(1)))
+    node = OneVoter(FaultyDisk(SeededRng(1)))
     node.replica.sweeps = False
     node.write(HandClient(), b"SET", b"key", b"1", b"PX", b"1")
     assert size_after_three_seconds(node) == b":1\r\n"

@@ -5,7 +5,7 @@ from typing import cast
 
 import pytest
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.commands.table import resolve
 from respkv.consensus.messages import HEARTBEAT, Message
 from respkv.replica.admission import (
@@ -24,7 +24,7 @@ MIB = 1 << 20
 
 @pytest.fixture
 def node() -> OneVoter:
-    return OneVoter(FaultyDisk(SeededChance(1)))
+    return OneVoter(FaultyDisk(SeededRng(1)))
 
 
 def test_writes_beyond_the_limit_wait_for_capacity(node: OneVoter) -> None:
@@ -62,7 +62,7 @@ def test_a_transaction_also_waits_for_capacity(node: OneVoter) -> None:
 
 
 def test_a_write_under_backpressure_is_redirected_after_a_leader_change() -> None:
-    node = OneVoter(FaultyDisk(SeededChance(1)), follower=2)
+    node = OneVoter(FaultyDisk(SeededRng(1)), follower=2)
     client, other = RecordingClient(), RecordingClient()
     node.submit(client, b"SET", b"k", bytes(PENDING_BYTES_MAX - MIB))
     node.submit(other, b"SET", b"k", bytes(MIB))
@@ -74,7 +74,7 @@ def test_a_write_under_backpressure_is_redirected_after_a_leader_change() -> Non
 
 
 def test_a_leader_with_followers_refuses_only_the_oversized_write_of_a_pipeline() -> None:
-    node = OneVoter(FaultyDisk(SeededChance(1)), follower=2)
+    node = OneVoter(FaultyDisk(SeededRng(1)), follower=2)
     assert node.replica.leads
     huge = [b"SET", b"huge", bytes(PENDING_BYTES_MAX)]
     small = [b"SET", b"small", b"1"]

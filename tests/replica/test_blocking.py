@@ -3,7 +3,7 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.entry import COMMANDS, NOOP, Entry
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.apply.replay import apply_entry
@@ -17,7 +17,7 @@ def apply(keyspace: Keyspace, term: int, index: int, *lines: str) -> list[object
     payload = b"".join([encode_command(line.encode().split()) for line in lines])
     kind = COMMANDS if lines else NOOP
     apply_entry(keyspace, Entry(term, index, 1_000 * index, payload, kind))
-    return [(call_id, repr(reply)) for call_id, reply in keyspace.waiters.answered]
+    return [(call_id, repr(reply)) for call_id, reply in keyspace.blocked.answered]
 
 
 def test_a_snapshot_preserves_blocked_calls() -> None:
@@ -29,7 +29,7 @@ def test_a_snapshot_preserves_blocked_calls() -> None:
     for keyspace in (original, loaded):
         served = apply(keyspace, 1, 3, "RPUSH k a b c d", "SELECT 1", "RPUSH k x y")
         assert [call_id for call_id, _ in served] == [(1, 0), (2, 0), (1, 1)]
-        assert not keyspace.waiters.by_id
+        assert not keyspace.blocked.by_id
     assert loaded.digest() == original.digest()
     original.select(0)
     assert original.lookup(b"k").all() == [b"d"]
@@ -43,7 +43,7 @@ def test_a_new_term_unblocks_all_calls_before_any_push() -> None:
         answered = apply(each, 2, 2, "RPUSH k x")
         assert [call_id for call_id, _ in answered] == [(1, 0), (1, 1)]
         assert all("Unblocked" in reply for _, reply in answered)
-        assert not each.waiters.by_id
+        assert not each.blocked.by_id
         assert each.lookup(b"k").all() == [b"x"]
     assert loaded.digest() == keyspace.digest()
 
@@ -99,7 +99,7 @@ def test_replicas_agree_wherever_one_began_with_a_snapshot(
 
 
 def test_a_restart_drops_blocked_calls_and_keeps_the_element() -> None:
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     node = OneVoter(disk)
     waiting, pushing = RecordingClient(), RecordingClient()
     node.write(waiting, b"BLPOP", b"k", b"0")
@@ -112,7 +112,7 @@ def test_a_restart_drops_blocked_calls_and_keeps_the_element() -> None:
 
 
 def test_a_blocked_call_is_answered_only_once() -> None:
-    node = OneVoter(FaultyDisk(SeededChance(1)))
+    node = OneVoter(FaultyDisk(SeededRng(1)))
     clients = [RecordingClient() for _ in range(4)]
     for client in clients:
         node.write(client, b"BLPOP", b"k", b"1")
@@ -134,7 +134,7 @@ def test_a_blocked_call_is_answered_only_once() -> None:
 def test_a_timeout_that_races_with_a_push_loses_no_element() -> None:
     """The timeout and the push share one entry: the first wins, and the element is not lost."""
     for push_first in (True, False):
-        node = OneVoter(FaultyDisk(SeededChance(1)))
+        node = OneVoter(FaultyDisk(SeededRng(1)))
         waiting, pushing = RecordingClient(), RecordingClient()
         node.write(waiting, b"BLPOP", b"k", b"1")
         if not push_first:

@@ -5,7 +5,7 @@ from typing import Any
 import hiredis
 import pytest
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.commands.arguments import INT64_MAX
 from respkv.commands.generic.expire import pexpiretime
 from respkv.keyspace.keyspace import Keyspace
@@ -20,7 +20,7 @@ class Server(OneVoter):
 
     def __init__(self, disk: FaultyDisk | None = None, skew_ms: int = 0) -> None:
         self.skew_ms = skew_ms
-        super().__init__(disk or FaultyDisk(SeededChance(1)))
+        super().__init__(disk or FaultyDisk(SeededRng(1)))
 
     def now_ms(self) -> int:
         return self.now + self.skew_ms

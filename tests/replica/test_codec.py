@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.cluster.rpc import CALL_KINDS, LeaderCall
+from respkv.cluster.rpc import CALL_KINDS, RpcMessage
 from respkv.consensus.messages import APPEND, HEARTBEAT, KIND_NAMES, Message
 from respkv.consensus.pair_heartbeat import PAIR_KIND_NAMES, PairMessage
 from respkv.entry import Entry
@@ -40,7 +40,7 @@ pair_messages = st.builds(
     numbers, st.lists(st.tuples(numbers_32, numbers, numbers), max_size=4),
 )  # fmt: skip
 calls = st.builds(
-    LeaderCall, st.sampled_from(sorted(CALL_KINDS)), numbers, numbers, numbers, numbers,
+    RpcMessage, st.sampled_from(sorted(CALL_KINDS)), numbers, numbers, numbers, numbers,
     st.binary(max_size=50),
 )  # fmt: skip
 messages = raft_messages | chunks | acks | pair_messages | calls

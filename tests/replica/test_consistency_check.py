@@ -2,17 +2,17 @@
 
 import pytest
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.consensus.messages import APPEND_REPLY, Message
-from respkv.replica.snapshots.consistency_check import Comparing
-from respkv.replica.snapshots.manager import SnapshotKeeper
+from respkv.replica.snapshots.consistency_check import ConsistencyChecker
+from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 
 
 @pytest.fixture
 def node() -> OneVoter:
-    node = OneVoter(FaultyDisk(SeededChance(1)), follower=2)
+    node = OneVoter(FaultyDisk(SeededRng(1)), follower=2)
     raft = node.replica.raft
     for number in range(20):
         node.submit(RecordingClient(), b"SET", b"key", b"%d" % number)
@@ -22,8 +22,8 @@ def node() -> OneVoter:
     return node
 
 
-def snapshot_manager_of(node: OneVoter) -> SnapshotKeeper:
-    return SnapshotKeeper(node.replica, node.wal, node.log_writer, node, node.disk, "data")
+def snapshot_manager_of(node: OneVoter) -> SnapshotManager:
+    return SnapshotManager(node.replica, node.wal, node.log_writer, node, node.disk, "data")
 
 
 @pytest.mark.parametrize(
@@ -39,16 +39,16 @@ def test_a_snapshot_uses_the_leaders_index_if_that_frees_as_much_log(
 
 def test_one_mismatch_requests_a_snapshot_and_a_majority_marks_divergence(node: OneVoter) -> None:
     manager = snapshot_manager_of(node)
-    checker = Comparing(1, {0: node.replica}, {0: manager}, lambda: None)
+    checker = ConsistencyChecker(1, {0: node.replica}, {0: manager}, lambda: None)
     node.replica.raft.voters = (1, 2, 3)
     checker.durable(0, 5, "one")
-    checker.take(2, {"0": [9, 4, "another"]})
+    checker.handle_report(2, {"0": [9, 4, "another"]})
     assert not manager.is_wanted  # that digest is for another index
-    checker.take(2, {"0": [9, 5, "another"]})
+    checker.handle_report(2, {"0": [9, 5, "another"]})
     assert manager.is_wanted
-    assert not node.replica.is_distrusted
-    checker.take(3, {"0": [9, 5, "another"]})
-    assert node.replica.is_distrusted
+    assert not node.replica.is_diverged
+    checker.handle_report(3, {"0": [9, 5, "another"]})
+    assert node.replica.is_diverged
     node.turns()
     assert not node.replica.leads
-    assert checker.told() == {"0": [0, 0, ""]}
+    assert checker.report() == {"0": [0, 0, ""]}

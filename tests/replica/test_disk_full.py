@@ -1,6 +1,6 @@
 """A full disk delays writes, but never loses an acknowledged write or crashes the node."""
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.log.spares import fill_spares
 from tests.replica.one_voter import SEGMENT_BYTES, OneVoter, RecordingClient
@@ -8,7 +8,7 @@ from tests.replica.one_voter import SEGMENT_BYTES, OneVoter, RecordingClient
 
 def test_a_write_to_a_full_disk_is_answered_once_there_is_space() -> None:
     """Durability rule 9 (log/DESIGN.md), for a command larger than any spare segment."""
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     node = OneVoter(disk)
     fill_spares(node.wal)
     client = RecordingClient()
@@ -30,7 +30,7 @@ def test_a_write_to_a_full_disk_is_answered_once_there_is_space() -> None:
 
 
 def test_an_idle_log_survives_a_full_disk_when_sealing() -> None:
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     node = OneVoter(disk)
     client = RecordingClient()
     disk.capacity = disk.used

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.commands.table import resolve
 from respkv.consensus.election_timer import ELECTION_TIMEOUT_TICKS
 from respkv.consensus.messages import (
@@ -34,8 +34,8 @@ class Follower(OneVoter):
 
     def __init__(self) -> None:
         self.sent: list[Any] = []
-        super().__init__(FaultyDisk(SeededChance(1)), follower=LEADER)
-        self.replica.forward_as(1)
+        super().__init__(FaultyDisk(SeededRng(1)), follower=LEADER)
+        self.replica.enable_forwarding(1)
         self.term = self.replica.raft.term
         self.last = (0, 0)  # index and term
         self.elect()
@@ -230,12 +230,12 @@ def test_a_quiescent_leader_resumes_writes_after_a_failed_transfer() -> None:
 
     def stay_quiescent() -> None:
         for _ in range(2 * ELECTION_TIMEOUT_TICKS):
-            raft.follower_lives(LEADER, node.term)
+            raft.note_follower_alive(LEADER, node.term)
             node.tick()
 
     stay_quiescent()
     node.step(TRANSFER_REQUEST)
-    assert raft.is_handing_over
+    assert raft.is_transferring
     node.write(client, b"SET", b"key", b"value")
     stay_quiescent()
     node.step(APPEND_REPLY, index=raft.last_index)

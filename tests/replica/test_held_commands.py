@@ -1,6 +1,6 @@
 """How long a forwarding follower holds commands while there is no leader."""
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.consensus.messages import APPEND, HEARTBEAT, Message
 from respkv.entry import NOOP, Entry
 from respkv.simulation.faulty_disk import FaultyDisk
@@ -10,9 +10,9 @@ LEADER = 2
 
 
 def test_the_hold_time_starts_when_the_leader_is_lost() -> None:
-    node = OneVoter(FaultyDisk(SeededChance(1)), follower=LEADER)
+    node = OneVoter(FaultyDisk(SeededRng(1)), follower=LEADER)
     replica = node.replica
-    replica.forward_as(1)
+    replica.enable_forwarding(1)
     term = replica.raft.term + 1
     first = Entry(term, 1, node.now, b"", NOOP)
     replica.step(Message(APPEND, LEADER, 1, term, commit=1, entries=[first]))

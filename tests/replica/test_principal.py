@@ -5,11 +5,11 @@ import sys
 
 import pytest
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.commands.table import SCRIPT, resolve, resolve_logged
 from respkv.entry import COMMANDS
 from respkv.replica.apply.transaction import Transaction
-from respkv.replica.principal import Author
+from respkv.replica.principal import Principal
 from respkv.scripts.shebang import sha_of
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.wire.run import encode_command
@@ -29,7 +29,7 @@ def change(version: int, item: bytes, action: bytes = b"PUT") -> list[bytes]:
 def client_of(name: bytes) -> RecordingClient:
     """Return a client whose commands were authorized against ACL version 1."""
     client = RecordingClient()
-    client.author = Author(name, 1)
+    client.principal = Principal(name, 1)
     return client
 
 
@@ -37,7 +37,7 @@ class Leader(OneVoter):
     """A sole voter on which bob initially has all permissions."""
 
     def __init__(self, is_speculative: bool) -> None:
-        super().__init__(FaultyDisk(SeededChance(1)))
+        super().__init__(FaultyDisk(SeededRng(1)))
         self.change(1, b"bob on ~* &* +@all")
         self.turns()
         if is_speculative:
@@ -96,7 +96,7 @@ def test_a_transaction_runs_what_is_still_allowed(node: Leader, first: list[byte
     argvs = [first, [b"SET", b"own", b"1"]]
     queued = Transaction(bob)
     queued.commands = [(resolve(argv).handler, argv, False) for argv in argvs]
-    queued.runs_first = resolve(first).flags & SCRIPT != 0
+    queued.is_speculative = resolve(first).flags & SCRIPT != 0
     node.replica.submit_transaction(bob, queued, list(map(encode_command, argvs)), [b"EXEC"])
     assert node.keys_among(b"key own") == b"own"
     (reply,) = bob.replies

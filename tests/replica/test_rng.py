@@ -1,6 +1,6 @@
 """The rng is seeded from the log, so that a replay makes the same choices as the leader."""
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.commands.generic import scan  # noqa: F401  (importing it declares RANDOMKEY)
 from respkv.commands.table import resolve
 from respkv.replica.apply.transaction import Transaction
@@ -22,7 +22,7 @@ def exec_(node: OneVoter, client: RecordingClient, *commands: bytes) -> None:
 
 def test_reads_attached_to_an_entry_do_not_advance_its_rng() -> None:
     """RANDOMKEY removes the expired keys that it meets, so its picks are part of the state."""
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     node = OneVoter(disk)
     client = RecordingClient()
     for number in range(40):

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.commands.table import resolve
 from respkv.consensus.messages import APPEND_REPLY, Message
 from respkv.keyspace.keyspace import Keyspace
@@ -30,7 +30,7 @@ def test_a_batch_cut_within_its_turn_is_not_seen_before_its_sync(
 ) -> None:
     for module in (writes, execution):
         monkeypatch.setattr(module, "ENTRY_BYTES_MAX", 200)
-    node = RecordingVoter(FaultyDisk(SeededChance(1)))
+    node = RecordingVoter(FaultyDisk(SeededRng(1)))
     writer, reader = RecordingClient(), RecordingClient()
     node.write(writer, b"SET", b"key", b"old")
     node.syncs = []
@@ -48,7 +48,7 @@ def test_a_batch_cut_within_its_turn_is_not_seen_before_its_sync(
 
 def test_a_read_only_transaction_takes_no_position_in_the_entry() -> None:
     """A blocked call after the transaction must get the same id on every replica."""
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     node = OneVoter(disk)
     reader, waiting = RecordingClient(), RecordingClient()
     node.submit(reader, b"EVAL", SET, b"1", b"key")
@@ -83,7 +83,7 @@ class PausingVoter(OneVoter):
 )
 def test_only_the_paused_script_is_killed(slow_part: bytes) -> None:
     """Another script of the batch continues, and the killed script writes nothing afterwards."""
-    node = PausingVoter(FaultyDisk(SeededChance(1)))
+    node = PausingVoter(FaultyDisk(SeededRng(1)))
     client = RecordingClient()
     node.write(client, b"RPUSH", b"list", *[b"%d" % number for number in range(60_000)])
     client.replies.clear()
@@ -105,7 +105,7 @@ def test_only_the_paused_script_is_killed(slow_part: bytes) -> None:
 
 
 def test_busy_errors_keep_the_reply_order() -> None:
-    node = PausingVoter(FaultyDisk(SeededChance(1)))
+    node = PausingVoter(FaultyDisk(SeededRng(1)))
     node.replica.busy_after_ms = 50
     writer, other = RecordingClient(), RecordingClient()
 
@@ -131,19 +131,19 @@ class StatusRecorder(OneVoter):
 
     def send(self, message: Any) -> None:
         if isinstance(message, ForwardAnswer):
-            self.statuses.append(message.said)
+            self.statuses.append(message.status)
 
 
 def test_a_follower_is_notified_only_when_its_scripts_begin() -> None:
     """If the leader fails before the scripts begin, the next leader runs them."""
-    node = StatusRecorder(FaultyDisk(SeededChance(1)), follower=2)
-    node.replica.forward_as(1)
+    node = StatusRecorder(FaultyDisk(SeededRng(1)), follower=2)
+    node.replica.enable_forwarding(1)
     term, last = node.replica.raft.term, node.replica.raft.last_index
     script = [b"EVAL", SET, b"1", b"key"]
     items = encode_items(
         [(RecordingClient(), resolve(script).handler, [script], 0, COMPOSED, NODE)]
     )
-    node.replica.take_forward(Forward(2, 1, term, 1, 1, True, items))
+    node.replica.handle_forward(Forward(2, 1, term, 1, 1, True, items))
     node.turns()
     assert node.statuses == []  # an earlier entry is not committed yet
     node.replica.step(Message(APPEND_REPLY, 2, 1, term, index=last))

@@ -1,13 +1,13 @@
 """INFO counters survive the installation of a leader's snapshot."""
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.keyspace.keyspace import Keyspace
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.replica.one_voter import OneVoter, RecordingClient
 
 
 def test_counters_survive_an_installed_snapshot() -> None:
-    node = OneVoter(FaultyDisk(SeededChance(1)))
+    node = OneVoter(FaultyDisk(SeededRng(1)))
     replica = node.replica
     client = RecordingClient()
     node.write(client, b"SET", b"gone", b"1", b"PX", b"1")

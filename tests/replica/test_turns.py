@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.commands.table import resolve
 from respkv.consensus.messages import APPEND, APPEND_REPLY, Message
 from respkv.replica.recovery import recovering_replica
@@ -61,7 +61,7 @@ def write(replica: Replica, client: RecordingClient) -> None:
 
 
 def test_all_partitions_share_one_sync_and_no_reply_precedes_it() -> None:
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     node = RecordingVoter(disk)
     replicas = [node.replica, *[partition_of(node, disk, n) for n in range(1, PARTITIONS)]]
     node.events.clear()
@@ -77,7 +77,7 @@ def test_all_partitions_share_one_sync_and_no_reply_precedes_it() -> None:
 
 
 def test_writes_that_arrive_during_a_sync_share_the_next_one() -> None:
-    disk = FaultyDisk(SeededChance(1))
+    disk = FaultyDisk(SeededRng(1))
     node = RecordingVoter(disk)
     node.events.clear()
     node.syncs = []
@@ -94,7 +94,7 @@ def test_writes_that_arrive_during_a_sync_share_the_next_one() -> None:
 
 
 def test_followers_get_an_entry_before_the_leader_syncs_it() -> None:
-    node = RecordingVoter(FaultyDisk(SeededChance(1)), follower=2)
+    node = RecordingVoter(FaultyDisk(SeededRng(1)), follower=2)
     raft = node.replica.raft
     node.replica.step(Message(APPEND_REPLY, 2, 1, raft.term, index=raft.last_index))
     node.turns()

@@ -36,7 +36,7 @@ NOT_CONSTANT = {
     "respkv/consensus/raft.py": "APPEND_ENTRIES_MAX",
     "respkv/replica/protocol/snapshot_transfer.py": "CHUNK_BYTES",
     "respkv/replica/core/writes.py": "ENTRY_BYTES_MAX",
-    "respkv/scripts/lua_state.py": "READ_LOOKS_MAX",
+    "respkv/scripts/lua_state.py": "READ_CHECKPOINTS_MAX",
 }
 # The excluded modules define exception classes, which mypyc cannot compile, or run only once.
 SIMULATOR_MODULES = sorted(

@@ -13,8 +13,8 @@ import respkv.node.commands  # noqa: F401 - declares EVAL
 from respkv.commands.table import Argv, keys_of, resolve
 from respkv.errors import CommandError
 from respkv.simulation.world import World
-from tests.commands.generated_calls import Calls
-from tests.harness.long_threshold import made_long
+from tests.commands.generated_calls import CallGenerator
+from tests.harness.long_threshold import lowered_threshold
 from tests.simulation.checkers.linearizability import Operation
 from tests.simulation.model.cluster import Cluster
 from tests.simulation.model.connection import SimulatedConnection
@@ -59,23 +59,23 @@ class DataWorkload:
     def __init__(self, world: World, databases: int) -> None:
         self._world = world
         self._databases = databases
-        self._calls = [Calls(world.chance, b"{d%d}" % slot) for slot in range(SLOTS)]
+        self._calls = [CallGenerator(world.rng, b"{d%d}" % slot) for slot in range(SLOTS)]
 
     def burst(self, client: SimulatedClient) -> list[Call]:
         """Return the next few calls, all for one slot, usually one that the client's node leads."""
         slots = list(range(SLOTS))
         if not self._world.happens(STRAYS):
             slots = [slot for slot in slots if client.expects_here(b"{d%d}" % slot)] or slots
-        slot = slots[self._world.chance.below(len(slots))]
+        slot = slots[self._world.rng.below(len(slots))]
         return [self._next(slot) for _ in range(self._world.between(1, BURST_MAX))]
 
     def _next(self, slot: int) -> Call:
-        roll = self._world.chance.below(100)
-        db = self._world.chance.below(self._databases)
+        roll = self._world.rng.below(100)
+        db = self._world.rng.below(self._databases)
         tag = b"{d%d}" % slot
         if roll < 10:
             setup = self._calls[slot].setup()
-            commands = [setup[self._world.chance.below(len(setup))]]
+            commands = [setup[self._world.rng.below(len(setup))]]
         else:
             commands = [self._command(slot) for _ in range(3 if roll < 25 else 1)]
 
@@ -96,7 +96,7 @@ class DataWorkload:
 
     def _command(self, slot: int) -> Argv:
         while True:
-            argv = self._calls[slot].of_any()
+            argv = self._calls[slot].generate_any()
             if b"BLOCK" not in argv and self._is_in_slot(argv, slot):
                 return argv
 
@@ -126,7 +126,7 @@ class DataCluster(Cluster):
 
     def run(self, seconds: int) -> None:
         """Run the simulation with this seed's threshold for incremental replies."""
-        with made_long(self._lowers_threshold):
+        with lowered_threshold(self._lowers_threshold):
             super().run(seconds)
 
 

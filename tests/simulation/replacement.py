@@ -10,7 +10,7 @@ always holds every acknowledged write.
 import sys
 from functools import partial
 
-from respkv.cluster.replacements import newcomer_number
+from respkv.cluster.replacements import joined_node_number
 from respkv.errors import CommandError
 from respkv.simulation.violation import Violation
 from respkv.simulation.world import MILLISECOND, SECOND
@@ -32,27 +32,27 @@ class ReplacementCluster(Cluster):
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
-        self.troubles.wipes = False
-        self.troubles.destructions = 0
+        self.faults.wipes = False
+        self.faults.destructions = 0
         self.world.after(FIRST_LOSS, self._lose_one)
 
     def is_intact(self) -> bool:
         """Return whether each partition's leader has committed the current members as voters."""
         if any(node.is_lost or not node.booted for node in self.nodes.values()):
             return False
-        for partition, placement in self.topology().places.items():
+        for partition, placement in self.topology().placements.items():
             serving = self.leading(partition)
             if not serving:
                 return False
             raft = max((replica.raft for replica in serving), key=lambda raft: raft.term)
-            members = {self.nodes[self.places[number]].number for number in placement.target()}
+            members = {self.nodes[self.machine_of[number]].number for number in placement.target()}
             if not raft.configuration_is_committed or set(raft.voters) != members:
                 return False
         return True
 
     def _lose_one(self) -> None:
         world = self.world
-        if self.troubles.over:
+        if self.faults.over:
             return
         world.after(world.between(*BETWEEN_LOSSES_MS) * MILLISECOND, self._lose_one)
         node = self.nodes[world.between(1, self.size)]
@@ -65,7 +65,7 @@ class ReplacementCluster(Cluster):
     def _replace(self, node: SimulatedNode, old_id: str) -> None:
         """Repeat the request until it is committed, as `respkv cluster replace` does."""
         for contact in self.nodes.values():
-            if contact.booted and old_id in contact.member.register.gone:
+            if contact.booted and old_id in contact.member.topology.removed:
                 self.world.count("replacements decided")
                 return
         self.world.after(RETRY_INTERVAL, lambda: self._replace(node, old_id))
@@ -79,9 +79,9 @@ class ReplacementCluster(Cluster):
     ) -> None:
         if node.announced_id:
             self.readmitted.add(node.announced_id)
-            self.places[newcomer_number(node.announced_id)] = node.id
+            self.machine_of[joined_node_number(node.announced_id)] = node.id
             order = [b"REPLACE", old_id.encode(), node.announced_id.encode()]
-            contact.member.metadata.order(order, self._answered)
+            contact.member.metadata.submit(order, self._answered)
 
     def _answered(self, reply: Reply) -> None:
         self.world.count("replacements deferred", isinstance(reply, CommandError))
@@ -93,7 +93,7 @@ class ReplacementCluster(Cluster):
         for node in self.nodes.values():
             node.crash(power_loss=True)
         self.world.run_until(self.world.now + AFTER_RESTART)
-        for partition, placement in self.topology().places.items():
+        for partition, placement in self.topology().placements.items():
             for replica in self.replicas(partition):
                 self.world.count("voters compared")
                 if set(replica.raft.voters) != set(placement.voters):

@@ -57,9 +57,9 @@ class Admin(Sender):
         cluster, world = self.cluster, self.world
         others = self.logged_in_at - {self.connection.node.id if self.connection else 0}
         is_calm = world.now < self.cuts_until and not cluster.network.cut
-        if others and is_calm and (cluster.troubles.over or world.happens(CUTS_PER_MILLE)):
+        if others and is_calm and (cluster.faults.over or world.happens(CUTS_PER_MILLE)):
             links = cluster.network.isolate(min(others))
-            world.after(CUT_MS * MILLISECOND, lambda: cluster.network.mend(links))
+            world.after(CUT_MS * MILLISECOND, lambda: cluster.network.heal(links))
 
     def answered(self, reply: Any) -> None:
         """Advance to the next step if the command succeeded."""
@@ -126,7 +126,7 @@ class FunctionLoader(Sender):
 
     def request(self) -> list[bytes]:
         """Occasionally load the next version."""
-        if self.world.chance.below(8):
+        if self.world.rng.below(8):
             return [b"PING"]
         self._version += 1
         self.unsure.add(self._version)
@@ -151,7 +151,7 @@ class Caller(Sender):
     def request(self) -> list[bytes]:
         """Call the function, and record the oldest version that may run."""
         self._oldest = self._loader.acknowledged
-        return [b"FCALL", b"version", b"1", b"called:%d" % self.world.chance.below(100)]
+        return [b"FCALL", b"version", b"1", b"called:%d" % self.world.rng.below(100)]
 
     def answered(self, reply: Any) -> None:
         """Check which version has run."""

@@ -4,9 +4,9 @@ from collections.abc import Callable
 
 import pytest
 
-from respkv.clock import SeededChance
-from respkv.cluster.bootstrap import GENESIS, FormingNode
-from respkv.cluster.initial_cluster import Genesis, Member
+from respkv.clock import SeededRng
+from respkv.cluster.bootstrap import PROPOSE, Bootstrapper
+from respkv.cluster.initial_cluster import InitialCluster, Member
 from respkv.cluster.join import Answer
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
@@ -24,7 +24,7 @@ def calm_cluster() -> Cluster:
     seed = 0
     while (cluster := Cluster(seed)).size != 3:
         seed += len(PROFILES)  # the other profiles attack each new leader
-    cluster.troubles.bootstrap_crashes = 0
+    cluster.faults.bootstrap_crashes = 0
     for node in cluster.nodes.values():
         node.power_losses = 0
     return cluster
@@ -39,7 +39,9 @@ def boot(cluster: Cluster) -> None:
 def run_until(cluster: Cluster, done: Callable[[], bool]) -> None:
     deadline = cluster.world.now + TIMEOUT
     while not done():
-        assert cluster.world.now < deadline, [node.complaint for node in cluster.nodes.values()]
+        assert cluster.world.now < deadline, [
+            node.bootstrap_error for node in cluster.nodes.values()
+        ]
         cluster.world.run_until(cluster.world.now + MILLISECOND)
 
 
@@ -91,7 +93,7 @@ def test_an_announced_node_id_survives_a_kill_and_then_a_power_loss(seed: int) -
     """A rename that is only in the page cache is not durable yet."""
     operation = 0
     while True:
-        disk = FaultyDisk(SeededChance(seed), crash_at=operation)
+        disk = FaultyDisk(SeededRng(seed), crash_at=operation)
         try:
             Membership(disk, DIRECTORY)
             return
@@ -155,7 +157,7 @@ def test_bootstrap_survives_a_fault_at_any_request(
     at, questions = 0, 1
     while at < questions:
         cluster = InterruptedCluster(calm_cluster().world.seed)
-        cluster.troubles.bootstrap_crashes = 0
+        cluster.faults.bootstrap_crashes = 0
         cluster.at, cluster.interrupt = at, interrupt.__get__(cluster)
         boot(cluster)
         run_until_bootstrapped(cluster)
@@ -168,12 +170,12 @@ def membership(node: SimulatedNode) -> Membership:
     return Membership(node.disk, DIRECTORY)
 
 
-def initial_cluster_of(cluster: Cluster, cluster_id: str) -> Genesis:
+def initial_cluster_of(cluster: Cluster, cluster_id: str) -> InitialCluster:
     members = [
         Member(membership(node).node_id, "127.0.0.1", 7000 + node.id, 17000 + node.id, "")
         for node in cluster.nodes.values()
     ]
-    return Genesis(cluster_id, cluster.partitions, 3, members)
+    return InitialCluster(cluster_id, cluster.partitions, 3, members)
 
 
 def test_a_restarted_node_proposes_the_same_initial_cluster() -> None:
@@ -181,10 +183,10 @@ def test_a_restarted_node_proposes_the_same_initial_cluster() -> None:
     nodes = list(calm_cluster().nodes.values())
 
     def proposal() -> bytes:
-        processes = [FormingNode(membership(node), node.config) for node in nodes]
+        processes = [Bootstrapper(membership(node), node.config) for node in nodes]
         questions = processes[0].round()
         question = next(questions)
-        while question[0] != GENESIS:
+        while question[0] != PROPOSE:
             question = questions.send(
                 [process.answer(processes[0].command(question), 0) for process in processes]
             )
@@ -200,7 +202,7 @@ def test_nodes_with_different_initial_clusters_never_bootstrap() -> None:
     boot(cluster)
     cluster.world.run_until(TIMEOUT)
     assert not any(node.booted for node in cluster.nodes.values())
-    assert "keep different geneses" in cluster.nodes[1].complaint
+    assert "keep different geneses" in cluster.nodes[1].bootstrap_error
 
 
 def test_a_directory_wiped_before_all_have_confirmed_stops_bootstrap() -> None:
@@ -208,12 +210,12 @@ def test_a_directory_wiped_before_all_have_confirmed_stops_bootstrap() -> None:
     initial_cluster = initial_cluster_of(cluster, "a")
     for number in (1, 3):
         membership(cluster.nodes[number]).accept(initial_cluster)
-    cluster.nodes[2].disk = FaultyDisk(cluster.nodes[2].chance)
+    cluster.nodes[2].disk = FaultyDisk(cluster.nodes[2].rng)
     boot(cluster)
     cluster.world.run_until(TIMEOUT)
     assert not any(node.booted for node in cluster.nodes.values())
-    assert "at 127.0.0.1:7002 is a new node" in cluster.nodes[1].complaint
-    assert "start all nodes with empty ones" in cluster.nodes[1].complaint
+    assert "at 127.0.0.1:7002 is a new node" in cluster.nodes[1].bootstrap_error
+    assert "start all nodes with empty ones" in cluster.nodes[1].bootstrap_error
 
 
 @pytest.mark.parametrize("number", [1, 2, 3])
@@ -225,6 +227,6 @@ def test_a_wiped_node_is_refused_and_the_others_continue(number: int) -> None:
     wiped.wipe()
     cluster.world.run_until(cluster.world.now + TIMEOUT)
     assert not wiped.booted
-    assert "respkv cluster replace" in wiped.complaint
+    assert "respkv cluster replace" in wiped.bootstrap_error
     others = [node for node in cluster.nodes.values() if node is not wiped]
     assert sum(len(node.led) for node in others) == cluster.partitions

@@ -2,11 +2,11 @@
 
 import pytest
 
-from respkv.clock import SeededChance
-from respkv.simulation.rng import LANES, BulkChance
+from respkv.clock import SeededRng
+from respkv.simulation.rng import LANES, BulkRng
 
 
 @pytest.mark.parametrize("seed", [0, 1, -5, 2**64 - 1])
 def test_numbers_in_bulk_are_those_drawn_one_by_one(seed):
-    one, bulk = SeededChance(seed), BulkChance(seed)
+    one, bulk = SeededRng(seed), BulkRng(seed)
     assert all(one.below(2**64) == bulk.below(2**64) for _ in range(3 * LANES))

@@ -51,12 +51,12 @@ class UpgradedCluster(DataCluster):
         running = [node for node in self.nodes.values() if node.booted and not node.paused]
         upgraded = [node for node in running if node.member.view.semantics == SEMANTICS]
         for node in upgraded:
-            node.handle(node.member._tell_peers)
+            node.handle(node.member._announce)
         if running and not upgraded:
             applied = [each.applied_index for each in self.invariants.partitions.values()]
             self.world.count("entries before the upgrade", sum(applied))
-            node = running[self.world.chance.below(len(running))]
-            node.handle(lambda: node.member.upgrading.learn(SEMANTICS))
+            node = running[self.world.rng.below(len(running))]
+            node.handle(lambda: node.member.version_gate.learn(SEMANTICS))
 
 
 if __name__ == "__main__":

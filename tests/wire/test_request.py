@@ -9,11 +9,11 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from respkv.wire import request, scan, split
-from respkv.wire.hiredis_fast_path import take_alike
+from respkv.wire.hiredis_fast_path import parse_with_hiredis
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Run, encode_command
-from respkv.wire.scan import take_by_scanning
-from respkv.wire.split import take_by_splitting
+from respkv.wire.scan import parse_by_scanning
+from respkv.wire.split import parse_by_splitting
 from tests.wire.streams import Parsed, commands, cut, cuts, encode_pipeline, pipelines
 
 
@@ -54,7 +54,7 @@ def test_fast_paths_of_both_builds_accept_only_what_the_slow_path_accepts(data: 
     """The compiled build scans and the interpreted build splits; single bytes use neither path."""
     slow_path = Parsed([data[at : at + 1] for at in range(len(data))])
     assert Parsed([data]).outcome() == slow_path.outcome()
-    for take in (take_by_scanning, take_by_splitting):
+    for take in (parse_by_scanning, parse_by_splitting):
         runs: list[Run] = []
         taken = take(data, runs)
         assert b"".join(raw for _, raw in runs) == data[:taken]
@@ -79,12 +79,12 @@ def test_hiredis_accepts_only_what_the_slow_path_accepts(data: bytes) -> None:
     """Uses pipelines of GETs; a partial parse in hiredis must not leak into the next pipeline."""
     slow_path = Parsed([data[at : at + 1] for at in range(len(data))])
     runs: list[Run] = []
-    if data[:1] == b"*" and take_alike(data, runs):
+    if data[:1] == b"*" and parse_with_hiredis(data, runs):
         assert slow_path.outcome() == (runs[0][0], data, None, 0)
         assert len(runs) == 1
     else:
         assert runs == []
-    assert take_alike(GET, runs)
+    assert parse_with_hiredis(GET, runs)
     assert runs[-1] == ([[b"GET", b"a"]], GET)
 
 
@@ -93,7 +93,7 @@ def test_huge_arrays_are_not_passed_to_hiredis(kind: bytes) -> None:
     """hiredis would allocate them, which takes 10 s."""
     huge = kind + b"1000000000\r\n"
     for data in (GET + huge + GET, GET * 20 + huge, b"*2\r\n$3\r\nGET\r\n" + huge):
-        assert not take_alike(data, [])
+        assert not parse_with_hiredis(data, [])
 
 
 @given(st.lists(st.binary(max_size=30), min_size=1, max_size=40), cuts)
@@ -107,7 +107,7 @@ def test_pipelines_of_gets_parse_back(keys: list[bytes], places: list[int]) -> N
 def test_scanning_stops_before_an_incomplete_command(argv: list[bytes], place: int) -> None:
     data = encode_command(argv)
     runs: list[Run] = []
-    assert take_by_scanning(data + data[: place % len(data)], runs) == len(data)
+    assert parse_by_scanning(data + data[: place % len(data)], runs) == len(data)
     assert runs == [([argv], data)]
 
 
@@ -117,7 +117,7 @@ def test_scanning_gives_up_on_numbers_that_no_chunk_can_hold() -> None:
         b"*1\r\n$%d\r\n" % scan.LENGTH_MAX,
         b"*" + b"9" * 99,
     ):
-        assert take_by_scanning(data + b"x\r\n", []) == 0
+        assert parse_by_scanning(data + b"x\r\n", []) == 0
 
 
 @pytest.mark.parametrize("size", [1024, 1025, 16384, 100_000, 600_000])

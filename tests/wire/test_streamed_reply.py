@@ -8,7 +8,7 @@ import pytest
 
 from respkv.steps import Steps
 from respkv.wire.reply import MapReply, PairMap, Pairs, Reply, SetReply, SteppedReply, encode
-from respkv.wire.streamed_reply import LONG_ITEMS, PART_BYTES, LongReply, joined
+from respkv.wire.streamed_reply import LONG_ITEMS, PART_BYTES, StreamedReply, joined
 
 SMALL = [b"%d" % number for number in range(LONG_ITEMS)]
 LARGE = [b"x" * (PART_BYTES // 3)] * 40
@@ -40,7 +40,7 @@ def copied(reply: Reply) -> Reply:
     return reply
 
 
-def send(long: LongReply, parts: list[bytes]) -> None:
+def send(long: StreamedReply, parts: list[bytes]) -> None:
     """Append all remaining parts to `parts`."""
     while (part := long.next_part()) is not None:
         parts.append(part)
@@ -53,7 +53,7 @@ def test_parts_are_small_and_make_up_the_reply(kind: str, resp: int, stepped: bo
     for reply in REPLIES[kind]:
         sent = copied(reply)
         held: list[list[Any]] = [SMALL.copy(), [], LARGE.copy()]
-        long = LongReply(SteppedReply(succeeding(sent), held) if stepped else sent, resp)
+        long = StreamedReply(SteppedReply(succeeding(sent), held) if stepped else sent, resp)
         parts: list[bytes] = []
         send(long, parts)
         assert b"".join(parts) == encode(reply, resp)
@@ -67,7 +67,7 @@ def test_each_reply_of_a_transaction_is_streamed(resp: int) -> None:
     held: list[list[Any]] = []
     stepped = [SteppedReply(succeeding(copied(reply)), []) for reply in kinds]
     failed = SteppedReply(failing(held), held)
-    long = LongReply(joined([SMALL.copy(), failed, *stepped, 5]), resp)
+    long = StreamedReply(joined([SMALL.copy(), failed, *stepped, 5]), resp)
     parts: list[bytes] = []
     with pytest.raises(ValueError):
         send(long, parts)
@@ -99,8 +99,8 @@ def failing(held: list[list[Any]]) -> Steps[Reply]:
     raise ValueError
 
 
-def abandon(long: LongReply) -> None:
-    for _ in long.giving_up():
+def abandon(long: StreamedReply) -> None:
+    for _ in long.discard():
         pass
 
 
@@ -112,7 +112,7 @@ def test_abandoned_reply_is_freed_at_any_stage(in_transaction: bool) -> None:
         reply = PairMap([(b"a", [[Item()] for _ in range(700)]), (b"b", [[Item()]])])
         seen += [weakref.ref(items[-1][0]) for _, items in reply.items]
         stepped = SteppedReply(succeeding(reply), held)
-        long = LongReply(joined([1, stepped]) if in_transaction else stepped, 3)
+        long = StreamedReply(joined([1, stepped]) if in_transaction else stepped, 3)
         del reply, stepped
         for _ in range(steps_taken):
             long.next_part()
@@ -125,7 +125,7 @@ def test_abandoned_reply_is_freed_at_any_stage(in_transaction: bool) -> None:
 
 def test_failed_reply_is_freed_after_its_error() -> None:
     held: list[list[Any]] = [[Item() for _ in range(25_000)]]
-    long = LongReply(SteppedReply(failing(held), held), 2)
+    long = StreamedReply(SteppedReply(failing(held), held), 2)
     assert long.next_part() == b""
     with pytest.raises(ValueError):
         long.next_part()

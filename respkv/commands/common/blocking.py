@@ -14,7 +14,7 @@ from respkv.commands.arguments import INT64_MAX, int64_or_none
 from respkv.commands.common import long_double
 from respkv.commands.table import BLOCKING, INTERNAL, WRITE, Argv, Command, command
 from respkv.errors import CommandError, NotAFloat, Unblocked
-from respkv.keyspace.blocked import CALLER_SEMANTICS, Waiter
+from respkv.keyspace.blocked import CALLER_SEMANTICS, BlockedCall
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import NULL_ARRAY, Reply
 
@@ -27,10 +27,10 @@ UNBLOCKED: Final = b"UNBLOCKED client unblocked via CLIENT UNBLOCK"
 CLIENT_CLOSED: Final = b"UNBLOCKED not executed, because the client has closed the connection"
 
 # Command name -> (the type of value that the command waits for, its serve function).
-SERVERS: Final[dict[bytes, tuple[str, ServeFunction]]] = {}
+SERVE_FUNCTIONS: Final[dict[bytes, tuple[str, ServeFunction]]] = {}
 
 
-class Parked:
+class BlockedReply:
     """Placeholder for the reply of a blocked call. A `timeout_ms` of 0 means no timeout."""
 
     def __init__(self, timeout_ms: int) -> None:
@@ -50,12 +50,12 @@ def block(
 
     A `bound` call fails with an error as soon as one of its keys is deleted or changes type.
     """
-    if not keyspace.park(keys, argv, bound):
+    if not keyspace.block(keys, argv, bound):
         return null
     if timeout_ms and keyspace.semantics >= CALLER_SEMANTICS:
-        call = keyspace.waiters.by_id[keyspace.index, keyspace.position]
+        call = keyspace.blocked.by_id[keyspace.index, keyspace.position]
         call.deadline_ms = keyspace.now_ms + timeout_ms
-    return Parked(timeout_ms)
+    return BlockedReply(timeout_ms)
 
 
 def first_served(keys: list[bytes], serve: Callable[[bytes], Reply]) -> Reply:
@@ -84,7 +84,7 @@ def serves(*names: str, type_name: str) -> Callable[[ServeFunctionT], ServeFunct
 
     def declare(serve: ServeFunctionT) -> ServeFunctionT:
         for name in names:
-            SERVERS[name.encode()] = (type_name, serve)
+            SERVE_FUNCTIONS[name.encode()] = (type_name, serve)
         return serve
 
     return declare
@@ -144,10 +144,10 @@ def unblock(keyspace: Keyspace, argv: Argv) -> Reply:
 
     Does nothing if the call has been served in the meantime.
     """
-    calls = keyspace.waiters
+    calls = keyspace.blocked
     call_id = (int(argv[1]), int(argv[2]))
     if call_id[1] < 0:
-        for blocked in calls.parked_by(call_id[0]):
+        for blocked in calls.blocked_by(call_id[0]):
             calls.answer(blocked, Unblocked())
         return None
     call = calls.by_id.get(call_id)
@@ -162,9 +162,9 @@ def caller(keyspace: Keyspace, argv: Argv) -> Reply:
 
     argv[2] is the remaining timeout in milliseconds of a call that is blocked again, or 0.
     """
-    call = keyspace.waiters.by_id.get((keyspace.index, keyspace.position - 1))
+    call = keyspace.blocked.by_id.get((keyspace.index, keyspace.position - 1))
     if call is not None:
-        keyspace.waiters.name(call, argv[1])
+        keyspace.blocked.set_token(call, argv[1])
         if left_ms := int(argv[2]):
             call.deadline_ms = keyspace.now_ms + left_ms
     return None
@@ -176,20 +176,20 @@ def cancel(keyspace: Keyspace, argv: Argv) -> Reply:
 
     The client's node can therefore log this before it knows the call's index and position.
     """
-    call = keyspace.waiters.by_token.get(argv[1])
+    call = keyspace.blocked.by_token.get(argv[1])
     if call is not None:
         _unblock_call(keyspace, call, argv[2])
     return None
 
 
-def _unblock_call(keyspace: Keyspace, call: Waiter, reason: bytes) -> None:
+def _unblock_call(keyspace: Keyspace, call: BlockedCall, reason: bytes) -> None:
     if reason == b"GONE":
-        keyspace.waiters.remove((call.index, call.position))
+        keyspace.blocked.remove((call.index, call.position))
     else:
-        keyspace.waiters.answer(call, reply_for(reason))
+        keyspace.blocked.answer(call, unblock_reply(reason))
 
 
-def reply_for(reason: bytes) -> Reply:
+def unblock_reply(reason: bytes) -> Reply:
     """Return the reply to a call that is unblocked for `reason` without being served."""
     if reason == b"TIMEOUT":
         return NULL_ARRAY

@@ -3,7 +3,7 @@
 from bisect import bisect_left
 from typing import Any, Final
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.steps import Steps
 
 STEP_ITEMS: Final = 1_000
@@ -12,7 +12,7 @@ SAMPLES: Final = 4  # per pivot
 DEPTH_MAX: Final = 8  # recursion limit; a bucket below it is sorted without yielding
 
 
-def sort_in_steps(
+def sort_incrementally(
     order: list[int],
     keys: list[Any],
     ties: list[Any] | None,
@@ -83,7 +83,7 @@ def _ascending(
 
 def _pivots(order: list[int], keys: list[Any]) -> list[Any]:
     """Sample distinct pivots that split the keys into buckets of about BUCKET_ITEMS."""
-    rng = SeededChance(len(order))
+    rng = SeededRng(len(order))
     buckets = min(len(order) // BUCKET_ITEMS, STEP_ITEMS)
     picked = [keys[order[rng.below(len(order))]] for _ in range(SAMPLES * buckets)]
     picked.sort()

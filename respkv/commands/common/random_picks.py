@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
-from respkv.clock import Chance
+from respkv.clock import Rng
 from respkv.commands.arguments import INT64_MAX, parse_range
 from respkv.errors import BadSyntax, CommandError
 from respkv.steps import Steps
@@ -33,7 +33,7 @@ def parse_picks(words: list[bytes], option: bytes) -> tuple[int, bool]:
     return count, with_option
 
 
-def pick(rng: Chance, size: int, count: int) -> list[int]:
+def pick(rng: Rng, size: int, count: int) -> list[int]:
     """Sample |count| positions below `size` (> 0): distinct ones, at most `size`, if count > 0."""
     if count < 0:
         return [rng.below(size) for _ in range(-count)]
@@ -48,9 +48,7 @@ def pick(rng: Chance, size: int, count: int) -> list[int]:
     return picked
 
 
-def picks(
-    rng: Chance, count: int, items: list[bytes], values: Sequence[Any] | None = None
-) -> Reply:
+def picks(rng: Rng, count: int, items: list[bytes], values: Sequence[Any] | None = None) -> Reply:
     """Reply with |count| random items, paired with `values` if given; distinct if count > 0."""
     if count >= len(items):
         return items.copy() if values is None else Pairs(items.copy(), values[:])
@@ -64,7 +62,7 @@ def picks(
     return picked if values is None else Pairs(picked, [values[at] for at in positions])
 
 
-def _pick_incrementally(rng: Chance, count: int, columns: list[list[Any]]) -> Steps[Reply]:
+def _pick_incrementally(rng: Rng, count: int, columns: list[list[Any]]) -> Steps[Reply]:
     """Sample the same positions as `pick`, incrementally. Shuffles `columns` in place."""
     size = len(columns[0])
     picked: list[list[Any]] = [[] for _ in columns]

@@ -8,7 +8,7 @@ from respkv.commands.arguments import parse_int64
 from respkv.commands.common.glob import matcher
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, InvalidCursor
-from respkv.keyspace.types.indexed_set import Members
+from respkv.keyspace.types.indexed_set import IndexedSet
 from respkv.steps import Steps, finish
 from respkv.wire.reply import Reply, SteppedReply
 from respkv.wire.streamed_reply import LONG_ITEMS
@@ -64,13 +64,13 @@ class ScanOptions:
                 raise BadSyntax
             position += 2
 
-    def reply(self, members: Members) -> Reply:
+    def reply(self, members: IndexedSet) -> Reply:
         """Scan the next page of `members`, and return the reply with the next cursor."""
         cursor, start, end = members.scan(self.cursor, self.count)
         return self.page_reply(cursor, members.items[start:end])
 
     def reply_with_values(
-        self, members: Members, values: Sequence[Any], render: Callable[[Any], bytes]
+        self, members: IndexedSet, values: Sequence[Any], render: Callable[[Any], bytes]
     ) -> Reply:
         """Scan the next page of members with their values, which `render` formats."""
         cursor, start, end = members.scan(self.cursor, self.count)

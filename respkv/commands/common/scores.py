@@ -178,7 +178,7 @@ class LexRange(Range):
         if kind == b"+":
             return len(zset)
         score = zset.order.slice(nearest, nearest + 1)[0][0]
-        return zset.order.rank_of_text(score, bound[1:], kind == past)
+        return zset.order.rank_of_member(score, bound[1:], kind == past)
 
 
 def _bound(raw: bytes) -> float:

@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.commands.arguments import INT64_MAX, parse_int64
-from respkv.commands.table import ASKING, DENYOOM, READONLY, VARIES, WEIGHED, WRITE, Argv, command
+from respkv.commands.table import ASKING, DENYOOM, EXPANDS, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import BadSyntax, BusyKey, CommandError
 from respkv.keyspace.event_classes import GENERIC
 from respkv.keyspace.keyspace import Keyspace
@@ -23,7 +23,7 @@ def dump(keyspace: Keyspace, argv: Argv) -> bytes | None:
     return seal(dump_value(shift_times(neutral_of(value), keyspace.clock_offset_ms)))
 
 
-@command(arity=-4, flags=WRITE | DENYOOM | WEIGHED, group="generic", keys=(1, 1, 1),
+@command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="generic", keys=(1, 1, 1),
          access="OW update", categories=("dangerous",))  # fmt: skip
 def restore(keyspace: Keyspace, argv: Argv) -> str:
     options = Options(argv)
@@ -51,7 +51,7 @@ def restore(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
-@command(name="RESTORE-ASKING", arity=-4, flags=WRITE | DENYOOM | WEIGHED | ASKING, group="server",
+@command(name="RESTORE-ASKING", arity=-4, flags=WRITE | DENYOOM | EXPANDS | ASKING, group="server",
          keys=(1, 1, 1), access="OW update", categories=("keyspace", "dangerous"))  # fmt: skip
 def restore_asking(keyspace: Keyspace, argv: Argv) -> str:
     return restore(keyspace, argv)

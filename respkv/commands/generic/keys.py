@@ -4,7 +4,7 @@ from typing import Final
 
 from respkv.commands.arguments import INT32_MAX, INT32_MIN, parse_range
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.table import DENYOOM, FAST, FREES, READONLY, WEIGHED, WRITE, Argv, command
+from respkv.commands.table import DENYOOM, EXPANDS, FAST, FREES, READONLY, WRITE, Argv, command
 from respkv.errors import (
     BadSyntax,
     CommandError,
@@ -79,7 +79,7 @@ def renamenx(keyspace: Keyspace, argv: Argv) -> int:
     return int(_rename(keyspace, argv[1], argv[2], replace=False))
 
 
-@command(arity=-3, flags=WRITE | DENYOOM | WEIGHED, group="generic",
+@command(arity=-3, flags=WRITE | DENYOOM | EXPANDS, group="generic",
          specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("OW update", (2, 2, 1))))  # fmt: skip
 def copy(keyspace: Keyspace, argv: Argv) -> int:
     db, replace = _parse_copy_options(keyspace, argv)

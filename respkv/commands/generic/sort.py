@@ -12,9 +12,9 @@ from respkv.commands.generic.sort_keys import Options, as_c_string, elements_of
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import (
     DENYOOM,
+    EXPANDS,
     MAY_STORE,
     READONLY,
-    WEIGHED,
     WRITE,
     Argv,
     Command,
@@ -51,7 +51,7 @@ def is_logged(command: Command, argv: Argv) -> bool:
     return command.flags & WRITE != 0
 
 
-@command(arity=-2, flags=WRITE | DENYOOM | WEIGHED | MAY_STORE, group="generic",
+@command(arity=-2, flags=WRITE | DENYOOM | EXPANDS | MAY_STORE, group="generic",
          specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("RO access", (0, 0, 0), unknown=True),
                 KeySpec("OW update", (0, 0, 0), unknown=True, finder=store_position)),
          categories=("-keyspace", "set", "sortedset", "list", "dangerous"))  # fmt: skip

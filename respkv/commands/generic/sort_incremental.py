@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
-from respkv.commands.common.incremental_sort import STEP_ITEMS, sort_in_steps, values_at
+from respkv.commands.common.incremental_sort import STEP_ITEMS, sort_incrementally, values_at
 from respkv.commands.generic.sort_keys import (
     Options,
     Pattern,
@@ -154,4 +154,4 @@ def _order(
         order += range(start, len(keys))
         yield 0
     ties = None if options.alpha else elements
-    return (yield from sort_in_steps(order, keys, ties, options.descending, wanted))
+    return (yield from sort_incrementally(order, keys, ties, options.descending, wanted))

@@ -12,7 +12,7 @@ from respkv.commands.geo.area import Area
 from respkv.commands.geo.basic import distance_reply, parse_point, parse_unit, point_reply
 from respkv.commands.geo.geohash import Point, decode
 from respkv.commands.table import Argv
-from respkv.errors import BadSyntax, CommandError, Huge, NotAFloat, quoted
+from respkv.errors import BadSyntax, CommandError, HugeCommand, NotAFloat, quoted
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.zset import ZSet, zset_of
 from respkv.steps import Steps, finish
@@ -148,7 +148,7 @@ class Search:
             return SteppedReply(steps, held) if is_long else finish(steps)
         is_huge = sum([len(members) for _, members in ranges]) > LONG_ITEMS
         if is_huge and keyspace.limits.refuses_huge and keyspace.effects is not None:
-            raise Huge
+            raise HugeCommand
         found = finish(self._find(area, ranges, []))
         if self.store_distances:
             scores = [match.distance_m / self.unit_m for match in found]

@@ -2,13 +2,13 @@
 
 from respkv.commands.geo.query import Search
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.table import COMPUTED, DENYOOM, READONLY, WRITE, Argv, command
+from respkv.commands.table import DENYOOM, HOST_DEPENDENT, READONLY, WRITE, Argv, command
 from respkv.commands.zsets.basic import lookup_zset
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import Reply
 
 
-@command(arity=-6, flags=WRITE | DENYOOM | COMPUTED, group="geo",
+@command(arity=-6, flags=WRITE | DENYOOM | HOST_DEPENDENT, group="geo",
          specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("OW update", (6, 0, 1), keyword="STORE"),
                 KeySpec("OW update", (6, 0, 1), keyword="STOREDIST")))  # fmt: skip
 def georadius(keyspace: Keyspace, argv: Argv) -> Reply:
@@ -20,7 +20,7 @@ def georadius_ro(keyspace: Keyspace, argv: Argv) -> Reply:
     return _around_point(keyspace, argv, False)
 
 
-@command(arity=-5, flags=WRITE | DENYOOM | COMPUTED, group="geo",
+@command(arity=-5, flags=WRITE | DENYOOM | HOST_DEPENDENT, group="geo",
          specs=(KeySpec("RO access", (1, 1, 1)), KeySpec("OW update", (5, 0, 1), keyword="STORE"),
                 KeySpec("OW update", (5, 0, 1), keyword="STOREDIST")))  # fmt: skip
 def georadiusbymember(keyspace: Keyspace, argv: Argv) -> Reply:
@@ -39,7 +39,7 @@ def geosearch(keyspace: Keyspace, argv: Argv) -> Reply:
     return search.run(keyspace)
 
 
-@command(arity=-8, flags=WRITE | DENYOOM | COMPUTED, group="geo",
+@command(arity=-8, flags=WRITE | DENYOOM | HOST_DEPENDENT, group="geo",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 2, 1))))  # fmt: skip
 def geosearchstore(keyspace: Keyspace, argv: Argv) -> Reply:
     search = Search(lookup_zset(keyspace, argv[2]), argv)

@@ -62,8 +62,8 @@ def xgroup_destroy(keyspace: Keyspace, argv: Argv) -> int:
         raise _no_stream()
     if argv[3] not in stream.groups:
         return 0
-    keyspace.drop(stream.take_group(argv[3]))
-    keyspace.waiters.mark_ready(keyspace.db_index, argv[2])
+    keyspace.drop(stream.pop_group(argv[3]))
+    keyspace.blocked.mark_ready(keyspace.db_index, argv[2])
     keyspace.notify(STREAM, b"xgroup-destroy", argv[2])
     return 1
 
@@ -94,7 +94,7 @@ def xack(keyspace: Keyspace, argv: Argv) -> int:
     group = None if stream is None else stream.groups.get(argv[2])
     if group is None:
         return 0
-    return sum([group.settle(entry_id) for entry_id in [parse_id(raw) for raw in argv[3:]]])
+    return sum([group.acknowledge(entry_id) for entry_id in [parse_id(raw) for raw in argv[3:]]])
 
 
 declare_help("XGROUP", group="stream")

@@ -68,7 +68,7 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
     for entry_id in options.ids:
         items = stream.entry(entry_id)
         if items is None:
-            group.settle(entry_id)
+            group.acknowledge(entry_id)
             continue
         delivery = group.delivery(entry_id)
         if delivery is None and not options.force:
@@ -80,7 +80,7 @@ def xclaim(keyspace: Keyspace, argv: Argv) -> Reply:
         if delivery is None:
             delivery = Delivery(consumer, time_ms, 1)
             group.add(entry_id, delivery)
-        group.give(entry_id, delivery, consumer)
+        group.reassign(entry_id, delivery, consumer)
         delivery.time_ms = time_ms
         if options.retry_count >= 0:
             delivery.count = options.retry_count
@@ -109,13 +109,13 @@ def xautoclaim(keyspace: Keyspace, argv: Argv) -> Reply:
             attempts -= 1
             items = stream.entry(entry_id)
             if items is None:
-                group.settle(entry_id)
+                group.acknowledge(entry_id)
                 deleted.append(format_id(entry_id))
                 continue
             delivery = group.deliveries[hashed_id(entry_id)]
             if keyspace.now_ms - delivery.time_ms < min_idle_ms:
                 continue
-            group.give(entry_id, delivery, consumer_of(keyspace, argv[1], group, argv[3]))
+            group.reassign(entry_id, delivery, consumer_of(keyspace, argv[1], group, argv[3]))
             delivery.time_ms = keyspace.now_ms
             if not just_id:
                 delivery.count_one()

@@ -10,7 +10,7 @@ from respkv.commands.common.scores import parse_score
 from respkv.commands.table import Argv
 from respkv.errors import BadSyntax, CommandError, NotAFloat, WrongType
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.indexed_set import Members
+from respkv.keyspace.types.indexed_set import IndexedSet
 from respkv.keyspace.types.set import Set
 from respkv.keyspace.types.values import Value
 from respkv.keyspace.types.zset import ZSet
@@ -163,7 +163,7 @@ class Operation:
 class Source:
     """One input: `scores[i]` is the score of `members.items[i]`; plain set members score 1."""
 
-    def __init__(self, members: Members, scores: "array[float] | None") -> None:
+    def __init__(self, members: IndexedSet, scores: "array[float] | None") -> None:
         self.members = members
         self.scores = scores
         self.weight: float = 1.0
@@ -190,7 +190,7 @@ def source_of(value: Value | None) -> Source:
         WrongType: the value is neither a sorted set nor a set.
     """
     if value is None:
-        return Source(Members(), None)
+        return Source(IndexedSet(), None)
     if isinstance(value, ZSet):
         return Source(value.members, value.scores)
     if isinstance(value, Set):

@@ -1,7 +1,7 @@
 """ZUNION, ZINTER, ZDIFF, their STORE variants, and ZINTERCARD."""
 
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.table import DENYOOM, READONLY, WEIGHED, WRITE, Argv, command
+from respkv.commands.table import DENYOOM, EXPANDS, READONLY, WRITE, Argv, command
 from respkv.commands.zsets.aggregate import Operation
 from respkv.commands.zsets.algebra_incremental import (
     incremental_count,
@@ -36,19 +36,19 @@ def zdiff(keyspace: Keyspace, argv: Argv) -> Reply:
     return incremental_difference(operation) or _reply(operation, operation.difference())
 
 
-@command(arity=-4, flags=WRITE | DENYOOM | WEIGHED, group="sorted-set",
+@command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="sorted-set",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 0, 1), counted=True)))  # fmt: skip
 def zunionstore(keyspace: Keyspace, argv: Argv) -> int:
     return _store(keyspace, argv[1], Operation(keyspace, argv, 2).union(), b"zunionstore")
 
 
-@command(arity=-4, flags=WRITE | DENYOOM | WEIGHED, group="sorted-set",
+@command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="sorted-set",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 0, 1), counted=True)))  # fmt: skip
 def zinterstore(keyspace: Keyspace, argv: Argv) -> int:
     return _store(keyspace, argv[1], Operation(keyspace, argv, 2).intersection(), b"zinterstore")
 
 
-@command(arity=-4, flags=WRITE | DENYOOM | WEIGHED, group="sorted-set",
+@command(arity=-4, flags=WRITE | DENYOOM | EXPANDS, group="sorted-set",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 0, 1), counted=True)))  # fmt: skip
 def zdiffstore(keyspace: Keyspace, argv: Argv) -> int:
     return _store(keyspace, argv[1], Operation(keyspace, argv, 2).difference(), b"zdiffstore")

@@ -5,7 +5,7 @@ from math import isnan
 from typing import Any
 
 from respkv.commands.common.incremental_algebra import SHARD_MEMBERS, STEP_MEMBERS
-from respkv.commands.common.incremental_sort import sort_in_steps, values_at
+from respkv.commands.common.incremental_sort import sort_incrementally, values_at
 from respkv.commands.zsets.aggregate import Operation, Source, add_times
 from respkv.steps import Steps
 from respkv.wire.reply import Pairs, Reply, SteppedReply
@@ -89,7 +89,7 @@ class IncrementalOperation:
         for start in range(0, count, STEP_MEMBERS):
             order += range(start, min(start + STEP_MEMBERS, count))
             yield 0
-        order = yield from sort_in_steps(order, self.scores, self.members, False, (0, count))
+        order = yield from sort_incrementally(order, self.scores, self.members, False, (0, count))
         members = yield from values_at(self.members, order, 0, count)
         if not with_scores:
             return members

@@ -256,7 +256,7 @@ def zrandmember(keyspace: Keyspace, argv: Argv) -> Reply:
         zset = lookup_zset(keyspace, key)
         if zset is None:
             return None
-        return zset.members.items[keyspace.chance().below(len(zset))]
+        return zset.members.items[keyspace.rng().below(len(zset))]
     count, with_scores = parse_picks(argv[2:], b"WITHSCORES")
     zset = lookup_zset(keyspace, key)
     if zset is None or count == 0:
@@ -266,7 +266,7 @@ def zrandmember(keyspace: Keyspace, argv: Argv) -> Reply:
         if not with_scores:
             return picked
         return Pairs(picked, zset.order.scores(0, len(zset), reverse=True))
-    return picks(keyspace.chance(), count, zset.members.items, zset.scores if with_scores else None)
+    return picks(keyspace.rng(), count, zset.members.items, zset.scores if with_scores else None)
 
 
 @command(

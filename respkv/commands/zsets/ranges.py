@@ -6,7 +6,7 @@ from respkv.commands.arguments import parse_int64
 from respkv.commands.common.scores import LexRange, Range, RankRange, ScoreRange
 from respkv.commands.common.semantics import LEX_SCAN_SEMANTICS
 from respkv.commands.key_specs import KeySpec
-from respkv.commands.table import DENYOOM, READONLY, WEIGHED, WRITE, Argv, command
+from respkv.commands.table import DENYOOM, EXPANDS, READONLY, WRITE, Argv, command
 from respkv.commands.zsets.basic import lookup_zset, remove_ranks
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
@@ -52,7 +52,7 @@ def zrevrangebylex(keyspace: Keyspace, argv: Argv) -> Reply:
     return RangeOptions(argv, 1, LEX, backwards=True).reply(keyspace, argv[1])
 
 
-@command(arity=-5, flags=WRITE | DENYOOM | WEIGHED, group="sorted-set",
+@command(arity=-5, flags=WRITE | DENYOOM | EXPANDS, group="sorted-set",
          specs=(KeySpec("OW update", (1, 1, 1)), KeySpec("RO access", (2, 2, 1))))  # fmt: skip
 def zrangestore(keyspace: Keyspace, argv: Argv) -> int:
     entries = RangeOptions(argv, 2, ANY, store=True).entries(keyspace, argv[2])

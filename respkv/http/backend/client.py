@@ -28,7 +28,7 @@ from redis.exceptions import (
 )
 
 import respkv.scripts.commands  # noqa: F401  registers EVAL and FCALL, for key extraction
-from respkv.cluster.info_parser import nodes_told
+from respkv.cluster.info_parser import parse_cluster_nodes
 from respkv.cluster.view import first_slot
 from respkv.commands.table import keys_of, resolve
 from respkv.errors import CommandError
@@ -50,7 +50,7 @@ _PARTITION: Final = re.compile(rb"^partition([0-9]+):", re.MULTILINE)
 
 
 # Raised by `Nodes.ask_node` if the node is unreachable or replies with an error.
-NOT_REACHED: Final = (RedisError, OSError)
+NODE_ERRORS: Final = (RedisError, OSError)
 
 
 class OutcomeUnknown(Exception):
@@ -146,7 +146,7 @@ class Nodes:
             lambda client: client.execute_command(*words), self._slot_of(words), is_read=True
         )
 
-    async def read_together(self, *commands: tuple[bytes | str | int, ...]) -> list[Any]:
+    async def read_atomically(self, *commands: tuple[bytes | str | int, ...]) -> list[Any]:
         """Run read-only commands in one transaction, so that they see the same state."""
         return await self.transaction([_words(argv) for argv in commands], is_read=True)
 
@@ -193,7 +193,7 @@ class Nodes:
             self._partitions = max(numbers, default=0) + 1
         return self._partitions
 
-    async def has_many(self) -> bool:
+    async def is_cluster_mode(self) -> bool:
         """Return whether the nodes run in cluster mode."""
         await self.partitions()
         return self.is_cluster
@@ -220,14 +220,12 @@ class Nodes:
         except OutcomeUnknown as error:
             raise ConnectionError(str(error)) from error
 
-    async def ask_in_time(
-        self, seconds: float, host: str, port: int, *argv: bytes | str | int
-    ) -> Any:
+    async def try_node(self, seconds: float, host: str, port: int, *argv: bytes | str | int) -> Any:
         """Return the reply of `ask_node`, or None on an error or after `seconds`."""
         try:
             async with asyncio.timeout(seconds):
                 return await self.ask_node(host, port, *argv)
-        except NOT_REACHED:
+        except NODE_ERRORS:
             return None
 
     async def close(self) -> None:
@@ -320,12 +318,10 @@ class Nodes:
         """
         self._check_due = time.monotonic() + REACHABLE_CHECK_SECONDS
         asked = self._default_node
-        listed = await self.ask_in_time(
-            REACHABLE_TIMEOUT_SECONDS, *asked, "RESPKV.CLUSTER", "NODES"
-        )
+        listed = await self.try_node(REACHABLE_TIMEOUT_SECONDS, *asked, "RESPKV.CLUSTER", "NODES")
         if listed is None:
             return
-        nodes = nodes_told(listed.decode())
+        nodes = parse_cluster_nodes(listed.decode())
         down = {(node["host"] or asked[0], node["port"]) for node in nodes if not node["up"]}
         if not down.isdisjoint(self._leaders):  # `asked` redirects to the new leaders
             self._leaders = [asked if each in down else each for each in self._leaders]

@@ -11,7 +11,12 @@ from collections import deque
 from typing import Any, Final, TypeAlias
 
 from respkv.admin.health import cluster_problems, failures_tolerated
-from respkv.cluster.info_parser import fields_told, nodes_told, partitions_told, parts_of
+from respkv.cluster.info_parser import (
+    parse_cluster_nodes,
+    parse_info,
+    parse_info_value,
+    parse_partitions,
+)
 from respkv.cluster.view import first_slot
 from respkv.http.backend.client import Nodes
 from respkv.http.backend.overview import Event, FollowerRow, NodeRow, Overview, PartitionRow
@@ -21,7 +26,7 @@ PERIOD_SECONDS: Final = 1.0
 REPLY_TIMEOUT_SECONDS: Final = 0.7  # a slower node is reported as unreachable
 EVENTS_MAX: Final = 100
 # Monitoring and handshake commands, which are left out of the statistics.
-OWN_CALLS: Final = frozenset(
+MONITORING_COMMANDS: Final = frozenset(
     "info command client|list auth hello client|setinfo respkv.cluster respkv.form respkv.members".split()
 )
 
@@ -55,21 +60,21 @@ class NodeInfo:
     """One node's parsed INFO reply; `fields` is empty for an unreachable node."""
 
     def __init__(self, info: str, kinds: dict[str, str]) -> None:
-        self.fields = fields_told(info)
-        self.partitions = partitions_told(info)
+        self.fields = parse_info(info)
+        self.partitions = parse_partitions(info)
         self.counted = {"read": CallTotals(), "write": CallTotals(), "other": CallTotals()}
         self.waited = {kind: self._waited(kind) for kind in ("read", "write")}
         self.keys = 0
         for name, value in self.fields.items():
             if name.startswith("cmdstat_"):
                 command = name.removeprefix("cmdstat_")
-                if command not in OWN_CALLS:
-                    parts = parts_of(value)
+                if command not in MONITORING_COMMANDS:
+                    parts = parse_info_value(value)
                     kind = kinds.get(command, "other")
                     more = CallTotals(int(parts["calls"]), int(parts["usec"]))
                     self.counted[kind] = self.counted[kind].plus(more)
             elif name.startswith("db") and name[2:].isdigit():
-                self.keys += int(parts_of(value)["keys"])
+                self.keys += int(parse_info_value(value)["keys"])
         if self.fields.get("role") == "slave":  # the leader reports the same keys
             self.keys = 0
 
@@ -120,7 +125,7 @@ class Collector:
 
     async def _ask(self, host: str, port: int, *argv: str) -> Any:
         """Return one node's reply, or None on an error or timeout."""
-        reply = await self._nodes.ask_in_time(REPLY_TIMEOUT_SECONDS, host, port, *argv)
+        reply = await self._nodes.try_node(REPLY_TIMEOUT_SECONDS, host, port, *argv)
         return reply.decode(errors="replace") if isinstance(reply, bytes) else reply
 
     async def _ask_all(self, members: list[dict[str, Any]], infos: Infos) -> None:
@@ -137,12 +142,12 @@ class Collector:
             if not self._kinds:
                 self._kinds = _kinds_of(await self._ask(*address, "COMMAND") or [])
             if (
-                int(fields_told(info).get("nodes", 1)) < 2
+                int(parse_info(info).get("nodes", 1)) < 2
             ):  # a standalone node would count the query as an error
                 return
             text = await self._ask(*address, "RESPKV.CLUSTER", "NODES")
             if text is not None:
-                self._known = nodes_told(text)
+                self._known = parse_cluster_nodes(text)
                 for node in self._known:
                     node["host"] = node["host"] or address[0]
                 return
@@ -177,7 +182,7 @@ class Collector:
             self._partitions = reported.number("cluster_partitions") or self._partitions
             for name, value in reported.fields.items():
                 if name.startswith("node") and name[4:].isdigit():
-                    parts = parts_of(value)
+                    parts = parse_info_value(value)
                     self._numbers[int(name[4:])] = parts["id"]
                     self.ring_ids[parts["id"]] = parts["ring_id"]
         seconds = asked - self._asked

@@ -96,7 +96,10 @@ async def run(nodes: Nodes, words: list[bytes]) -> Any:
     Raises:
         Problem, ResponseError: as `Nodes.call`.
     """
-    if words[0].upper() in (b"SCAN", b"DBSIZE", b"KEYS", b"SCRIPT") and await nodes.has_many():
+    if (
+        words[0].upper() in (b"SCAN", b"DBSIZE", b"KEYS", b"SCRIPT")
+        and await nodes.is_cluster_mode()
+    ):
         return await _run_on_all(nodes, words[0].upper(), words)
     try:
         return await (nodes.read if _is_read(words) else nodes.call)(*words)

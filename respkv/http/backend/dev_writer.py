@@ -33,7 +33,7 @@ class DevWriter:
         self._asked = 0.0
         self._task: asyncio.Task[None] | None = None
 
-    def ask(self) -> dict[str, int]:
+    def poll(self) -> dict[str, int]:
         """Return the counters, and keep writing for another `IDLE_SECONDS`."""
         self._asked = time.monotonic()
         if self._task is None or self._task.done():

@@ -12,8 +12,8 @@ from typing import Any, Final
 from redis.exceptions import NoScriptError, ResponseError
 
 from respkv.http.backend.client import RETRY_SECONDS, Nodes
-from respkv.http.json_values import patched, shown, tag_and_members
-from respkv.http.offload import aside
+from respkv.http.json_values import patched, tag_and_members, value_member
+from respkv.http.offload import offload
 from respkv.http.problems import Problem, unavailable
 
 # The command that reads a whole container, by type. Must match `_TAG`.
@@ -118,7 +118,7 @@ class Stored:
 
     async def members(self) -> bytes:
         """Return the value as the members of a JSON object, without the braces."""
-        return await aside(shown, self.data) if self.kind == "string" else self.data
+        return await offload(value_member, self.data) if self.kind == "string" else self.data
 
 
 def tag_of(data: bytes) -> str:
@@ -139,9 +139,9 @@ async def read(nodes: Nodes, key: bytes) -> Stored | None:
         kind = (await nodes.read("TYPE", key)).decode()
         if kind in _ITEMS:
             name, *arguments = _ITEMS[kind]
-            now, items = await nodes.read_together(("TYPE", key), (name, key, *arguments))
+            now, items = await nodes.read_atomically(("TYPE", key), (name, key, *arguments))
             if now.decode() == kind:  # otherwise the type changed meanwhile: retry
-                encoded = await aside(tag_and_members, kind, items)
+                encoded = await offload(tag_and_members, kind, items)
                 return Stored(kind, encoded[:40].decode(), encoded[40:])
 
 
@@ -189,7 +189,7 @@ async def merge(
                 "POST /command, or replace it with PUT",
                 title="Wrong type",
             )
-        data = await aside(patched, before.data, patch)
+        data = await offload(patched, before.data, patch)
         expiry = _expiry(ttl_ms) if ttl_ms else ("KEEPTTL",)
         written = await _write.run(nodes, key, before.tag, "", "SET", data, *expiry)
         if written > 0:

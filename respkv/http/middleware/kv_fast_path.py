@@ -21,7 +21,7 @@ _BY_METHOD: Final[dict[str, Callable[[Request], Awaitable[Response]]]] = {
 }
 
 
-class Shortcut:
+class KvFastPath:
     """ASGI middleware that calls the `/kv/KEY` handlers directly."""
 
     def __init__(self, app: ASGIApp) -> None:

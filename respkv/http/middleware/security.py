@@ -17,7 +17,7 @@ SAFE_METHODS: Final = frozenset(("GET", "HEAD", "OPTIONS"))
 _PORT: Final = re.compile(r":[0-9]*$")
 
 
-class Guard:
+class AccessGuard:
     """ASGI middleware that applies the access checks to every route except the health probes."""
 
     def __init__(self, app: ASGIApp, password: str, protected: bool) -> None:

@@ -8,14 +8,14 @@ from starlette.responses import Response
 
 from respkv.http.backend import commands
 from respkv.http.json_values import from_base64, reply
-from respkv.http.offload import aside
+from respkv.http.offload import offload
 from respkv.http.problems import Problem
 from respkv.http.routes.common import (
     JSON,
     PlainRoute,
-    answer,
     body,
     json_of,
+    json_response,
     nodes_of,
     options_of,
     problems,
@@ -41,7 +41,7 @@ _ARGUMENT: Final = {
     "/command",
     summary="Run a Redis command",
     responses={
-        200: answer("The reply", {"result": 42}),
+        200: json_response("The reply", {"result": 42}),
         **problems(400, 401, 403, 413, 415, 429, 503, 504),
     },
     openapi_extra={
@@ -64,7 +64,7 @@ async def run_command(request: Request) -> Response:
     options_of(request)
     words = commands.words_of(await json_of(request), _from_object)
     result = await commands.run(nodes_of(request), words)
-    return Response(await aside(reply, result), media_type=JSON)
+    return Response(await offload(reply, result), media_type=JSON)
 
 
 def _from_object(argument: Any) -> bytes:

@@ -172,7 +172,7 @@ def problems(*statuses: int) -> dict[int | str, dict[str, Any]]:
     }
 
 
-def answer(description: str, example: Any, **headers: str) -> dict[str, Any]:
+def json_response(description: str, example: Any, **headers: str) -> dict[str, Any]:
     """Return the OpenAPI description of a JSON response."""
     return {
         "description": description,
@@ -181,7 +181,7 @@ def answer(description: str, example: Any, **headers: str) -> dict[str, Any]:
     }
 
 
-def bare_answer(description: str, **headers: str) -> dict[str, Any]:
+def empty_response(description: str, **headers: str) -> dict[str, Any]:
     """Return the OpenAPI description of a response without a body."""
     return {"description": description, "headers": _headers(headers)}
 

@@ -5,7 +5,7 @@ from typing import Any
 
 from fastapi import APIRouter, Request
 
-from respkv.admin.dev_state import DevError, order
+from respkv.admin.dev_state import DevError, send_request
 from respkv.http.backend.dev_writer import DevWriter
 from respkv.http.problems import Problem, unavailable
 from respkv.http.routes.common import problems
@@ -27,7 +27,7 @@ class Verb(StrEnum):
 def give_order(request: Request, number: int, verb: Verb) -> dict[str, Any]:
     """Kill (SIGKILL), pause, resume or start a node of the dev-cluster; `number` starts at 1."""
     try:
-        answer = order(request.app.state.dev_control, verb.value, str(number))
+        answer = send_request(request.app.state.dev_control, verb.value, str(number))
     except DevError as error:
         raise Problem(409, str(error), title="Invalid action for the node's state") from None
     except OSError:
@@ -43,4 +43,4 @@ async def writer(request: Request) -> dict[str, int]:
     The writer starts with the first request, and stops 10 seconds after the last one.
     """
     dev_writer: DevWriter = request.app.state.dev_writer
-    return dev_writer.ask()
+    return dev_writer.poll()

@@ -6,10 +6,10 @@ from typing import Any, Final
 from fastapi import APIRouter, Request
 from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
-from respkv.cluster.client_ids import may_be_of
-from respkv.cluster.info_parser import fields_told, parts_of
-from respkv.http.backend.client import CLIENT_NAME, NOT_REACHED, Nodes
-from respkv.http.backend.collector import OWN_CALLS
+from respkv.cluster.client_ids import may_have_issued
+from respkv.cluster.info_parser import parse_info, parse_info_value
+from respkv.http.backend.client import CLIENT_NAME, NODE_ERRORS, Nodes
+from respkv.http.backend.collector import MONITORING_COMMANDS
 from respkv.http.backend.overview import NodeRow
 from respkv.http.json_values import text_or_base64
 from respkv.http.problems import Problem, unavailable
@@ -67,10 +67,10 @@ async def commands(request: Request) -> list[CommandRow]:
     names = ("calls", "usec", "failed_calls", "rejected_calls")  # calls excludes rejected calls
     sums: dict[str, list[int]] = {}
     for _, info in await _ask_all(request, "INFO", "commandstats"):
-        for name, value in fields_told(info.decode()).items():
+        for name, value in parse_info(info.decode()).items():
             command = name.removeprefix("cmdstat_")
-            if command not in OWN_CALLS:
-                parts = parts_of(value)
+            if command not in MONITORING_COMMANDS:
+                parts = parse_info_value(value)
                 before = sums.get(command, [0] * len(names))
                 more = [int(parts[each]) for each in names]
                 sums[command] = [sum(both) for both in zip(before, more, strict=True)]
@@ -95,7 +95,7 @@ async def clients(request: Request) -> list[ClientRow]:
     for node, listed in await _ask_all(request, "CLIENT", "LIST"):
         for line in listed.decode(errors="replace").splitlines():
             fields = dict(field.partition("=")[::2] for field in line.split(" "))
-            if fields["name"] != CLIENT_NAME and may_be_of(int(fields["id"]), node["id"]):
+            if fields["name"] != CLIENT_NAME and may_have_issued(int(fields["id"]), node["id"]):
                 rows.append(
                     ClientRow(
                         node=node["id"],
@@ -120,7 +120,7 @@ async def close_client(request: Request, node: str, client: int) -> dict[str, in
                 closed = await nodes.ask_node(
                     row["host"], row["port"], "CLIENT", "KILL", "ID", client
                 )
-            except NOT_REACHED as error:
+            except NODE_ERRORS as error:
                 raise unavailable(str(error)) from None
             if closed:
                 return {"closed": closed}
@@ -181,7 +181,7 @@ async def _nodes_up(request: Request) -> list[NodeRow]:
 async def _ask(request: Request, node: NodeRow, *argv: bytes | str | int) -> Any:
     """Return a node's reply, or None on an error or timeout."""
     nodes: Nodes = request.app.state.nodes
-    return await nodes.ask_in_time(REPLY_TIMEOUT_SECONDS, node["host"], node["port"], *argv)
+    return await nodes.try_node(REPLY_TIMEOUT_SECONDS, node["host"], node["port"], *argv)
 
 
 async def _ask_all(request: Request, *argv: bytes | str | int) -> list[tuple[NodeRow, Any]]:

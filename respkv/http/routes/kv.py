@@ -9,18 +9,18 @@ from starlette.responses import Response
 
 from respkv.http.backend import store
 from respkv.http.backend.store import ALWAYS, Conditions
-from respkv.http.json_values import dumps, taken_from, text_or_base64
-from respkv.http.offload import aside
+from respkv.http.json_values import dumps, text_or_base64, value_of_body
+from respkv.http.offload import offload
 from respkv.http.problems import Problem
 from respkv.http.routes.common import (
     JSON,
     TTL_SECONDS_MAX,
     PlainRoute,
-    answer,
-    bare_answer,
     body,
     content_type,
+    empty_response,
     json_of,
+    json_response,
     nodes_of,
     option,
     options_of,
@@ -91,8 +91,8 @@ _TAG: Final = "Entity tag of the value, for If-Match and If-None-Match"
     "/kv/{key:rest}",
     summary="Read a key",
     responses={
-        200: answer("The value", {"value": {"name": "Ada"}}, ETag=_TAG),
-        304: bare_answer("Not modified: the value matches If-None-Match", ETag=_TAG),
+        200: json_response("The value", {"value": {"name": "Ada"}}, ETag=_TAG),
+        304: empty_response("Not modified: the value matches If-None-Match", ETag=_TAG),
         **problems(400, 401, 404, 412, 503),
     },
     openapi_extra={"parameters": [_KEY, _IF_NONE_MATCH, _IF_MATCH]},
@@ -126,8 +126,8 @@ router.head("/kv/{key:rest}", include_in_schema=False)(read_key)
     "/kv/{key:rest}",
     summary="Store a key",
     responses={
-        200: answer("The key was replaced", {"key": "users/7", "created": False}, ETag=_TAG),
-        201: answer("The key was created", {"key": "users/7", "created": True}, ETag=_TAG),
+        200: json_response("The key was replaced", {"key": "users/7", "created": False}, ETag=_TAG),
+        201: json_response("The key was created", {"key": "users/7", "created": True}, ETag=_TAG),
         **problems(400, 401, 412, 413, 415, 429, 503, 504),
     },
     openapi_extra={
@@ -154,7 +154,7 @@ async def put_key(request: Request) -> Response:
     summary="Create a key",
     status_code=201,
     responses={
-        201: answer("The key was created", {"key": "users/7", "created": True}, ETag=_TAG),
+        201: json_response("The key was created", {"key": "users/7", "created": True}, ETag=_TAG),
         **problems(400, 401, 409, 413, 415, 429, 503, 504),
     },
     openapi_extra={"parameters": [_KEY, _TTL], "requestBody": body(_VALUE, _VALUES, RAW)},
@@ -173,7 +173,7 @@ async def create_key(request: Request) -> Response:
     "/kv/{key:rest}",
     summary="Patch a JSON value",
     responses={
-        200: answer("The patched value", {"value": {"name": "Ada", "age": 36}}, ETag=_TAG),
+        200: json_response("The patched value", {"value": {"name": "Ada", "age": 36}}, ETag=_TAG),
         **problems(400, 401, 404, 409, 412, 413, 415, 429, 503, 504),
     },
     openapi_extra={
@@ -202,7 +202,10 @@ async def patch_key(request: Request) -> Response:
     "/kv/{key:rest}",
     summary="Delete a key",
     status_code=204,
-    responses={204: bare_answer("The key was deleted"), **problems(400, 401, 404, 412, 503, 504)},
+    responses={
+        204: empty_response("The key was deleted"),
+        **problems(400, 401, 404, 412, 503, 504),
+    },
     openapi_extra={"parameters": [_KEY, _IF_MATCH, _IF_NONE_MATCH]},
 )
 async def delete_key(request: Request) -> Response:
@@ -218,7 +221,7 @@ async def delete_key(request: Request) -> Response:
     summary="Store a value under a generated key",
     status_code=201,
     responses={
-        201: answer(
+        201: json_response(
             "The key was created",
             {"key": "0b0c3a5e-6d0b-4a50-9c51-3f6f4f1f5a10", "created": True},
             Location="URL of the new key",
@@ -254,7 +257,7 @@ async def _value(request: Request) -> bytes:
     data = await request.body()
     if not data and not media_type:
         raise Problem(400, f"The body is empty. To store an empty value, send Content-Type: {RAW}")
-    return await aside(taken_from, data) if media_type == JSON else data
+    return await offload(value_of_body, data) if media_type == JSON else data
 
 
 def _conditions(request: Request) -> Conditions:

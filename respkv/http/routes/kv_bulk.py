@@ -17,14 +17,14 @@ from respkv.http.backend import store
 from respkv.http.backend.client import Nodes
 from respkv.http.backend.key_order import in_order
 from respkv.http.backend.store import ALWAYS, Conditions
-from respkv.http.json_values import dumps, from_base64, taken, text_or_base64
+from respkv.http.json_values import dumps, from_base64, text_or_base64, value_of_object
 from respkv.http.problems import Problem, refused
 from respkv.http.routes.common import (
     JSON,
     PlainRoute,
-    answer,
     body,
     json_of,
+    json_response,
     nodes_of,
     option,
     options_of,
@@ -49,7 +49,7 @@ _ACTIONS: Final = ("get", "put", "create", "patch", "delete")
     "/kv",
     summary="List keys",
     responses={
-        200: answer(
+        200: json_response(
             "A page of keys; `cursor` is null on the last page",
             {"items": [{"key": "users/7"}, {"key": "users/8"}], "cursor": "0-120"},
         ),
@@ -184,7 +184,7 @@ _BATCH: Final = {
     "/kv:batch",
     summary="Read and write many keys",
     responses={
-        200: answer(
+        200: json_response(
             "One result per operation, each with its own HTTP status",
             [
                 {"status": 201, "etag": "356a192b7913b04c54574d18c28d46e6395428ab"},
@@ -261,7 +261,7 @@ def _operation(nodes: Nodes, operation: Any) -> tuple[bytes, Callable[[], Awaita
             400, f"invalid {action} operation: {', '.join(sorted(rest)) or 'no value'} given"
         )
     if action in ("put", "create"):
-        data = taken(rest)
+        data = value_of_object(rest)
 
     async def run() -> bytes:
         if action == "get":

@@ -16,13 +16,13 @@ from starlette.concurrency import run_in_threadpool
 from typing_extensions import TypedDict  # pydantic needs this one before Python 3.12
 
 from respkv.admin.client import Refused, Unreachable
-from respkv.admin.members import give
-from respkv.admin.replace import NotDone, decide, progress
+from respkv.admin.members import submit_change
+from respkv.admin.replace import OperationTimeout, replacement_progress, submit_replacement
 from respkv.admin.target import Target
 from respkv.cluster.topology import LEAVING, METADATA
-from respkv.http.backend.client import NOT_REACHED, Nodes
+from respkv.http.backend.client import NODE_ERRORS, Nodes
 from respkv.http.backend.collector import Collector
-from respkv.http.problems import Problem, text_of, unavailable
+from respkv.http.problems import Problem, error_message, unavailable
 from respkv.http.routes.common import JSON, problems
 
 router = APIRouter(prefix="/cluster", tags=["cluster"])
@@ -171,7 +171,7 @@ async def list_nodes(request: Request) -> Members:
     rows = [row for row in (await collector.latest())["nodes"] if row["up"]]
     replies = await asyncio.gather(
         *(
-            nodes.ask_in_time(REPLY_TIMEOUT_SECONDS, row["host"], row["port"], _MEMBERS_COMMAND)
+            nodes.try_node(REPLY_TIMEOUT_SECONDS, row["host"], row["port"], _MEMBERS_COMMAND)
             for row in rows
         )
     )
@@ -190,8 +190,8 @@ async def _own_node_report(nodes: Nodes) -> dict[str, Any]:
             await nodes.ask_node(nodes.host, nodes.port, _MEMBERS_COMMAND)
         )
     except ResponseError as error:
-        raise _refusal(text_of(error)) from None
-    except NOT_REACHED:
+        raise _refusal(error_message(error)) from None
+    except NODE_ERRORS:
         raise unavailable("The node is unreachable") from None
     return report
 
@@ -358,7 +358,7 @@ async def plan_rebalance(request: Request) -> Plan:
     """Return the moves that `POST /cluster/rebalance` would make, without making them."""
     target = await _target(request)
     try:
-        plan = await run_in_threadpool(target.ask, _MEMBERS_COMMAND, "PLAN")
+        plan = await run_in_threadpool(target.call_json, _MEMBERS_COMMAND, "PLAN")
     except Refused as error:
         raise _refusal(str(error)) from None
     except Unreachable as error:
@@ -376,10 +376,12 @@ async def _submit(request: Request, response: Response, *argv: str) -> Members:
     """Submit an admin request, wait for its commit, and return the member list."""
     target = await _target(request)
     try:
-        await run_in_threadpool(give, target, time.monotonic() + COMMIT_TIMEOUT_SECONDS, *argv)
+        await run_in_threadpool(
+            submit_change, target, time.monotonic() + COMMIT_TIMEOUT_SECONDS, *argv
+        )
     except Refused as error:
         raise _refusal(str(error)) from None
-    except NotDone as error:
+    except OperationTimeout as error:
         raise Problem(503, f"{error}. Try again", {"Retry-After": "1"}) from None
     except Unreachable as error:
         raise Problem(
@@ -394,8 +396,10 @@ async def _replace(request: Request, response: Response, old_id: str, new_id: st
     target = await _target(request)
 
     def replace() -> Replacement:
-        successor = decide(target, old_id, new_id, time.monotonic() + COMMIT_TIMEOUT_SECONDS)
-        phases, partitions = progress(target, old_id)
+        successor = submit_replacement(
+            target, old_id, new_id, time.monotonic() + COMMIT_TIMEOUT_SECONDS
+        )
+        phases, partitions = replacement_progress(target, old_id)
         done = sum([phase == "done" for phase in phases.values()])
         return Replacement(old=old_id, new=successor, partitions=partitions, done=done)
 
@@ -403,7 +407,7 @@ async def _replace(request: Request, response: Response, old_id: str, new_id: st
         found = await run_in_threadpool(replace)
     except Refused as error:
         raise _refusal(str(error)) from None
-    except (Unreachable, NotDone) as error:
+    except (Unreachable, OperationTimeout) as error:
         raise unavailable(str(error)) from None
     _accept_if_pending(response, not found["new"] or 0 < found["partitions"] == found["done"])
     return found

@@ -10,7 +10,7 @@ from typing import Final
 from fastapi import APIRouter, Request
 from fastapi.responses import PlainTextResponse
 
-from respkv.cluster.info_parser import fields_told, partitions_told, parts_of
+from respkv.cluster.info_parser import parse_info, parse_info_value, parse_partitions
 from respkv.http.backend.client import Nodes
 
 router = APIRouter(tags=["monitoring"])
@@ -193,9 +193,9 @@ async def metrics(request: Request) -> PlainTextResponse:
     up = "Whether the node is reachable"
     page.add("gauge", "redis_up", int(info is not None), up)
     if info is not None:
-        fields = fields_told(info)
+        fields = parse_info(info)
         if fields.get("cluster_enabled") == "1":
-            fields.update(fields_told(await _ask(nodes, "CLUSTER", "INFO") or ""))
+            fields.update(parse_info(await _ask(nodes, "CLUSTER", "INFO") or ""))
         _add_redis(page, fields)
         await _add_slow(page, nodes)
         _add_own(page, fields, info)
@@ -209,16 +209,14 @@ async def metrics(request: Request) -> PlainTextResponse:
 
 
 async def _ask(nodes: Nodes, *argv: str) -> str | None:
-    reply: bytes | None = await nodes.ask_in_time(
-        REPLY_TIMEOUT_SECONDS, nodes.host, nodes.port, *argv
-    )
+    reply: bytes | None = await nodes.try_node(REPLY_TIMEOUT_SECONDS, nodes.host, nodes.port, *argv)
     return None if reply is None else reply.decode(errors="replace")
 
 
 async def _add_slow(page: Page, nodes: Nodes) -> None:
     """Add the SLOWLOG metrics."""
     length, latest = [
-        await nodes.ask_in_time(REPLY_TIMEOUT_SECONDS, nodes.host, nodes.port, "SLOWLOG", *words)
+        await nodes.try_node(REPLY_TIMEOUT_SECONDS, nodes.host, nodes.port, "SLOWLOG", *words)
         for words in (("LEN",), ("GET", "1"))
     ]
     number, _, microseconds, *_ = latest[0] if latest else (0, 0, 0)
@@ -250,10 +248,10 @@ def _add_redis(page: Page, fields: dict[str, str]) -> None:
     fields.setdefault("db0", "keys=0,expires=0,avg_ttl=0")
     for field, text in fields.items():
         if field.startswith("cmdstat_"):
-            _add_command(page, field.removeprefix("cmdstat_"), parts_of(text))
+            _add_command(page, field.removeprefix("cmdstat_"), parse_info_value(text))
         elif field.startswith("latency_percentiles_usec_"):
             name = field.removeprefix("latency_percentiles_usec_")
-            for percentile, microseconds in parts_of(text).items():
+            for percentile, microseconds in parse_info_value(text).items():
                 page.add(
                     "summary",
                     "redis_latency_percentiles_usec",
@@ -264,16 +262,16 @@ def _add_redis(page: Page, fields: dict[str, str]) -> None:
                 )
         elif field.startswith("errorstat_"):
             name = field.removeprefix("errorstat_")
-            count = parts_of(text)["count"]
+            count = parse_info_value(text)["count"]
             page.add("counter", "redis_errors_total", count, "Error replies by code", err=name)
         elif field.startswith("db") and field[2:].isdigit():
-            parts = parts_of(text)
+            parts = parse_info_value(text)
             page.add("gauge", "redis_db_keys", parts["keys"], "Keys", db=field)
             page.add(
                 "gauge", "redis_db_keys_expiring", parts["expires"], "Keys with a TTL", db=field
             )
         elif field.startswith("slave") and field[5:].isdigit():
-            parts = parts_of(text)
+            parts = parse_info_value(text)
             peer = {f"slave_{name}": parts[name] for name in ("ip", "port", "state")}
             behind = "Follower lag in seconds"
             page.add("gauge", "redis_connected_slave_lag_seconds", parts["lag"], behind, **peer)
@@ -298,7 +296,7 @@ def _add_own(page: Page, fields: dict[str, str], info: str) -> None:
     for field, (kind, name, help_text) in OWN.items():
         if field in fields:
             page.add(kind, f"respkv_{name}", fields[field], help_text)
-    partitions = partitions_told(info)
+    partitions = parse_partitions(info)
     leaderless = sum([row["leader"] == 0 for row in partitions])
     page.add(
         "gauge",
@@ -317,7 +315,7 @@ def _add_own(page: Page, fields: dict[str, str], info: str) -> None:
     for field, text in fields.items():
         if field.startswith("follower_"):
             peer = _name_of(fields, field.removeprefix("follower_"))
-            parts = parts_of(text)
+            parts = parse_info_value(text)
             lag_help, silence_help = (
                 "Follower lag in log entries",
                 "Seconds since a follower last responded",
@@ -330,4 +328,4 @@ def _add_own(page: Page, fields: dict[str, str], info: str) -> None:
 
 def _name_of(fields: dict[str, str], number: str) -> str:
     """Return the node ID for a Raft member number."""
-    return parts_of(fields.get(f"node{number}", "")).get("id", number)
+    return parse_info_value(fields.get(f"node{number}", "")).get("id", number)

@@ -7,9 +7,9 @@ from fastapi import APIRouter, Request
 from redis.exceptions import AuthenticationError, BusyLoadingError
 
 from respkv.admin.health import not_ready_reason
-from respkv.cluster.info_parser import fields_told
+from respkv.cluster.info_parser import parse_info
 from respkv.cluster.ring import RingNode, point_of, tokens_of
-from respkv.http.backend.client import NOT_REACHED, Nodes
+from respkv.http.backend.client import NODE_ERRORS, Nodes
 from respkv.http.backend.collector import Collector
 from respkv.http.backend.overview import NodeRow, Overview
 from respkv.http.problems import Problem
@@ -43,18 +43,18 @@ async def ready(request: Request) -> dict[str, str]:
         async with asyncio.timeout(READY_SECONDS):
             await nodes.ask_node(nodes.host, nodes.port, "PING")
             reply = await nodes.ask_node(nodes.host, nodes.port, "INFO", "respkv")
-            fields = fields_told(reply.decode(errors="replace"))
+            fields = parse_info(reply.decode(errors="replace"))
             if reason := not_ready_reason(fields):
                 raise _not_ready(f"The node is not ready: {reason}")
             if "ready" not in fields and int(fields.get("nodes", 1)) > 1:  # release 0.2.0
                 reply = await nodes.ask_node(nodes.host, nodes.port, "RESPKV.CLUSTER", "INFO")
-                if fields_told(reply.decode())["cluster_slots_ok"] == "0":
+                if parse_info(reply.decode())["cluster_slots_ok"] == "0":
                     raise _not_ready("No slot has a leader: a majority of the nodes is unreachable")
     except AuthenticationError:
         raise _not_ready("The node rejected the password that `respkv http` uses") from None
     except BusyLoadingError:
         raise _not_ready("The node is still loading its data") from None
-    except NOT_REACHED:
+    except NODE_ERRORS:
         raise _not_ready("The node is unreachable") from None
     return {"status": "ready"}
 
@@ -107,12 +107,12 @@ async def node_info(request: Request) -> dict[str, Any]:
     try:
         async with asyncio.timeout(READY_SECONDS):
             reply = await nodes.ask_node(nodes.host, nodes.port, "INFO")
-            fields = fields_told(reply.decode(errors="replace"))
+            fields = parse_info(reply.decode(errors="replace"))
             node_id = fields["run_id"]
             if fields["redis_mode"] == "cluster":
                 own = await nodes.ask_node(nodes.host, nodes.port, "CLUSTER", "MYID")
                 node_id = own.decode()
-    except NOT_REACHED:
+    except NODE_ERRORS:
         raise _not_ready("The node is unreachable") from None
     return {
         "id": node_id,

@@ -15,13 +15,13 @@ from starlette.responses import Response
 
 from respkv.http.backend.commands import run, run_all, words_of
 from respkv.http.json_values import dumps, upstash_answer
-from respkv.http.offload import aside
-from respkv.http.problems import Problem, refused, text_of
+from respkv.http.offload import offload
+from respkv.http.problems import Problem, error_message, refused
 from respkv.http.routes.common import (
     JSON,
     PlainRoute,
-    answer,
     body,
+    json_response,
     nodes_of,
     option,
     parsed,
@@ -40,10 +40,10 @@ class UpstashRoute(PlainRoute):
         async def handle(request: Request) -> Response:
             in_base64 = request.headers.get("upstash-encoding") == "base64"
             try:
-                content = await aside(upstash_answer, await self.endpoint(request), in_base64)
+                content = await offload(upstash_answer, await self.endpoint(request), in_base64)
                 return Response(content, media_type=JSON)
             except ResponseError as error:
-                return _refusal(text_of(error), refused(error).status)
+                return _refusal(error_message(error), refused(error).status)
             except Problem as problem:
                 return _refusal(problem.detail, problem.status, problem.headers)
 
@@ -79,7 +79,7 @@ _ENCODING: Final = option(
 @router.post(
     "",
     summary="Run a command",
-    responses={200: answer("The reply", {"result": "OK"}), **_ERRORS},
+    responses={200: json_response("The reply", {"result": "OK"}), **_ERRORS},
     openapi_extra={
         "parameters": [_ENCODING],
         "requestBody": body(_COMMAND, {"SET": ["SET", "greeting", "hello", "EX", 60]}),
@@ -98,7 +98,9 @@ router.post("/", include_in_schema=False)(run_command)
     "/pipeline",
     summary="Run a pipeline",
     responses={
-        200: answer("One reply per command", [{"result": "OK"}, {"error": "ERR syntax error"}]),
+        200: json_response(
+            "One reply per command", [{"result": "OK"}, {"error": "ERR syntax error"}]
+        ),
         **_ERRORS,
     },
     openapi_extra={
@@ -114,7 +116,7 @@ async def run_pipeline(request: Request) -> Any:
         try:
             return {"result": await run(nodes, words)}
         except ResponseError as error:
-            return {"error": text_of(error)}
+            return {"error": error_message(error)}
         except Problem as problem:
             return {"error": problem.detail}
 
@@ -124,7 +126,10 @@ async def run_pipeline(request: Request) -> Any:
 @router.post(
     "/multi-exec",
     summary="Run a transaction",
-    responses={200: answer("One reply per command", [{"result": "OK"}, {"result": 2}]), **_ERRORS},
+    responses={
+        200: json_response("One reply per command", [{"result": "OK"}, {"result": 2}]),
+        **_ERRORS,
+    },
     openapi_extra={
         "parameters": [_ENCODING],
         "requestBody": body(_COMMANDS, {"two": [["SET", "a", 1], ["INCR", "a"]]}),
@@ -138,7 +143,7 @@ async def run_transaction(request: Request) -> Any:
     commands = await _commands(request)
     replies = await nodes_of(request).transaction(commands) if commands else []
     return [
-        {"error": text_of(reply)} if isinstance(reply, Exception) else {"result": reply}
+        {"error": error_message(reply)} if isinstance(reply, Exception) else {"result": reply}
         for reply in replies
     ]
 
@@ -167,7 +172,7 @@ for method in ("GET", "POST"):
         run_path,
         methods=[method],
         summary="Run a command given in the path",
-        responses={200: answer("The reply", {"result": "hello"}), **_ERRORS},
+        responses={200: json_response("The reply", {"result": "hello"}), **_ERRORS},
         operation_id=f"run_path_{method.lower()}",
         openapi_extra={
             "parameters": [

@@ -11,7 +11,7 @@ from hashlib import sha1
 from struct import Struct
 from typing import Final
 
-from respkv.keyspace.cluster_wide.versioned import ALL, DROP, Everywhere
+from respkv.keyspace.cluster_wide.versioned import ALL, DROP, VersionedState
 from respkv.keyspace.strings.packed import pack_items, unpack_items
 
 _SIZE: Final = Struct("<I")
@@ -73,7 +73,7 @@ def unpack(packed: bytes) -> Library:
     return Library(name, source, functions)
 
 
-class Libraries(Everywhere):
+class Libraries(VersionedState):
     """All libraries by name, and all functions by lower-case name for case-insensitive lookup."""
 
     def __init__(self) -> None:

@@ -4,10 +4,10 @@ An item is a user name, a space, and the user's rules as ACL LIST shows them; `r
 interprets the rules. The item with an empty name holds the history of ACL files.
 """
 
-from respkv.keyspace.cluster_wide.versioned import ALL, DROP, Everywhere
+from respkv.keyspace.cluster_wide.versioned import ALL, DROP, VersionedState
 
 
-class Users(Everywhere):
+class Users(VersionedState):
     """Each user's rules by name; `default` is absent until it is first changed."""
 
     def __init__(self) -> None:
@@ -16,7 +16,7 @@ class Users(Everywhere):
         self.loads = 0  # number of times an ACL file replaced the users
         self.files: list[bytes] = []  # digests of loaded or saved ACL files, newest last
 
-    def has_had(self, digest: bytes, is_edited: bool) -> bool:
+    def is_known_file(self, digest: bytes, is_edited: bool) -> bool:
         """Return whether startup should skip loading this ACL file because it is already known.
 
         An edit that reverts the file to earlier content must be loaded too, so an edited file is

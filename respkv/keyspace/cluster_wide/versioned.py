@@ -18,7 +18,7 @@ DROP: Final = b"DROP"
 _HEAD: Final = Struct("<sQI")  # kind of chunk, version, number of items
 
 
-class Everywhere:
+class VersionedState:
     """A versioned collection of named items; `kind` is the type byte of its snapshot chunk."""
 
     def __init__(self, kind: bytes) -> None:

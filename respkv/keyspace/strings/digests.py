@@ -16,7 +16,7 @@ PLAIN_BYTES_MAX: Final = 512  # shorter strings enter the digest verbatim
 CACHED_BYTES_MIN: Final = 4 << 10  # hashes of longer strings are cached, as they may be shared
 
 
-class TextHashes(Packer):
+class StringHasher(Packer):
     """A `Packer` that writes hashes for long strings; the keyspace must not change meanwhile."""
 
     def __init__(self) -> None:

@@ -48,15 +48,15 @@ class Packer:
         raise NotImplementedError
 
 
-class Whole(Packer):
+class ContiguousPacker(Packer):
     """Writes every string contiguously, a `LongString` too, in the same chunks as short ones."""
 
     def is_long(self, value: bytes | bytearray | LongString) -> bool:
         return False
 
 
-AS_THEY_ARE: Final = Packer()
-WHOLE: Final = Whole()
+VERBATIM_PACKER: Final = Packer()
+CONTIGUOUS_PACKER: Final = ContiguousPacker()
 
 
 def unpack_items(packed: bytes, at: int, count: int, shared: Sequence[bytes] = ()) -> list[bytes]:

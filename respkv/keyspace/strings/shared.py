@@ -23,14 +23,14 @@ REFERENCES_IF_LARGE: Final = 6
 _LONG: Final = Struct("<QQI")
 
 
-class SharedTexts(Packer):
+class SharedStrings(Packer):
     """Numbers shared strings in order of appearance; the keyspace must not change meanwhile."""
 
     def __init__(self) -> None:
         self._numbers: dict[int, int] = {}  # by the string's id()
         self._new: list[bytes | bytearray] = []
 
-    def take_new(self) -> list[bytes | bytearray]:
+    def pop_new(self) -> list[bytes | bytearray]:
         """Return the strings numbered since the last call, in the order of their numbers."""
         new, self._new = self._new, []
         return new

@@ -19,7 +19,7 @@ class Limits:
         self.in_cluster: bool = False  # True: a script may use the keys of one slot only
         self.refuses_huge: bool = False  # see `respkv.commands.cost`
 
-    def take(self, option: Callable[[str], int]) -> None:
+    def configure(self, option: Callable[[str], int]) -> None:
         """Reload the limits from the configuration; `option` returns a directive's value."""
         self.hash_max_listpack_entries = option("hash-max-listpack-entries")
         self.hash_max_listpack_value = option("hash-max-listpack-value")

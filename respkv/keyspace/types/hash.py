@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from struct import pack, unpack_from
 from typing import ClassVar, Final
 
-from respkv.keyspace.strings.packed import AS_THEY_ARE, Packer, unpack_items
+from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.indexed_set import BULK, Members, close_gap
+from respkv.keyspace.types.indexed_set import BULK, IndexedSet, close_gap
 from respkv.keyspace.types.values import LOADERS, Container
 
 ENTRY_BYTES: Final = 180  # measured: two bytes objects, a slot in a dict, an int, two list slots
@@ -19,7 +19,7 @@ class Hash(Container):
     type_name: ClassVar[str] = "hash"
 
     def __init__(self) -> None:
-        self.fields: Members = Members()
+        self.fields: IndexedSet = IndexedSet()
         self.values: list[bytes] = []
         self.payload_bytes: int = 0
         # High-water marks: a Redis hash that has left the compact encoding never returns to it.
@@ -94,7 +94,7 @@ class Hash(Container):
         other.peak_item_bytes = self.peak_item_bytes
         return other
 
-    def dump(self, packer: Packer = AS_THEY_ARE) -> bytes:
+    def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
         return pack("<I", len(self.values)) + packer.pack(self.fields.items + self.values)
 
     def free_some(self, items: int) -> int:

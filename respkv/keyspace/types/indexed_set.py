@@ -9,7 +9,7 @@ BULK: Final = 16  # items; adding this many together is faster than one by one
 ORDERED_MAX: Final = 128  # up to this size removal keeps the items in order, as Redis' listpacks do
 
 
-class Members:
+class IndexedSet:
     """`items` in log order and `positions` of each; removal may move the last item into the gap."""
 
     def __init__(self) -> None:
@@ -84,9 +84,9 @@ class Members:
             items[position] = last
             positions[last] = position
 
-    def copy(self) -> "Members":
+    def copy(self) -> "IndexedSet":
         """Return an independent copy."""
-        other = Members()
+        other = IndexedSet()
         other.items = self.items.copy()
         other.positions = self.positions.copy()
         return other

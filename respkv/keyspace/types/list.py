@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from struct import pack, unpack_from
 from typing import ClassVar, Final
 
-from respkv.keyspace.strings.packed import AS_THEY_ARE, Packer, unpack_parts
+from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_parts
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.list_block import BLOCK_ITEMS, Block
 from respkv.keyspace.types.values import LOADERS, Container
@@ -313,7 +313,7 @@ class List(Container):
     def copy(self) -> "List":
         return self.part(0, self.count)
 
-    def dump(self, packer: Packer = AS_THEY_ARE) -> bytes:
+    def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
         head = pack("<I", self.count)
         if not self._packed_items:
             return head + packer.pack(self.all())

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from struct import Struct
 from typing import ClassVar, Final
 
-from respkv.keyspace.strings.packed import AS_THEY_ARE, Packer, unpack_items
+from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.indexed_set import BULK, Members
+from respkv.keyspace.types.indexed_set import BULK, IndexedSet
 from respkv.keyspace.types.values import LOADERS, Container
 
 MEMBER_BYTES: Final = 125  # measured: a bytes object, a slot in a dict, an int, a list slot
@@ -22,7 +22,7 @@ class Set(Container):
     type_name: ClassVar[str] = "set"
 
     def __init__(self) -> None:
-        self.members: Members = Members()
+        self.members: IndexedSet = IndexedSet()
         self.payload_bytes: int = 0
         # High-water marks: a Redis set that has left the compact encoding never returns to it.
         self.peak_entries: int = 0
@@ -118,7 +118,7 @@ class Set(Container):
         other.only_integers = self.only_integers
         return other
 
-    def dump(self, packer: Packer = AS_THEY_ARE) -> bytes:
+    def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
         """Serialize with the high-water marks: recomputing them would read every member."""
         header = _HEADER.pack(len(self), self.peak_entries, self.only_integers)
         return header + packer.pack(self.members.items)

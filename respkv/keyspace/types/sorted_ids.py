@@ -88,7 +88,7 @@ class SortedIds:
         """Return all numbers in ascending order."""
         return [number for block in self._blocks for number in block]
 
-    def take_last(self, count: int) -> list[int]:
+    def pop_last(self, count: int) -> list[int]:
         """Remove and return at most `count` of the largest numbers; empty if there are none."""
         if not self._blocks:
             return []

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from struct import Struct
 from typing import ClassVar, Final
 
-from respkv.keyspace.strings.packed import AS_THEY_ARE, Packer
+from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.stream_groups import UNKNOWN, Group, load_group
 from respkv.keyspace.types.stream_node import NODE_ENTRIES_MAX, Node, load_node
@@ -51,7 +51,7 @@ class Stream(Container):
     def append(self, entry_id: int, items: list[bytes]) -> None:
         """Add an entry with an id above `last_id`."""
         node: Node | None = self.nodes[-1] if self.nodes else None
-        if node is None or not node.has_room(sum(map(len, items))):
+        if node is None or not node.fits(sum(map(len, items))):
             if node is not None:
                 node.seal()
                 self._nodes_bytes += node.memory_bytes()
@@ -71,7 +71,7 @@ class Stream(Container):
         found = self._find(entry_id)
         return None if found is None else found[0].items_at(found[1])
 
-    def take_group(self, name: bytes) -> "Stream":
+    def pop_group(self, name: bytes) -> "Stream":
         """Remove a group, and return it wrapped in an otherwise empty stream for lazy freeing."""
         taken = Stream()
         taken.groups[name] = self.groups.pop(name)
@@ -265,7 +265,7 @@ class Stream(Container):
     def copy(self) -> "Stream":
         return load(self.dump())
 
-    def dump(self, packer: Packer = AS_THEY_ARE) -> bytes:
+    def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
         parts = [
             _HEADER.pack(
                 self.first_id.to_bytes(16, "big"),
@@ -295,7 +295,7 @@ class Stream(Container):
 
 
 def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Stream:
-    """Return the stream that `Stream.dump` described."""
+    """Return the stream that `PartitionClient.dump` described."""
     stream = Stream()
     first, last, deleted, stream.entries_added, nodes, groups = _HEADER.unpack_from(dumped)
     stream.first_id = int.from_bytes(first, "big")

@@ -84,7 +84,7 @@ class Group:
                 self.deliveries[key] = Delivery(consumer, now_ms, 1)
                 added.append(entry_id)
             else:
-                self.give(entry_id, delivery, consumer)
+                self.reassign(entry_id, delivery, consumer)
                 delivery.time_ms = now_ms
                 delivery.count = 1
         self.pending.add_some(added)
@@ -96,14 +96,14 @@ class Group:
         self.pending.add(entry_id)
         delivery.consumer.pending.add(entry_id)
 
-    def give(self, entry_id: int, delivery: Delivery, consumer: Consumer) -> None:
+    def reassign(self, entry_id: int, delivery: Delivery, consumer: Consumer) -> None:
         """Reassign a pending entry to `consumer`."""
         if delivery.consumer is not consumer:
             delivery.consumer.pending.remove(entry_id)
             consumer.pending.add(entry_id)
             delivery.consumer = consumer
 
-    def settle(self, entry_id: int) -> bool:
+    def acknowledge(self, entry_id: int) -> bool:
         """Remove an entry from the PEL (XACK); return whether it was pending."""
         delivery = self.deliveries.pop(hashed_id(entry_id), None)
         if delivery is None:
@@ -135,13 +135,13 @@ class Group:
 
     def free_some(self, items: int) -> int:
         """Drop at most `items` pending entries; 0 when none is left."""
-        taken = self.pending.take_last(items)
+        taken = self.pending.pop_last(items)
         for entry_id in taken:
             del self.deliveries[hashed_id(entry_id)]
         if taken:
             return len(taken)
         for name, consumer in self.consumers.items():
-            dropped = consumer.pending.take_last(items)
+            dropped = consumer.pending.pop_last(items)
             if not dropped:
                 del self.consumers[name]
                 return 1

@@ -40,7 +40,7 @@ class Node:
         self.ms: array[int] = array("Q")
         self.sequence: array[int] = array("Q")
         self.ends: array[int] = array("I")  # where each entry ends in `data`
-        self.text: bytearray = bytearray()
+        self.data: bytearray = bytearray()
         self.deleted: int = 0  # bitmap by position
         self.live: int = 0
         # The counts of entries, deleted entries and fields, and the zero that ends the header.
@@ -65,15 +65,15 @@ class Node:
             parts.append(_LENGTHS[length] if length < _LONG else _long_length(length))
             parts.append(item)
             size += string_bytes(item)
-        self.text += b"".join(parts)
+        self.data += b"".join(parts)
         self.listpack_bytes += size
         self.ms.append(ms)
         self.sequence.append(sequence)
-        self.ends.append(len(self.text))
+        self.ends.append(len(self.data))
         self.last = entry_id
         self.live += 1
 
-    def has_room(self, item_bytes: int) -> bool:
+    def fits(self, item_bytes: int) -> bool:
         """Return whether Redis would still add an entry of this size to the node."""
         return (
             self.listpack_bytes + item_bytes < NODE_BYTES_MAX and len(self.ends) < NODE_ENTRIES_MAX
@@ -81,7 +81,7 @@ class Node:
 
     def seal(self) -> None:
         """Release over-allocated memory: later entries go to other nodes."""
-        self.text = bytearray(bytes(self.text))
+        self.data = bytearray(bytes(self.data))
         self.ms = array("Q", self.ms)
         self.sequence = array("Q", self.sequence)
         self.ends = array("I", self.ends)
@@ -111,7 +111,7 @@ class Node:
     def items_at(self, position: int) -> list[bytes]:
         """Return an entry's alternating fields and values."""
         start = self.ends[position - 1] if position else 0
-        data = bytes(self.text[start : self.ends[position]])
+        data = bytes(self.data[start : self.ends[position]])
         items: list[bytes] = []
         fields = None if data[0] else self.fields
         at, end = 1, len(data)
@@ -129,7 +129,7 @@ class Node:
 
     def memory_bytes(self) -> int:
         """Return the node's estimated memory."""
-        return NODE_BYTES + len(self.text) + ENTRY_BYTES * len(self.ends)
+        return NODE_BYTES + len(self.data) + ENTRY_BYTES * len(self.ends)
 
     def dump(self) -> bytes:
         """Return the content in the form `load_node` reads."""
@@ -138,11 +138,11 @@ class Node:
             self.deleted.to_bytes(16, "big"),
             len(self.ends),
             len(self.fields),
-            len(self.text),
+            len(self.data),
             self.listpack_bytes,
         )
         arrays = (self.ms.tobytes(), self.sequence.tobytes(), self.ends.tobytes())
-        return b"".join((header, pack_items(self.fields), *arrays, self.text))
+        return b"".join((header, pack_items(self.fields), *arrays, self.data))
 
 
 def load_node(dumped: bytes, at: int) -> tuple[Node, int]:
@@ -158,7 +158,7 @@ def load_node(dumped: bytes, at: int) -> tuple[Node, int]:
     at += 8 * entries
     node.ends.frombytes(dumped[at : at + 4 * entries])
     at += 4 * entries
-    node.text += dumped[at : at + data_bytes]
+    node.data += dumped[at : at + data_bytes]
     node.last = node.id_at(entries - 1)
     node.live = entries - node.deleted.bit_count()
     node.listpack_bytes = listpack_bytes

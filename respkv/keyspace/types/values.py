@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import ClassVar, Final
 
 from respkv.keyspace.strings.long_string import LongString
-from respkv.keyspace.strings.packed import AS_THEY_ARE, Packer
+from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
 
 
@@ -48,7 +48,7 @@ class Container:
         """Return an independent copy (COPY)."""
         raise NotImplementedError
 
-    def dump(self, packer: Packer = AS_THEY_ARE) -> bytes:
+    def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
         """Serialize the content, order included, in the form that `LOADERS[type_code]` reads.
 
         `packer` may replace strings that are shared with other values by references. The loader
@@ -61,8 +61,8 @@ class Container:
         raise NotImplementedError
 
 
-Text = bytes | bytearray | LongString
-Value = Text | Container
+StringValue = bytes | bytearray | LongString
+Value = StringValue | Container
 
 # Deserializers by type code; each takes the dump and the shared strings written before it. Each
 # container's module registers its own.

@@ -5,11 +5,11 @@ from collections.abc import Sequence
 from struct import pack, unpack_from
 from typing import ClassVar, Final
 
-from respkv.keyspace.strings.packed import AS_THEY_ARE, Packer, unpack_items
+from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
 from respkv.keyspace.types.encoding_limits import Limits
-from respkv.keyspace.types.indexed_set import Members, close_gap
+from respkv.keyspace.types.indexed_set import IndexedSet, close_gap
 from respkv.keyspace.types.values import LOADERS, Container
-from respkv.keyspace.types.zset_index import Entry, Order
+from respkv.keyspace.types.zset_index import Entry, ScoreIndex
 
 # Measured: a bytes object, a slot in a dict, an int, four slots.
 ENTRY_BYTES: Final = 165
@@ -27,9 +27,9 @@ class ZSet(Container):
     type_name: ClassVar[str] = "zset"
 
     def __init__(self) -> None:
-        self.members: Members = Members()
+        self.members: IndexedSet = IndexedSet()
         self.scores: array[float] = array("d")
-        self.order: Order = Order()
+        self.order: ScoreIndex = ScoreIndex()
         self.payload_bytes: int = 0
         # High-water marks: a Redis sorted set that has left the compact encoding never returns.
         self.peak_entries: int = 0
@@ -147,7 +147,7 @@ class ZSet(Container):
         other.peak_member_bytes = self.peak_member_bytes
         return other
 
-    def dump(self, packer: Packer = AS_THEY_ARE) -> bytes:
+    def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
         count = len(self.members.items)
         return (
             pack("<I", count) + pack(f"<{count}d", *self.scores) + packer.pack(self.members.items)

@@ -20,7 +20,7 @@ GROUP_SHIFT: Final = 5  # 32 blocks are a group
 REMOVED_SINGLY: Final = 32  # entries; removing more rebuilds the block metadata
 
 
-class Order:
+class ScoreIndex:
     """Entries (score, member), sorted: equal scores by their members' bytes.
 
     Members are unique, and no score is NaN. Rank 0 has the lowest score. No block is empty.
@@ -67,9 +67,9 @@ class Order:
             known = self.scores(0, self._count).tolist()
             self._fill(known + scores, self.members(0, self._count) + members)
 
-    def copy(self) -> "Order":
+    def copy(self) -> "ScoreIndex":
         """Return an independent copy."""
-        other = Order()
+        other = ScoreIndex()
         other._count = self._count
         other._scores = [scores[:] for scores in self._scores]
         other._members = [members.copy() for members in self._members]
@@ -158,7 +158,7 @@ class Order:
 
     def rank(self, score: float, member: bytes) -> int:
         """Return how many entries come before this one."""
-        return self.rank_of_text(score, member, False)
+        return self.rank_of_member(score, member, False)
 
     def rank_of_score(self, score: float, past: bool) -> int:
         """Return how many entries have a lower score; with `past`, a lower or equal one."""
@@ -166,7 +166,7 @@ class Order:
         at = bisect(self._first_scores, score) - 1
         return 0 if at < 0 else self._before(at) + bisect(self._scores[at], score)
 
-    def rank_of_text(self, score: float, member: bytes, past: bool) -> int:
+    def rank_of_member(self, score: float, member: bytes, past: bool) -> int:
         """Return how many entries come before (score, member); with `past`, including that one."""
         if not self._members:
             return 0

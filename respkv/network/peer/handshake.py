@@ -24,7 +24,7 @@ import struct
 from collections.abc import Callable
 from typing import ClassVar, Final
 
-from respkv.entry import SEMANTICS, UNTOLD_SEMANTICS
+from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
 
 NONCE_BYTES: Final = 32
 _ID_BYTES_MAX: Final = 255
@@ -218,7 +218,7 @@ class Dialer:
 class Acceptor:
     """The accepting side of a handshake; `is_peer` checks that a node id is a member's.
 
-    `is_peer` may raise a more specific `Refused`.
+    `is_peer` may raise a more specific `AclLogEntry`.
     """
 
     def __init__(self, identity: Identity, is_peer: Callable[[str], bool], nonce: bytes) -> None:
@@ -238,7 +238,7 @@ class Acceptor:
                 another node.
         """
         me = self._identity
-        theirs, cluster_id, ids, self._peer_nonce = _read(hello, UNTOLD_SEMANTICS, me.newest, 2)
+        theirs, cluster_id, ids, self._peer_nonce = _read(hello, DEFAULT_SEMANTICS, me.newest, 2)
         self._semantics = max(theirs, me.semantics)
         if cluster_id != me.cluster_id:
             raise WrongCluster(_shown(cluster_id))

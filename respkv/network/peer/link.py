@@ -22,7 +22,7 @@ from respkv.network.peer.publish_queue import PublicationQueue
 from respkv.network.peer.send_queue import PeerQueue
 from respkv.network.peer.tls import PeerTls
 from respkv.network.resolver import NameResolver
-from respkv.network.socket_writer import Outlet
+from respkv.network.socket_writer import SocketWriter
 from respkv.network.tls.transport import TlsTransport
 from respkv.replica.protocol.codec import PeerMessage
 
@@ -47,7 +47,7 @@ class DialingProtocol(PeerProtocol):
         self.address = address
         self.peer_id = peer_id
         self.paused = False
-        self._writer: Outlet | None = None
+        self._writer: SocketWriter | None = None
         self._link = link
         self._dialer = Dialer(link.identity, peer_id, os.urandom(NONCE_BYTES))
         self._expected = CHALLENGE
@@ -55,10 +55,10 @@ class DialingProtocol(PeerProtocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Start the handshake."""
         super().connection_made(transport)
-        self._writer = Outlet(transport)
+        self._writer = SocketWriter(transport)
         self.send_frame(HELLO, self._dialer.hello())
 
-    def take_frame(self, kind: int, flags: int, body: bytes) -> None:
+    def handle_frame(self, kind: int, flags: int, body: bytes) -> None:
         """Advance the handshake; after it the peer sends nothing on this connection."""
         if kind != self._expected:
             raise Malformed(f"unexpected frame type {kind}")
@@ -68,7 +68,7 @@ class DialingProtocol(PeerProtocol):
         else:
             self._dialer.finish(body)
             self._expected = 0
-            self.let_in()
+            self.mark_authenticated()
             self._link.opened(self)
 
     def send(self, parts: list[bytes]) -> None:
@@ -85,7 +85,7 @@ class DialingProtocol(PeerProtocol):
         self.paused = False
         self._link.flush()
 
-    def too_late(self) -> None:
+    def handshake_timed_out(self) -> None:
         """Abort without counting a refusal: a paused peer accepts connections but never replies."""
         self.transport.abort()
 
@@ -155,7 +155,7 @@ class PeerLink:
             known_id, known_hosts, *known = self._target
             same = (node_id, hosts[:1], [port, wants_tls]) == (known_id, known_hosts[:1], known)
             if self._connection is None or not same:
-                self.hang_up()
+                self.disconnect()
             self._target = target
         if self._task is None:
             self._down_timer = self._loop.call_later(self._grace_seconds(), self._down)
@@ -194,11 +194,11 @@ class PeerLink:
         connection = self._connection
         if connection is None or connection.paused or not self.waiting_bytes:
             return
-        sent_before = self.queue.messages_taken
-        parts = self.queue.take(WRITE_BYTES_MAX)
-        self.counters.messages_sent += self.queue.messages_taken - sent_before
+        sent_before = self.queue.messages_dequeued
+        parts = self.queue.pop_frames(WRITE_BYTES_MAX)
+        self.counters.messages_sent += self.queue.messages_dequeued - sent_before
         if self.publications.bytes:
-            parts += self.publications.take()
+            parts += self.publications.pop_frame()
         connection.send(parts)
         if self.waiting_bytes and not connection.paused and not self._flush_soon:
             self._flush_soon = True
@@ -208,7 +208,7 @@ class PeerLink:
         self._flush_soon = False
         self.flush()
 
-    def tell(self, announcement: bytes) -> None:
+    def send_announcement(self, announcement: bytes) -> None:
         """Send an announcement ahead of all queued messages; send nothing if it is empty."""
         if self._connection is not None and announcement:
             self._connection.send_frame(ANNOUNCEMENT, announcement)
@@ -225,9 +225,9 @@ class PeerLink:
         if self._connection is not None:
             self._connection.transport.close()
         else:
-            self.hang_up()
+            self.disconnect()
 
-    def hang_up(self) -> None:
+    def disconnect(self) -> None:
         """Abort the connection. Unless closed, the link reconnects with a new introduction."""
         if self._dialed is not None and self._dialed.transport is not None:
             self._dialed.transport.abort()
@@ -240,7 +240,7 @@ class PeerLink:
             connection.transport.abort()
             return
         self._connection = connection
-        self.tell(self.announcement())
+        self.send_announcement(self.announcement())
         self.queue.bytes_max = self._queue_bytes_max
         if self._opened_before:
             self.counters.reconnects += 1

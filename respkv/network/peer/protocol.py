@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from respkv import __version__
 from respkv.errors import FrameError, PeerCodecError
-from respkv.network.addresses import other_end
+from respkv.network.addresses import remote_address
 from respkv.network.peer.handshake import REASONS, Identity, Malformed, Refused, WrongVersion
 from respkv.wire.frames import FrameSplitter, pack_frame
 
@@ -99,7 +99,7 @@ class PeerProtocol:
         self.transport = transport
         self.since_ms = int(time.time() * 1000)
         if not self.address:
-            self.address = other_end(transport)[0]
+            self.address = remote_address(transport)[0]
         connected = transport.get_extra_info("socket")
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
@@ -112,7 +112,7 @@ class PeerProtocol:
             if hasattr(socket, name):  # Linux
                 connected.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
         transport.set_write_buffer_limits(high=UNSENT_BYTES_MAX)
-        self._deadline = self._loop.call_later(HANDSHAKE_SECONDS, self.too_late)
+        self._deadline = self._loop.call_later(HANDSHAKE_SECONDS, self.handshake_timed_out)
 
     def data_received(self, data: bytes) -> None:
         """Parse and handle frames; after a large read, pause reading until the next turn."""
@@ -127,20 +127,20 @@ class PeerProtocol:
             frames = self._splitter.feed(data)
         except FrameError as error:
             wants_tls = data[0] == TLS_RECORD and not self.authenticated
-            self.broken(FrameError(WANTS_TLS) if wants_tls else error)
+            self.protocol_error(FrameError(WANTS_TLS) if wants_tls else error)
             return
         if frames:
             self._frameless_since = 0.0
         elif not self._frameless_since:
             self._frameless_since = time.monotonic()
         elif time.monotonic() - self._frameless_since > FRAME_SECONDS:
-            self.broken(FrameError("timed out waiting for the end of a frame"))
+            self.protocol_error(FrameError("timed out waiting for the end of a frame"))
         for kind, flags, body in frames:
             try:
                 if kind == REFUSAL and not self.authenticated:
                     self._handle_refusal(body)
                 else:
-                    self.take_frame(kind, flags, body)
+                    self.handle_frame(kind, flags, body)
             except Refused as refusal:
                 self.refuse(refusal)
             if self.transport.is_closing():
@@ -155,7 +155,7 @@ class PeerProtocol:
     def resume_writing(self) -> None:
         """Handle a drained write buffer; nothing to do by default."""
 
-    def take_frame(self, kind: int, flags: int, body: bytes) -> None:
+    def handle_frame(self, kind: int, flags: int, body: bytes) -> None:
         """Handle one frame.
 
         Raises:
@@ -175,7 +175,7 @@ class PeerProtocol:
         self.counters.bytes_sent += len(frame)
         self.transport.write(frame)
 
-    def let_in(self) -> None:
+    def mark_authenticated(self) -> None:
         """Mark the connection authenticated, and lift the handshake's size and time limits."""
         self.authenticated = True
         self._splitter = FrameSplitter()
@@ -200,13 +200,13 @@ class PeerProtocol:
         self.refusals.refused(self.address, f"theirs {reason}", message)
         self.transport.abort()
 
-    def too_late(self) -> None:
+    def handshake_timed_out(self) -> None:
         """Abort a connection whose handshake has timed out."""
         late = Malformed(f"not finished in {HANDSHAKE_SECONDS:g} s")
         self.refusals.refused(self.address, late.reason, str(late))
         self.transport.abort()
 
-    def broken(self, error: FrameError | PeerCodecError) -> None:
+    def protocol_error(self, error: FrameError | PeerCodecError) -> None:
         """Abort after a protocol error, without a reply."""
         self.refusals.refused(self.address, type(error).__name__, str(error))
         self.transport.abort()

@@ -61,7 +61,7 @@ class PublicationQueue:
         self._sending = memoryview(b"")
         self.bytes = 0
 
-    def take(self) -> list[bytes]:
+    def pop_frame(self) -> list[bytes]:
         """Dequeue the next frame as a list of buffers; empty if nothing is queued."""
         if not self.bytes:
             return []

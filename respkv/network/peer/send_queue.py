@@ -48,7 +48,7 @@ class PeerQueue:
     def __init__(self, bytes_max: int) -> None:
         self.bytes_max = bytes_max
         self.bytes = 0
-        self.messages_taken = 0  # total of completely dequeued messages
+        self.messages_dequeued = 0  # total of completely dequeued messages
         self._express: list[_Body] = []
         self._bulk: deque[_Bulk] = deque()
         self._bulk_partitions: dict[int, int] = {}  # partition → its messages in the bulk queue
@@ -102,7 +102,7 @@ class PeerQueue:
         self._sent_of_first = 0
         self.bytes = 0
 
-    def take(self, bytes_max: int) -> list[bytes]:
+    def pop_frames(self, bytes_max: int) -> list[bytes]:
         """Dequeue frames until `bytes_max` is reached, and return their buffers."""
         parts: list[bytes] = []
         budget = bytes_max
@@ -116,7 +116,7 @@ class PeerQueue:
     def _pop_messages(self, parts: list[bytes]) -> int:
         body = self._express.pop(0)
         self.bytes -= body.bytes - SIZE_BYTES * body.messages
-        self.messages_taken += body.messages
+        self.messages_dequeued += body.messages
         parts.extend(frame_parts(MESSAGES, 0, b"".join(body.buffers)))
         return body.bytes
 
@@ -140,7 +140,7 @@ class PeerQueue:
             self._bulk.popleft()
             self._sent_of_first = 0
             self.bytes -= size
-            self.messages_taken += 1
+            self.messages_dequeued += 1
             others = self._bulk_partitions[partition] - 1
             if others:
                 self._bulk_partitions[partition] = others

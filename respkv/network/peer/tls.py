@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.network.peer.protocol import HANDSHAKE_SECONDS, TLS_RECORD, PeerProtocol
-from respkv.network.tls.server import advised, reason_of
+from respkv.network.tls.server import reason_of, with_advice
 from respkv.network.tls.transport import TlsTransport
 
 ADVICE: Final = {
@@ -30,18 +30,18 @@ class PeerTls:
     """The TLS contexts for peer links; both are None if the node has no certificate."""
 
     def __init__(self) -> None:
-        self.is_wanted = False  # tls-cluster
+        self.is_required = False  # tls-cluster
         self.accepting: ssl.SSLContext | None = None
         self.dialing: ssl.SSLContext | None = None
 
     def dialed(self, protocol: PeerProtocol, peer_wants_it: bool) -> Any:
         """Return the protocol for an outbound connection, with TLS if either side requires it."""
-        if self.dialing is None or not (self.is_wanted or peer_wants_it):
+        if self.dialing is None or not (self.is_required or peer_wants_it):
             return protocol
         return _secured(protocol, self.dialing, protocol, is_server=False)
 
 
-class FirstBytes:
+class TlsDetector:
     """Inspects the first byte of an inbound peer connection to choose TLS or plaintext."""
 
     def __init__(self, protocol: PeerProtocol, tls: PeerTls) -> None:
@@ -64,7 +64,7 @@ class FirstBytes:
             transport.set_protocol(secured)
             secured.connection_made(transport)
             secured.data_received(data)
-        elif self._tls.is_wanted:
+        elif self._tls.is_required:
             protocol.refusals.refused(
                 protocol.address,
                 "no TLS",
@@ -107,7 +107,7 @@ def _secured(
         is_silent = isinstance(error, TimeoutError)  # the peer may be paused
         if not is_silent and not (is_server and isinstance(error, ConnectionResetError)):
             reason = reason_of(error)
-            message = f"TLS: {advised(reason, ADVICE)}"
+            message = f"TLS: {with_advice(reason, ADVICE)}"
             peer.refusals.refused(peer.address or host, reason, message)
         peer.connection_lost(error)
 
@@ -116,4 +116,4 @@ def _secured(
 
 def accepting(protocol: Callable[[], PeerProtocol], tls: PeerTls) -> Callable[[], Any]:
     """Return the protocol factory for inbound peer connections."""
-    return lambda: protocol() if tls.accepting is None else FirstBytes(protocol(), tls)
+    return lambda: protocol() if tls.accepting is None else TlsDetector(protocol(), tls)

@@ -16,7 +16,7 @@ from typing import Final
 
 from respkv.errors import FrameError, PeerCodecError
 from respkv.network.listener import ListeningPorts
-from respkv.network.peer.fault_hook import Gate
+from respkv.network.peer.fault_hook import FaultHook
 from respkv.network.peer.handshake import NONCE_BYTES, Acceptor, Identity, Malformed, ReplacedNode
 from respkv.network.peer.link import PeerLink
 from respkv.network.peer.protocol import (
@@ -37,7 +37,7 @@ from respkv.replica.protocol.codec import PeerMessage, decode_message
 from respkv.wire.frames import ChunkJoiner
 
 DRAIN_ROUNDS_MAX: Final = 64  # each reads a slice of every connection; clients wait meanwhile
-STRANGERS_MAX: Final = 64  # connections that are not authenticated yet
+UNAUTHENTICATED_MAX: Final = 64  # connections that are not authenticated yet
 
 
 class AcceptedProtocol(PeerProtocol):
@@ -58,10 +58,10 @@ class AcceptedProtocol(PeerProtocol):
         super().connection_made(transport)
         self._network.accepted(self)
 
-    def take_frame(self, kind: int, flags: int, body: bytes) -> None:
+    def handle_frame(self, kind: int, flags: int, body: bytes) -> None:
         """Deliver a frame of an authenticated peer, or advance the handshake."""
         if self.number:
-            intercept = self._network.gate.passing
+            intercept = self._network.fault_hook.intercept
             if intercept is None:
                 self._handle_messages(kind, flags, body)
             else:
@@ -78,8 +78,8 @@ class AcceptedProtocol(PeerProtocol):
             self.introduction = self._acceptor.introduction
             self._network.introduced(self._acceptor.peer_id, self.introduction, self.address)
             self.send_frame(WELCOME, welcome)
-            self.let_in()
-            self._network.let_in(self, self._acceptor.peer_id)
+            self.mark_authenticated()
+            self._network.authenticated(self, self._acceptor.peer_id)
 
     def _handle_messages(self, kind: int, flags: int, body: bytes) -> None:
         if kind == ANNOUNCEMENT:
@@ -97,10 +97,10 @@ class AcceptedProtocol(PeerProtocol):
             else:
                 raise FrameError(f"unexpected frame type {kind}")
         except (FrameError, PeerCodecError) as error:
-            self.broken(error)
+            self.protocol_error(error)
             return
         self.counters.messages_received += len(messages)
-        self._network.heard[self.number] = time.monotonic()
+        self._network.last_received[self.number] = time.monotonic()
         on_message = self._network.on_message
         for partition, message in messages:
             on_message(partition, message)
@@ -110,7 +110,7 @@ class AcceptedProtocol(PeerProtocol):
             joined = self._publication_joiner.add(flags, body)
             publications = [] if joined is None else decode_publications(joined)
         except FrameError as error:
-            self.broken(error)
+            self.protocol_error(error)
             return
         self.counters.publications_received += len(publications)
         for channel, message in publications:
@@ -127,7 +127,7 @@ class AcceptedProtocol(PeerProtocol):
     def connection_lost(self, error: Exception | None) -> None:
         """Unregister the connection; reconnecting is up to the peer."""
         super().connection_lost(error)
-        self._network.gone(self)
+        self._network.disconnected(self)
 
 
 class PeerNetwork:
@@ -160,7 +160,7 @@ class PeerNetwork:
         # Called with a node id, its introduction, the introduction of a process with the same id that
         # is connected already (empty: none), and the host that it connects from; raises Refused.
         self.on_introduction: Callable[[str, bytes, bytes, str], None] = lambda *_: None
-        self.gate = Gate()
+        self.fault_hook = FaultHook()
         self.announcement = b""  # sent to each peer when its link opens
         self.replaced: set[str] = set()  # ids of nodes that have been replaced
         self._names = NameResolver(resolve)
@@ -178,7 +178,9 @@ class PeerNetwork:
             accepting(lambda: AcceptedProtocol(self), self._tls), "--cluster-port or --bind"
         )
         self._accepted: dict[int, AcceptedProtocol] = {}
-        self.heard: dict[int, float] = {}  # time of each peer's last frame, monotonic seconds
+        self.last_received: dict[
+            int, float
+        ] = {}  # time of each peer's last frame, monotonic seconds
         self._unauthenticated: set[AcceptedProtocol] = set()
 
     def listen(self, host: str, port: int) -> int:
@@ -225,7 +227,7 @@ class PeerNetwork:
         if introduction != self.identity.introduction:
             self.identity.introduction = introduction
             for link in self.links.values():
-                link.hang_up()
+                link.disconnect()
 
     def use_semantics(self, semantics: int) -> None:
         """Set the semantics that peers must support in future handshakes."""
@@ -235,17 +237,17 @@ class PeerNetwork:
         """Send an announcement to all peers: now, or when their links open."""
         self.announcement = announcement
         for link in self.links.values():
-            link.tell(announcement)
+            link.send_announcement(announcement)
 
-    def tell(self, number: int, announcement: bytes) -> None:
+    def send_announcement(self, number: int, announcement: bytes) -> None:
         """Send an announcement to one peer, if its link is open now."""
         link = self.links.get(number)
         if link is not None:
-            link.tell(announcement)
+            link.send_announcement(announcement)
 
     async def forget_peer(self, number: int) -> None:
         """Close both connections with a removed member, and refuse it from now on."""
-        self.heard.pop(number, None)
+        self.last_received.pop(number, None)
         link = self.links.pop(number, None)
         if link is not None:
             self._unflushed.discard(link)
@@ -334,14 +336,14 @@ class PeerNetwork:
         """Register a new, unauthenticated connection, or abort it if there are too many."""
         if self._closing:
             connection.transport.abort()
-        elif len(self._unauthenticated) >= STRANGERS_MAX:
+        elif len(self._unauthenticated) >= UNAUTHENTICATED_MAX:
             self.refusals.refused(
                 connection.address, "unauthenticated", "too many unauthenticated connections"
             )
             connection.transport.abort()
         self._unauthenticated.add(connection)
 
-    def let_in(self, connection: AcceptedProtocol, node_id: str) -> None:
+    def authenticated(self, connection: AcceptedProtocol, node_id: str) -> None:
         """Register an authenticated connection, and abort any older one from the same peer."""
         for number, link in self.links.items():
             if link.node_id == node_id:
@@ -355,7 +357,7 @@ class PeerNetwork:
                 return
         connection.transport.abort()  # the peer was removed during the handshake
 
-    def gone(self, connection: AcceptedProtocol) -> None:
+    def disconnected(self, connection: AcceptedProtocol) -> None:
         """Unregister a closed inbound connection."""
         self._unauthenticated.discard(connection)
         if self._accepted.get(connection.number) is connection:

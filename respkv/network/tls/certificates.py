@@ -12,7 +12,7 @@ _VERSION: Final = 0xA0  # DER tags
 _UTC_TIME: Final = 0x17
 
 
-def ends_of(pem: str) -> list[float]:
+def parse_expiries(pem: str) -> list[float]:
     """Return the expiry of each certificate in PEM data, in Unix seconds and in file order.
 
     Raises:

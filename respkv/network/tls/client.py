@@ -4,8 +4,8 @@ import os
 import ssl
 from typing import Final
 
-from respkv.network.tls.contexts import Named, Own, believe, show
-from respkv.network.tls.server import advised, reason_of
+from respkv.network.tls.contexts import KeyPair, OptionValue, load_key_pair, load_trusted_cas
+from respkv.network.tls.server import reason_of, with_advice
 
 # Advice for each handshake failure, keyed by `reason_of`.
 ADVICE: Final = {
@@ -38,24 +38,26 @@ def client_context(cacert: str, cacert_dir: str, cert: str, key: str) -> ssl.SSL
     if cacert or cacert_dir:
         context.check_hostname = False
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # --cacert may be the server's own
-        believe(context, Named("--cacert", cacert), Named("--cacertdir", cacert_dir))
+        load_trusted_cas(
+            context, OptionValue("--cacert", cacert), OptionValue("--cacertdir", cacert_dir)
+        )
     else:
         context.load_default_certs()
     if cert or key:
-        show(context, own_files("--cert", cert, "--key", key))
+        load_key_pair(context, key_pair_from_options("--cert", cert, "--key", key))
     return context
 
 
-def own_files(
+def key_pair_from_options(
     cert_option: str,
     cert: str,
     key_option: str,
     key: str,
     variable: str = "RESPKV_TLS_KEY_FILE_PASS",
-) -> Own:
+) -> KeyPair:
     """Return the certificate and key options, with the key's password from the environment."""
-    password = Named(variable, os.environ.get(variable, ""))
-    return Own(Named(cert_option, cert), Named(key_option, key), password)
+    password = OptionValue(variable, os.environ.get(variable, ""))
+    return KeyPair(OptionValue(cert_option, cert), OptionValue(key_option, key), password)
 
 
 def failure_of(error: ssl.SSLError) -> str:
@@ -65,4 +67,4 @@ def failure_of(error: ssl.SSLError) -> str:
         if "expired" in detail:
             return f"{detail}: renew the server's certificate"
         return f"the server's certificate is not trusted ({detail}): specify its CA with --cacert"
-    return advised(reason_of(error), ADVICE)
+    return with_advice(reason_of(error), ADVICE)

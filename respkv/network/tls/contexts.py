@@ -10,7 +10,7 @@ import warnings
 from typing import Final, NamedTuple
 
 from respkv.config import Config
-from respkv.network.tls.certificates import ends_of
+from respkv.network.tls.certificates import parse_expiries
 from respkv.network.tls.ciphersuites import choose_suites
 from respkv.network.tls.server import reason_of
 
@@ -27,7 +27,7 @@ _VERIFY_MODES: Final = {
 }
 
 
-class Named(NamedTuple):
+class OptionValue(NamedTuple):
     """An option's name and value, for error messages."""
 
     option: str
@@ -37,12 +37,12 @@ class Named(NamedTuple):
         return f"{self.option} {self.value}"
 
 
-class Own(NamedTuple):
+class KeyPair(NamedTuple):
     """A certificate, its private key and the key's password."""
 
-    certificate: Named
-    key: Named
-    password: Named
+    certificate: OptionValue
+    key: OptionValue
+    password: OptionValue
 
 
 def server_context(config: Config, auth_clients: str) -> ssl.SSLContext:
@@ -54,24 +54,24 @@ def server_context(config: Config, auth_clients: str) -> ssl.SSLContext:
         OSError: a directive cannot be applied.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    show(context, _key_pair(config, "tls-"))
+    load_key_pair(context, _key_pair(config, "tls-"))
     _restrict_protocols(context, config)
     context.options |= ssl.OP_NO_RENEGOTIATION
     if not config["tls-prefer-server-ciphers"]:
         context.options &= ~ssl.OP_CIPHER_SERVER_PREFERENCE
     if config["tls-dh-params-file"]:
         parameters = named(config, "tls-dh-params-file")
-        text_of(parameters)
+        read_pem(parameters)
         try:
             context.load_dh_params(parameters.value)
         except ssl.SSLError:
             raise OSError(f"{parameters}: the file contains no DH parameters") from None
-    if auth_clients != "no" and not has_authorities(config):
+    if auth_clients != "no" and not has_trusted_cas(config):
         raise OSError(
             "client certificates are required, but no CA is configured to verify them: set "
             "tls-ca-cert-file, or tls-auth-clients no"
         )
-    believe(context, named(config, "tls-ca-cert-file"), named(config, "tls-ca-cert-dir"))
+    load_trusted_cas(context, named(config, "tls-ca-cert-file"), named(config, "tls-ca-cert-dir"))
     context.verify_mode = _VERIFY_MODES[auth_clients]
     return context
 
@@ -82,15 +82,15 @@ def dialing_context(config: Config) -> ssl.SSLContext:
     Raises:
         OSError: a directive cannot be applied.
     """
-    if not has_authorities(config):
+    if not has_trusted_cas(config):
         raise OSError(
             "no CA is configured to verify the certificates of other nodes: set tls-ca-cert-file"
         )
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
-    show(context, _key_pair(config, "tls-client-" if has_client_files(config) else "tls-"))
+    load_key_pair(context, _key_pair(config, "tls-client-" if has_client_files(config) else "tls-"))
     _restrict_protocols(context, config)
-    believe(context, named(config, "tls-ca-cert-file"), named(config, "tls-ca-cert-dir"))
+    load_trusted_cas(context, named(config, "tls-ca-cert-file"), named(config, "tls-ca-cert-dir"))
     return context
 
 
@@ -99,24 +99,24 @@ def has_client_files(config: Config) -> bool:
     return bool(config["tls-client-cert-file"] and config["tls-client-key-file"])
 
 
-def has_authorities(config: Config) -> bool:
+def has_trusted_cas(config: Config) -> bool:
     """Return whether a CA file or directory is configured."""
     return bool(config["tls-ca-cert-file"] or config["tls-ca-cert-dir"])
 
 
-def _key_pair(config: Config, prefix: str) -> Own:
+def _key_pair(config: Config, prefix: str) -> KeyPair:
     files = [
         named(config, f"{prefix}{name}") for name in ("cert-file", "key-file", "key-file-pass")
     ]
-    return Own(*files)
+    return KeyPair(*files)
 
 
-def named(config: Config, option: str) -> Named:
+def named(config: Config, option: str) -> OptionValue:
     """Return an option's value with its name."""
-    return Named(option, config[option])
+    return OptionValue(option, config[option])
 
 
-def show(context: ssl.SSLContext, key_pair: Own) -> None:
+def load_key_pair(context: ssl.SSLContext, key_pair: KeyPair) -> None:
     """Load a certificate and its private key into a context.
 
     Raises:
@@ -128,7 +128,7 @@ def show(context: ssl.SSLContext, key_pair: Own) -> None:
             raise OSError(f"{file.option} is missing: TLS needs {meaning} in a PEM file")
     if not expiries_of(certificate):
         raise OSError(f"{certificate}: the file contains no PEM certificate")
-    pem = text_of(key)
+    pem = read_pem(key)
     if "PRIVATE KEY-----" not in pem:
         raise OSError(f"{key}: the file contains no PEM private key")
     if "ENCRYPTED" in pem and not password.value:
@@ -148,7 +148,7 @@ def show(context: ssl.SSLContext, key_pair: Own) -> None:
         raise OSError(f"{password.option} is too long") from None
 
 
-def believe(context: ssl.SSLContext, file: Named, directory: Named) -> None:
+def load_trusted_cas(context: ssl.SSLContext, file: OptionValue, directory: OptionValue) -> None:
     """Load trusted CA certificates into a context; empty paths are skipped.
 
     Raises:
@@ -167,19 +167,19 @@ def believe(context: ssl.SSLContext, file: Named, directory: Named) -> None:
         context.load_verify_locations(capath=directory.value)
 
 
-def expiries_of(file: Named) -> list[float]:
+def expiries_of(file: OptionValue) -> list[float]:
     """Return when each certificate in a file expires, Unix seconds.
 
     Raises:
         OSError: the file cannot be read, or is damaged.
     """
     try:
-        return ends_of(text_of(file))
+        return parse_expiries(read_pem(file))
     except ValueError:
         raise OSError(f"{file}: the file contains a corrupt certificate; regenerate it") from None
 
 
-def text_of(file: Named) -> str:
+def read_pem(file: OptionValue) -> str:
     """Return the content of a PEM file.
 
     Raises:

@@ -13,7 +13,7 @@ from typing import Final
 TURN_SECONDS: Final = 0.002  # time budget for handshakes in each turn
 
 
-class Handshakes:
+class HandshakeQueue:
     """Runs handshake steps in FIFO order, a few in each turn."""
 
     def __init__(self) -> None:

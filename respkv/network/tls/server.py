@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from respkv.network.tls.handshake_queue import Handshakes
+from respkv.network.tls.handshake_queue import HandshakeQueue
 from respkv.network.tls.transport import TlsTransport
 
 logger = logging.getLogger("respkv")
@@ -32,15 +32,15 @@ ADVICE: Final = {
 }
 
 
-class TlsDoor:
+class TlsAcceptor:
     """Accepts TLS connections. Replacing `context` affects only later connections."""
 
     def __init__(self) -> None:
         self.context: ssl.SSLContext | None = None
-        self._handshakes = Handshakes()
+        self._handshakes = HandshakeQueue()
         self._logged: dict[str, float] = {}  # reason → when it was last logged
 
-    def leading_to(self, factory: Callable[[], Any]) -> Callable[[], asyncio.BaseProtocol]:
+    def wrap_factory(self, factory: Callable[[], Any]) -> Callable[[], asyncio.BaseProtocol]:
         """Wrap a protocol factory so that its connections use TLS."""
 
         def protocol() -> Any:
@@ -60,7 +60,7 @@ class TlsDoor:
         now = time.monotonic()
         if now - self._logged.get(reason, -LOG_INTERVAL_SECONDS) >= LOG_INTERVAL_SECONDS:
             self._logged[reason] = now
-            logger.warning("TLS with a client at %s failed: %s", host, advised(reason, ADVICE))
+            logger.warning("TLS with a client at %s failed: %s", host, with_advice(reason, ADVICE))
 
 
 def reason_of(error: OSError) -> str:
@@ -69,6 +69,6 @@ def reason_of(error: OSError) -> str:
     return str(reason or error).lower().replace("_", " ")
 
 
-def advised(reason: str, advice: Mapping[str, str]) -> str:
+def with_advice(reason: str, advice: Mapping[str, str]) -> str:
     """Return a reason followed by its advice, if there is any."""
     return f"{reason}; {advice[reason]}" if reason in advice else reason

@@ -11,8 +11,8 @@ import ssl
 from collections.abc import Callable
 from typing import Any, Final
 
-from respkv.network.addresses import other_end
-from respkv.network.tls.handshake_queue import Handshakes
+from respkv.network.addresses import remote_address
+from respkv.network.tls.handshake_queue import HandshakeQueue
 
 HANDSHAKE_SECONDS: Final = 10.0
 READ_BYTES: Final = 16 << 10  # the maximum TLS record size, so no read splits a record
@@ -32,7 +32,7 @@ class TlsTransport:
         on_failure: Callable[[str, OSError], None],
         is_server: bool = True,
         seconds: float = HANDSHAKE_SECONDS,
-        handshakes: Handshakes | None = None,
+        handshakes: HandshakeQueue | None = None,
     ) -> None:
         self.protocol = protocol
         self.socket_transport: Any = None
@@ -98,9 +98,9 @@ class TlsTransport:
     def write(self, data: bytes) -> None:
         """Encrypt and send."""
         if data and not self.socket_transport.is_closing():
-            self.socket_transport.write(self.seal(data))
+            self.socket_transport.write(self.encrypt(data))
 
-    def seal(self, data: bytes) -> bytes:
+    def encrypt(self, data: bytes) -> bytes:
         """Return the TLS records for `data`, for callers that write to the socket directly."""
         try:
             sent = self._ssl.write(data)  # at most a record
@@ -207,7 +207,7 @@ class TlsTransport:
     def _report(self, error: OSError) -> None:
         if not self._has_failed:
             self._has_failed = True
-            self._on_failure(other_end(self.socket_transport)[0], error)
+            self._on_failure(remote_address(self.socket_transport)[0], error)
 
     def _handshake_timed_out(self) -> None:
         self._deadline = None

@@ -10,27 +10,27 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
-from respkv.acl.commands import EDITED, NEED_UPGRADE, STARTED, loading
+from respkv.acl.commands import EDITED, NEED_UPGRADE, STARTED, load_command
 from respkv.acl.denial import CHANNEL, COMMAND, KEY
-from respkv.acl.file import Declared
-from respkv.acl.sort_patterns import sort_refusal
+from respkv.acl.file import AclFile
+from respkv.acl.sort_patterns import sort_denial
 from respkv.acl.user import DEFAULT, User, hash_of, user_of
-from respkv.acl.without_quorum import is_harmless
+from respkv.acl.without_quorum import allowed_without_quorum
 from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS
 from respkv.commands.table import NO_AUTH, SCRIPT, Argv, Command, resolve
 from respkv.config import Config, ConfigError
 from respkv.config.tokenizer import to_bytes
 from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.users import Users
-from respkv.node.acl.acl_log import PASSWORD, RefusalLog, Refused
+from respkv.node.acl.acl_log import PASSWORD, AclLog, AclLogEntry
 from respkv.node.acl.files import declared_users
 from respkv.node.clients.client_info import describe
-from respkv.node.clients.internal_client import Asker
+from respkv.node.clients.internal_client import InternalClient
 from respkv.node.clients.session import CURRENT, UNKNOWN, UNSURE, Session
 from respkv.node.pubsub.broker import PATTERN
 from respkv.node.runtime.loop import Loop
 from respkv.replica.client import Client
-from respkv.replica.principal import FOR_GOOD, Author
+from respkv.replica.principal import NEVER_RECHECKED, Principal
 from respkv.replica.replica import Replica
 from respkv.wire.reply import Reply
 
@@ -70,7 +70,7 @@ NOW_OPEN: Final = (
 )
 
 
-class NodeUsers:
+class AccessControl:
     """The ACL in effect on one node; `rules` maps each user name to its rules."""
 
     def __init__(
@@ -87,11 +87,11 @@ class NodeUsers:
     ) -> None:
         """`confirm` calls back once a local replica has applied everything committed so far."""
         self.rules: dict[bytes, bytes] = {}
-        self.log = RefusalLog()
-        self.keep: Callable[[dict[bytes, bytes]], None] = lambda _: None  # for the next start
-        self.are_in_doubt = False  # `rules` not yet checked against the log: even `default` waits
+        self.log = AclLog()
+        self.persist: Callable[[dict[bytes, bytes]], None] = lambda _: None  # for the next start
+        self.acl_unverified = False  # `rules` not yet checked against the log: even `default` waits
         self._marker = b""
-        self._file: Declared | None = None  # read at startup; None once the log has recorded it
+        self._file: AclFile | None = None  # read at startup; None once the log has recorded it
         self._waiting_for_file: list[Callable[[bool], None]] = []
         self._file_refusal = b""
         self._fetched: list[Users] = []  # the newest ACL fetched from a peer, if any
@@ -137,7 +137,7 @@ class NodeUsers:
         return None if rules is None else user_of(rules)
 
     @property
-    def asks_password(self) -> bool:
+    def requires_password(self) -> bool:
         """Whether clients must authenticate before they can run commands."""
         if DEFAULT not in self.rules:
             return bool(self._config["requirepass"])
@@ -145,11 +145,11 @@ class NodeUsers:
 
     def authentication(self) -> bytes:
         """Return how this node authenticates `default`; see `cluster/authentication.py`."""
-        if self.asks_password:
+        if self.requires_password:
             return ACL if DEFAULT in self.rules else REQUIREPASS
         return OPEN if self._file is None else OPEN_BY_FILE
 
-    def begin(self, client: Session) -> None:
+    def assign_default_user(self, client: Session) -> None:
         """Assign the user `default` to a new or reset client."""
         user = self.find(DEFAULT)
         if user is not None:
@@ -158,19 +158,19 @@ class NodeUsers:
     def _log_in(self, client: Session, name: bytes, user: User, hashed: bytes) -> None:
         self._logins += 1
         client.login, client.password = self._logins, hashed
-        client.become(self._principal(name), user)
+        client.switch_user(self._principal(name), user)
 
-    def _principal(self, name: bytes) -> Author:
+    def _principal(self, name: bytes) -> Principal:
         """Return the principal that a user's commands are logged with.
 
         Until it is committed, this node's ACL file overrides the replicated ACL.
         """
-        by_file = self.are_in_doubt and self._file is not None
-        return Author(name, FOR_GOOD if by_file else max(self._version, 0))
+        by_file = self.acl_unverified and self._file is not None
+        return Principal(name, NEVER_RECHECKED if by_file else max(self._version, 0))
 
     # --- startup -----------------------------------------------------------------------------
 
-    def begin_with(self, persisted: dict[bytes, bytes]) -> None:
+    def load_at_startup(self, persisted: dict[bytes, bytes]) -> None:
         """Enforce the previous run's users, or a changed ACL file, until the log has been read.
 
         Raises:
@@ -186,10 +186,10 @@ class NodeUsers:
             self._config.declares_users = True
         self._file = declared_users(self._config)
         if self._file is not None and self._file.digest != digest:
-            asked_password = self.asks_password
+            asked_password = self.requires_password
             self.rules = self._file.rules
-            self.are_in_doubt = True
-            opens = asked_password and not self.asks_password
+            self.acl_unverified = True
+            opens = asked_password and not self.requires_password
             if self._file.is_empty and self._config["aclfile"]:
                 if opens:
                     raise ConfigError(EMPTY_FILE_OPENS.format(path=self._config.acl_path))
@@ -201,27 +201,27 @@ class NodeUsers:
         path = self._config.path
         return b"" if self._config["aclfile"] or not path else hash_of(to_bytes(path))[:16]
 
-    def doubt_if_new(self) -> None:
+    def mark_unverified_if_new(self) -> None:
         """Mark the ACL unverified on a joined node that has never known the cluster's users."""
         if self._awaits_data and not self._marker:
-            self.are_in_doubt = True
+            self.acl_unverified = True
             for client in list(self._clients.values()):
                 if client.subscriptions is not None or client.monitors:
                     self._close(client)
 
-    def has_file(self, digest: bytes) -> None:
+    def record_file(self, digest: bytes) -> None:
         """Record that the log has seen the ACL file with this digest, which this node now has."""
         self._marker = b"%b %b" % (digest, self._config_path_digest())
         self._file = None
         self._is_persisted = False
-        self.look()
+        self.poll()
 
-    def _load_file(self, file: Declared, done: Callable[[bool], None]) -> None:
+    def _load_file(self, file: AclFile, done: Callable[[bool], None]) -> None:
         """Commit the ACL file read at startup for all nodes, unless the log has already seen it."""
         is_edited = self._marker.partition(b" ")[0] not in (b"", NO_FILE, file.digest)
         users = self.newest()
-        if users is not None and users.has_had(file.digest, is_edited):
-            self.has_file(file.digest)
+        if users is not None and users.is_known_file(file.digest, is_edited):
+            self.record_file(file.digest)
             self._synchronize(done)
             return
 
@@ -241,7 +241,7 @@ class NodeUsers:
             logger.info(
                 "the users are now loaded from %s", self._config["aclfile"] or "'user' lines"
             )
-            self.has_file(file.digest)
+            self.record_file(file.digest)
             for each in waiting:
                 self._synchronize(each)
 
@@ -250,8 +250,8 @@ class NodeUsers:
 
         self._waiting_for_file.append(done)
         if len(self._waiting_for_file) == 1:
-            internal_client = Asker(0, soon, lambda: soon(CommandError(NOT_CURRENT)))
-            self._change(loading(file, EDITED if is_edited else STARTED), internal_client)
+            internal_client = InternalClient(0, soon, lambda: soon(CommandError(NOT_CURRENT)))
+            self._change(load_command(file, EDITED if is_edited else STARTED), internal_client)
 
     # --- changes -----------------------------------------------------------------------------
 
@@ -261,7 +261,7 @@ class NodeUsers:
         if self._awaits_data or (self._ticks % FETCH_TICKS == 0 and not self._replicas()):
             self.refresh(lambda: None)
         else:
-            self.look()
+            self.poll()
 
     def learn(self, users: Users) -> None:
         """Store an ACL fetched from a peer, unless a newer one is known."""
@@ -272,16 +272,16 @@ class NodeUsers:
         users = [replica.keyspace.users for replica in self._replicas() if not replica.is_ahead]
         return max(users + self._fetched, key=lambda each: each.version, default=None)
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Apply and persist the newest committed ACL that this node knows."""
         if self._awaits_data:
             return
         newest = self.newest()
         if newest is not None and newest.version > self._version:
             self._apply(newest)
-        if not (self._is_persisted or self.are_in_doubt):
+        if not (self._is_persisted or self.acl_unverified):
             with suppress(OSError):  # perhaps a full disk: the next poll retries
-                self.keep({**self.rules, MARKER: self._marker or NO_FILE})
+                self.persist({**self.rules, MARKER: self._marker or NO_FILE})
                 self._is_persisted = True
 
     def _apply(self, users: Users) -> None:
@@ -289,13 +289,13 @@ class NodeUsers:
         is_loaded = users.loads != self._loads and not is_first
         if users.version > self._version + 1:  # a user may have been deleted in between
             self._logins_confirmed = 0
-        asked_password = self.asks_password
+        asked_password = self.requires_password
         before, self.rules = self.rules, dict(users.rules)
-        if asked_password and not self.asks_password:
+        if asked_password and not self.requires_password:
             logger.warning(NOW_OPEN)
         self._version, self._loads = users.version, users.loads
-        self._is_persisted = self._is_persisted and before == self.rules and not self.are_in_doubt
-        self.are_in_doubt = False
+        self._is_persisted = self._is_persisted and before == self.rules and not self.acl_unverified
+        self.acl_unverified = False
         self._on_unverified_changed()
         for client in list(self._clients.values()):
             name = client.user_name
@@ -305,9 +305,11 @@ class NodeUsers:
             if client.changes_users or (
                 stays and not (is_changed and self._has_stale_login(client))
             ):
-                client.become(self._principal(name), user or User())
+                client.switch_user(self._principal(name), user or User())
             else:
-                client.become(self._principal(name), User())  # denies the commands already sent
+                client.switch_user(
+                    self._principal(name), User()
+                )  # denies the commands already sent
                 self._close(client)
         if is_first:
             self._warn_of_requirepass()
@@ -352,7 +354,7 @@ class NodeUsers:
         self._loop.call_soon(self._poll_until_committed)
 
     def _poll_until_committed(self) -> None:
-        self.look()
+        self.poll()
         if any([replica.is_ahead for replica in self._replicas()]):
             self._loop.call_later(COMMIT_POLL_SECONDS, self._poll_until_committed)
 
@@ -371,26 +373,26 @@ class NodeUsers:
                 )
                 return
             self._awaits_data = self._awaits_data and not are_current
-            self.look()
+            self.poll()
             if are_current:
                 self._logins_confirmed = max(logins, self._logins_confirmed)
-            done(are_current and not self.are_in_doubt)
+            done(are_current and not self.acl_unverified)
 
         self.confirm(confirmed)
 
     def must_wait(self, client: Session) -> bool:
         """Return whether a client must wait until the ACL is confirmed; it is resumed then."""
-        if client.users_are != UNKNOWN:
+        if client.acl_state != UNKNOWN:
             return False
         waits = False
 
         def confirmed(are_current: bool) -> None:
-            client.users_are = CURRENT if are_current else UNSURE
+            client.acl_state = CURRENT if are_current else UNSURE
             if waits:
-                self._loop.call_soon(client.go_on)
+                self._loop.call_soon(client.resume)
 
         self._synchronize(confirmed)
-        waits = client.users_are == UNKNOWN
+        waits = client.acl_state == UNKNOWN
         return waits
 
     # --- permission checks -------------------------------------------------------------------
@@ -399,7 +401,7 @@ class NodeUsers:
         """Log a client in as a user; return False if the credentials are wrong."""
         user, hashed = self.find(name), hash_of(password)
         if user is None or not user.accepts(hashed):
-            self.refused(client, PASSWORD, b"toplevel", command, name)
+            self.log_denial(client, PASSWORD, b"toplevel", command, name)
             return False
         self._log_in(client, name, user, hashed)
         client.authenticate()
@@ -411,50 +413,50 @@ class NodeUsers:
         Raises:
             CommandError: the user may not run it with these arguments, or the ACL is unconfirmed.
         """
-        user = client.rights
+        user = client.permissions
         if command.flags & NO_AUTH:
             return
-        if client.users_are == UNSURE and not is_harmless(command, argv):
+        if client.acl_state == UNSURE and not allowed_without_quorum(command, argv):
             raise CommandError(NOT_CURRENT)
         if user is None:
             return
-        if self.are_in_doubt and client.limited_user and command.flags & SCRIPT:
+        if self.acl_unverified and client.limited_user and command.flags & SCRIPT:
             # The script would be checked against the replicated ACL.
             raise CommandError(NOT_CURRENT)
-        refusal = user.refusal(command, argv)
+        refusal = user.denial(command, argv)
         if refusal is not None:
             client.last_command = command.display_name
             context = b"toplevel" if client.transaction is None else b"multi"
-            self.refused(client, refusal.kind, context, refusal.thing, client.user_name)
-            raise CommandError(refusal.text())
-        sorting = sort_refusal(user, command, argv)
+            self.log_denial(client, refusal.kind, context, refusal.target, client.user_name)
+            raise CommandError(refusal.message())
+        sorting = sort_denial(user, command, argv)
         if sorting and client.transaction is None:  # otherwise EXEC reports it, as in Redis
             raise CommandError(sorting)
 
     def refusal_in_exec(self, client: Session, argv: Argv) -> CommandError | None:
         """Return the error for a queued command that is no longer permitted, or None."""
-        user = client.rights
+        user = client.permissions
         if user is None:
             return None
         command = resolve(argv)
-        refusal = user.refusal(command, argv)
+        refusal = user.denial(command, argv)
         if refusal is not None:
             return CommandError(CHANGED % REASONS_IN_EXEC[refusal.kind])
-        sorting = sort_refusal(user, command, argv)
+        sorting = sort_denial(user, command, argv)
         return CommandError(sorting) if sorting else None
 
-    def refused(
+    def log_denial(
         self, client: Session, kind: int, context: bytes, target: bytes, user: bytes
     ) -> None:
         """Record a denial in ACL LOG."""
         self._note((kind, context, target, user), describe(client, self._now_ms() / 1000))
 
-    def script_refused(self, user: bytes, kind: int, target: bytes) -> None:
+    def log_script_denial(self, user: bytes, kind: int, target: bytes) -> None:
         """Record a script's denial in ACL LOG; the calling client may be on another node."""
         self._note((kind, b"lua", target, user), "")
 
     def _note(self, key: tuple[int, bytes, bytes, bytes], client: str) -> None:
-        refused = Refused(key, self._now_ms(), client.encode())
+        refused = AclLogEntry(key, self._now_ms(), client.encode())
         self.log.add(refused, self._config["acllog-max-len"])
 
 
@@ -463,7 +465,7 @@ def _may_listen(client: Session, user: User) -> bool:
     subscriptions = client.subscriptions
     return subscriptions is None or all(
         [
-            user.hears(name, kind is PATTERN)
+            user.may_subscribe(name, kind is PATTERN)
             for kind, names in subscriptions.names.items()
             for name in names
         ]

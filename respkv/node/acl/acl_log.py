@@ -12,23 +12,23 @@ MERGE_WINDOW_MS: Final = 60_000  # equal denials within this time share one entr
 MERGE_CANDIDATES: Final = 10  # how many of the latest entries are searched for an equal one
 
 
-class Refused:
+class AclLogEntry:
     """One ACL LOG entry; `client` describes the client that was denied most recently."""
 
     def __init__(self, key: tuple[int, bytes, bytes, bytes], time_ms: int, client: bytes) -> None:
-        self.kind, self.context, self.thing, self.user = self.key = key
+        self.kind, self.context, self.target, self.user = self.key = key
         self.time_ms = time_ms
         self.client = client
         self.count = 1
 
 
-class RefusalLog:
+class AclLog:
     """The most recent denials, newest first."""
 
     def __init__(self) -> None:
-        self._entries: deque[Refused] = deque()
+        self._entries: deque[AclLogEntry] = deque()
 
-    def add(self, denial: Refused, max_length: int) -> None:
+    def add(self, denial: AclLogEntry, max_length: int) -> None:
         """Add an entry or merge it with an equal one; drop the oldest beyond `max_length`."""
         for entry in islice(self._entries, MERGE_CANDIDATES):
             if entry.key == denial.key and denial.time_ms - entry.time_ms <= MERGE_WINDOW_MS:
@@ -39,7 +39,7 @@ class RefusalLog:
         while len(self._entries) > max_length:
             self._entries.pop()
 
-    def latest(self, count: int) -> list[Refused]:
+    def latest(self, count: int) -> list[AclLogEntry]:
         """Return the newest `count` entries."""
         return list(islice(self._entries, max(0, count)))
 

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.acl.file import Declared, read_acl_text
+from respkv.acl.file import AclFile, parse_acl_file
 from respkv.acl.user import DEFAULT
 from respkv.config import Config, ConfigError
 from respkv.config.file import file_text
@@ -10,7 +10,7 @@ from respkv.config.tokenizer import to_bytes, to_text
 from respkv.log.files import FileSystem, join, replace_file
 
 
-def declared_users(config: Config) -> Declared | None:
+def declared_users(config: Config) -> AclFile | None:
     """Return the users that the configuration declares, or None if it does not mention users.
 
     Raises:
@@ -19,7 +19,7 @@ def declared_users(config: Config) -> Declared | None:
     if config["aclfile"]:
         declared = read_acl_file(config)
     elif config.declares_users:
-        declared = Declared()
+        declared = AclFile()
         for line in config.user_lines:
             words = [b"user", *map(to_bytes, line.words[1:])]
             declared.add(to_bytes(line.where), 0, words)
@@ -30,13 +30,13 @@ def declared_users(config: Config) -> Declared | None:
     return declared
 
 
-def read_acl_file(config: Config) -> Declared:
+def read_acl_file(config: Config) -> AclFile:
     """Parse the aclfile; the result includes any syntax errors.
 
     Raises:
         ConfigError: the file cannot be read, or is not a text file.
     """
-    return read_acl_text(to_bytes(config["aclfile"]), file_text(config.acl_path))
+    return parse_acl_file(to_bytes(config["aclfile"]), file_text(config.acl_path))
 
 
 # --- the ACL cache in the data directory ---------------------------------------------------------

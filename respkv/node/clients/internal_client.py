@@ -9,7 +9,7 @@ from respkv.replica.client import Client
 from respkv.wire.reply import Reply
 
 
-class Asker(Client):
+class InternalClient(Client):
     """A client without a socket, with one command in flight at a time.
 
     `answered` receives the reply. `lost` is called instead if the outcome is unknown.

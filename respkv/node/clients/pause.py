@@ -40,13 +40,13 @@ class Pause:
             self._timer = None
         waiting, self._waiting = self._waiting, {}
         for client in waiting.values():
-            client.go_on()
+            client.resume()
 
     def forget(self, client: Session) -> None:
         """Remove a disconnected client."""
         self._waiting.pop(client.id, None)
 
-    def keeps(self, client: Session, command: Command, writes: bool) -> bool:
+    def hold_if_paused(self, client: Session, command: Command, writes: bool) -> bool:
         """Hold the client if the pause applies to its command, and return whether it does."""
         if not self.active or not (self._all or writes):
             return False
@@ -58,7 +58,7 @@ class Pause:
         """Return whether the pause holds this client."""
         return client.id in self._waiting
 
-    def left(self) -> tuple[int, bool]:
+    def remaining(self) -> tuple[int, bool]:
         """Return the remaining milliseconds (0 without a pause), and whether reads wait too."""
         left_ms = max(1, self._ends_ms - self._now_ms()) if self.active else 0
         return left_ms, self._all

@@ -4,14 +4,14 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.acl.user import User
-from respkv.cluster.redirect import Entrance
+from respkv.cluster.redirect import ClientEndpoint
 from respkv.commands.table import Command
 from respkv.config import BufferLimit
 from respkv.node.clients.tracking_prefixes import ClientPrefixes
 from respkv.node.pubsub.broker import Subscriptions
 from respkv.replica.apply.transaction import Transaction
-from respkv.replica.client import Client, Wait
-from respkv.replica.principal import Author
+from respkv.replica.client import BlockedCallHandle, Client
+from respkv.replica.principal import Principal
 from respkv.wire.run import Argv, Run
 from respkv.wire.streamed_reply import Encoded
 
@@ -35,7 +35,7 @@ class ClientTracking:
         self.prefixes = ClientPrefixes()
         self.commands: dict[bytes, Command] = {}  # read commands, wrapped to track their keys
 
-    def remembers(self) -> bool:
+    def tracks_next_read(self) -> bool:
         """Return whether the keys of the next read are tracked."""
         if self.bcast or (self.optin and not self.caching):
             return False
@@ -64,20 +64,22 @@ class Session(Client):
         self.transaction: Transaction | None = None  # the commands queued since MULTI
         self.tracking: ClientTracking | None = None
         self.subscriptions: Subscriptions | None = None
-        self.blocked: Wait | None = None  # the blocking command that the client waits in
+        self.blocked: BlockedCallHandle | None = (
+            None  # the blocking command that the client waits in
+        )
         self.monitors = False  # the client has sent MONITOR
         self.user_name = b"default"
-        self.rights: User | None = None  # None: unrestricted
+        self.permissions: User | None = None  # None: unrestricted
         self.limited_user = b""  # the user whose permissions limit its scripts; empty: no limit
         self.authenticated = False
         self.password = b""  # hash of the password that the client authenticated with
         self.login = 0  # sequence number of that login on this node
-        self.users_are = UNKNOWN
+        self.acl_state = UNKNOWN
         # Its ACL change is pending, and is answered even if that deletes its user
         self.changes_users = False
 
     @property
-    def entrance(self) -> Entrance:
+    def endpoint(self) -> ClientEndpoint:
         """The endpoint that the client connected to, which selects the advertised addresses."""
         raise NotImplementedError
 
@@ -85,15 +87,15 @@ class Session(Client):
         """Mark the client as authenticated."""
         raise NotImplementedError
 
-    def become(self, principal: Author, user: User) -> None:
+    def switch_user(self, principal: Principal, user: User) -> None:
         """Run later commands as this user, with its permissions."""
         raise NotImplementedError
 
-    def track(self, state: ClientTracking | None) -> None:
+    def set_tracking(self, state: ClientTracking | None) -> None:
         """Set the client's CLIENT TRACKING options. None turns tracking off."""
         raise NotImplementedError
 
-    def listen(self, subscriptions: Subscriptions | None) -> None:
+    def set_subscriptions(self, subscriptions: Subscriptions | None) -> None:
         """Enter subscriber mode, or leave it if `subscriptions` is None."""
         raise NotImplementedError
 
@@ -111,14 +113,14 @@ class Session(Client):
         """Suspend the next requests until all earlier ones are answered, then invoke `call`."""
         raise NotImplementedError
 
-    def park_when_answered(self, call: Callable[[], None]) -> None:
+    def block_when_answered(self, call: Callable[[], None]) -> None:
         """Suspend the next requests, and invoke `call` once all earlier ones are answered.
 
         `call` must arrange for `resume`. EOF is not deferred, so a disconnect is detected at once.
         """
         raise NotImplementedError
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         """Run the suspended requests, until one of them suspends the connection again."""
         raise NotImplementedError
 
@@ -137,7 +139,7 @@ class Session(Client):
         """Send an out-of-band message, such as a pub/sub message or an invalidation."""
         raise NotImplementedError
 
-    def take_encoded(self, replies: list[Encoded]) -> None:
+    def append_encoded(self, replies: list[Encoded]) -> None:
         """Append replies that are already encoded and counted."""
         raise NotImplementedError
 
@@ -170,7 +172,7 @@ class Session(Client):
         raise NotImplementedError
 
     @property
-    def has_left(self) -> bool:
+    def is_abandoned(self) -> bool:
         """Whether the client has sent EOF, and its requests are blocked or have waited too long."""
         raise NotImplementedError
 

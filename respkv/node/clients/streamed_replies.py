@@ -8,7 +8,7 @@ from respkv.node.runtime.loop import Loop
 from respkv.replica.runtime import Runtime
 
 
-class LongReplies:
+class StreamedReplyScheduler:
     """The queue of clients that have a streamed reply in flight, and can accept more of it."""
 
     def __init__(self, loop: Loop, runtime: Runtime, fail: Callable[[BaseException], None]) -> None:
@@ -38,7 +38,7 @@ class LongReplies:
         self._began_ms = self._runtime.monotonic_ms()
         try:
             has_more = client.send_some()
-        # A fatal error, which `answer_to` does not turn into a reply
+        # A fatal error, which `error_reply` does not turn into a reply
         except BaseException as error:
             self._fail(error)
             return

@@ -32,7 +32,7 @@ class _Runtime(Protocol):
     def run_steps(self, steps: Steps[None]) -> None: ...
 
 
-class Tracking:
+class TrackingTable:
     """One node's tracking table: the ids of the clients that have read each key."""
 
     def __init__(
@@ -63,7 +63,7 @@ class Tracking:
         events = self._notifications.classes
         for replica in self._replicas():
             keyspace = replica.keyspace
-            keyspace.events, keyspace.tell_event = events, self._notifications.tell
+            keyspace.events, keyspace.on_event = events, self._notifications.notify
             if not (self.tracking_clients or events):
                 keyspace.changed = None
             elif keyspace.changed is None:
@@ -78,7 +78,7 @@ class Tracking:
             self.tracking_clients += 1
         else:
             state.prefixes = before.prefixes
-        client.track(state)
+        client.set_tracking(state)
         if state.bcast:
             for prefix in prefixes or [b""]:  # as in Redis, even if it has other prefixes
                 state.prefixes.add(prefix)
@@ -92,7 +92,7 @@ class Tracking:
             return
         for prefix in state.prefixes.ordered:
             self.prefixes.remove(prefix, client.id)
-        client.track(None)
+        client.set_tracking(None)
         self.tracking_clients -= 1
         if not self.tracking_clients:
             self._forget_all()
@@ -100,10 +100,10 @@ class Tracking:
 
     # --- reads -------------------------------------------------------------------------------
 
-    def remembering(self, client: Session, command: Command) -> Command:
+    def with_tracking(self, client: Session, command: Command) -> Command:
         """Return the command, wrapped to track its keys if the client tracks this read."""
         state = client.tracking
-        if state is None or not command.flags & (READONLY | SCRIPT) or not state.remembers():
+        if state is None or not command.flags & (READONLY | SCRIPT) or not state.tracks_next_read():
             return command
         known = state.commands.get(command.name)
         if known is None:
@@ -154,7 +154,7 @@ class Tracking:
         keys_max = self._config["tracking-table-max-keys"]
         return bool(0 < keys_max < len(self.readers))
 
-    def forget_surplus(self) -> None:
+    def evict_surplus(self) -> None:
         """Invalidate the oldest keys incrementally if tracking-table-max-keys was lowered."""
         if self._has_surplus():
             self._runtime.run_steps(self._evict_surplus_steps())
@@ -178,7 +178,7 @@ class Tracking:
                 continue
             if key in self.readers:
                 self._invalidate(writer, key)
-            for prefix in self.prefixes.beginning(key):
+            for prefix in self.prefixes.matching(key):
                 if not self._broadcasts:
                     self._runtime.before_replies = self._broadcast
                 self._broadcasts.setdefault(prefix, {})[key] = writer

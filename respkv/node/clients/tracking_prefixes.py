@@ -36,7 +36,7 @@ class PrefixIndex:
         """Return the ids of the clients registered for a prefix, in ascending order."""
         return sorted(self._clients.get(prefix, ()))
 
-    def beginning(self, key: bytes) -> list[bytes]:
+    def matching(self, key: bytes) -> list[bytes]:
         """Return the registered prefixes that a key starts with."""
         clients = self._clients
         size = len(key)

@@ -15,7 +15,7 @@ class _WaitCall:
         self.timer: Timer | None = None
 
 
-class Waiting:
+class ReplicationWaits:
     """The clients blocked in WAIT. They are polled whenever peers may have acknowledged entries."""
 
     def __init__(
@@ -26,7 +26,7 @@ class Waiting:
     ) -> None:
         """`count_acks` returns how many peers have a client's writes, and whether more may."""
         self._loop = loop
-        self.copies = count_acks
+        self.count_acks = count_acks
         self._answer_now = answer
         self._calls: dict[Session, _WaitCall] = {}
 
@@ -37,7 +37,7 @@ class Waiting:
         """Unblock a client for b"TIMEOUT" or b"ERROR". Return whether it was blocked in WAIT."""
         if client not in self._calls:
             return False
-        reply: Reply = self.copies(client)[0] if reason == b"TIMEOUT" else Unblocked(UNBLOCKED)
+        reply: Reply = self.count_acks(client)[0] if reason == b"TIMEOUT" else Unblocked(UNBLOCKED)
         self._answer(client, reply)
         return True
 
@@ -46,7 +46,7 @@ class Waiting:
 
         The timeout starts once all earlier commands are answered, which is when Redis runs WAIT.
         """
-        client.park_when_answered(lambda: self._block(client, wanted, timeout_ms))
+        client.block_when_answered(lambda: self._block(client, wanted, timeout_ms))
 
     def _block(self, client: Session, wanted: int, timeout_ms: int) -> None:
         if client.closing:
@@ -54,10 +54,10 @@ class Waiting:
         call = self._calls[client] = _WaitCall(wanted)
         if not self._answer_if_done(client, call) and timeout_ms:
             call.timer = self._loop.call_later(
-                timeout_ms / 1000, lambda: self._answer(client, self.copies(client)[0])
+                timeout_ms / 1000, lambda: self._answer(client, self.count_acks(client)[0])
             )
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Answer the clients whose writes have enough acknowledgements."""
         for client, call in list(self._calls.items()):
             self._answer_if_done(client, call)
@@ -69,7 +69,7 @@ class Waiting:
             call.timer.cancel()
 
     def _answer_if_done(self, client: Session, call: _WaitCall) -> bool:
-        count, may_grow = self.copies(client)
+        count, may_grow = self.count_acks(client)
         is_over = count >= call.wanted or not may_grow
         if is_over:
             self._answer(client, count)
@@ -78,4 +78,4 @@ class Waiting:
     def _answer(self, client: Session, reply: Reply) -> None:
         self.forget(client)
         self._answer_now(client, reply)
-        self._loop.call_soon(client.go_on)
+        self._loop.call_soon(client.resume)

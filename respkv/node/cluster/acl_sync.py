@@ -7,35 +7,37 @@ from respkv.acl.commands import SEMANTICS
 from respkv.cluster.view import ClusterView
 from respkv.errors import LeadersChanged
 from respkv.keyspace.cluster_wide.users import Users
-from respkv.node.multiraft.node_rpc import Answered, NodeCalls
+from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.node import Node
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
 
-USERS: Final = b"USERS"  # makes a peer load all committed ACL changes
-USERS_WANTED: Final = b"USERS-WANTED"  # the reply is a dump of the current users
+REFRESH_USERS: Final = b"USERS"  # makes a peer load all committed ACL changes
+GET_USERS: Final = b"USERS-WANTED"  # the reply is a dump of the current users
 
 
-class UsersOfPeers:
+class AclSync:
     """Announces ACL changes to peers, and fetches the ACL for a node that has no replica yet.
 
     `has_joined` is true for a node that joined after bootstrap.
     """
 
-    def __init__(self, node: Node, view: ClusterView, calls: NodeCalls, has_joined: bool) -> None:
+    def __init__(self, node: Node, view: ClusterView, calls: NodeRpc, has_joined: bool) -> None:
         self._node = node
         self._view = view
         self._calls = calls
-        calls.verbs[USERS] = lambda _, argv, answered: node.users.refresh(lambda: answered(OK))
-        calls.verbs[USERS_WANTED] = self._handle_users_request
-        node.tell_of_users = self._notify_peers
+        calls.handlers[REFRESH_USERS] = lambda _, argv, answered: node.users.refresh(
+            lambda: answered(OK)
+        )
+        calls.handlers[GET_USERS] = self._handle_users_request
+        node.sync_acl_to_peers = self._notify_peers
         node.users.confirm = self._confirm
         if has_joined:
-            node.users.doubt_if_new()
+            node.users.mark_unverified_if_new()
 
     def _notify_peers(self, then: Callable[[], None]) -> None:
-        others = self._view.others_reached() if self._view.semantics >= SEMANTICS else []
-        self._calls.ask(others, [USERS], lambda _: then())
+        others = self._view.reachable_peers() if self._view.semantics >= SEMANTICS else []
+        self._calls.call(others, [REFRESH_USERS], lambda _: then())
 
     def _confirm(self, done: Callable[[bool], None]) -> None:
         """Confirm that the ACL is current, through a local replica or else through a remote leader.
@@ -62,7 +64,7 @@ class UsersOfPeers:
                 node.users.learn(users)
             done(isinstance(dump, bytes))
 
-        self._calls.ask([min(leaders)], [USERS_WANTED], answered)
+        self._calls.call([min(leaders)], [GET_USERS], answered)
 
     def _handle_users_request(self, _: int, argv: Argv, answered: Answered) -> None:
         def confirmed(are_current: bool) -> None:

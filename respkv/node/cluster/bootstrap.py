@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from hiredis import ReplyError
 
-from respkv.cluster.bootstrap import FormingNode
+from respkv.cluster.bootstrap import Bootstrapper
 from respkv.cluster.join import Answer
 from respkv.network.peer.tls import PeerTls
 from respkv.network.reply_reader import ReplyReader, read_reply, send_request
@@ -24,29 +24,29 @@ REPLY_TIMEOUT_SECONDS: Final = 2.0
 REPLY_BYTES_MAX: Final = 1 << 20
 
 
-async def form(bootstrapper: FormingNode, tls: PeerTls) -> None:
+async def run_bootstrap(bootstrapper: Bootstrapper, tls: PeerTls) -> None:
     """Poll the peers until this node is a confirmed member; without peers, bootstrap alone."""
     logged: set[str] = set()
     names = NameResolver()
     warn_at = time.monotonic() + WAITING_SECONDS
-    if not bootstrapper.peers and not bootstrapper.kept.is_confirmed:
-        bootstrapper.form_alone()
-    while not bootstrapper.kept.is_confirmed:
+    if not bootstrapper.peers and not bootstrapper.store.is_confirmed:
+        bootstrapper.bootstrap_alone()
+    while not bootstrapper.store.is_confirmed:
         problems = await _round(bootstrapper, names, tls)
-        prefix = "" if bootstrapper.is_newcomer else "cluster bootstrap is blocked: "
-        if bootstrapper.missing and not bootstrapper.is_newcomer and time.monotonic() > warn_at:
+        prefix = "" if bootstrapper.is_joining else "cluster bootstrap is blocked: "
+        if bootstrapper.missing and not bootstrapper.is_joining and time.monotonic() > warn_at:
             missing = ", ".join(bootstrapper.missing)
             problems.append(f"waiting for {missing}: no answer yet")
         for problem in problems:
             if problem not in logged:
                 logged.add(problem)
                 logger.warning("%s%s", prefix, problem)
-        if not bootstrapper.kept.is_confirmed:
-            is_joining = bootstrapper.is_newcomer
+        if not bootstrapper.store.is_confirmed:
+            is_joining = bootstrapper.is_joining
             await asyncio.sleep(JOIN_RETRY_SECONDS if is_joining else RETRY_SECONDS)
 
 
-async def _round(bootstrapper: FormingNode, names: NameResolver, tls: PeerTls) -> list[str]:
+async def _round(bootstrapper: Bootstrapper, names: NameResolver, tls: PeerTls) -> list[str]:
     requests = bootstrapper.round()
     request = next(requests)
     while True:
@@ -82,7 +82,7 @@ async def _connect(
     peer: tuple[str, int], names: NameResolver, tls: PeerTls
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     host, port = peer
-    context = tls.dialing if tls.is_wanted else None
+    context = tls.dialing if tls.is_required else None
     *others, last = await names.addresses(host, port)
     for address in others:
         with contextlib.suppress(OSError):

@@ -6,7 +6,7 @@ from typing import Final
 
 from respkv.cluster.view import ClusterView
 from respkv.entry import CLOCK_OFFSET_SEMANTICS
-from respkv.node.multiraft.node_rpc import Answered, NodeCalls
+from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.node import Node
 from respkv.replica.cluster_time import SKEW_MAX_MS
 from respkv.replica.core.log_clock import SLEW_MAX_MS
@@ -47,7 +47,7 @@ class ClockMonitor:
     Without a confirmed clock, the last agreed time runs on: this node's, or else a peer's.
     """
 
-    def __init__(self, node: Node, view: ClusterView, calls: NodeCalls) -> None:
+    def __init__(self, node: Node, view: ClusterView, calls: NodeRpc) -> None:
         self._clock = node.runtime
         self._time = node.cluster_time
         self._alarms = node.alarms
@@ -58,7 +58,7 @@ class ClockMonitor:
         self._before_jump_ms = 0  # cluster time before its last jump forward, as an origin
         self._jump_ends_ms = 0
         self._skewed_since_ms: int | None = None
-        calls.verbs[CLOCK] = self._handle_request
+        calls.handlers[CLOCK] = self._handle_request
         self._time.await_agreement()
 
     def tick(self) -> None:
@@ -66,11 +66,11 @@ class ClockMonitor:
         if self._view.semantics < CLOCK_OFFSET_SEMANTICS:
             return
         now_ms = self._clock.monotonic_ms()
-        for number in self._view.others_reached():
+        for number in self._view.reachable_peers():
             interval_ms = POLL_INTERVAL_MS if number in self._readings else RETRY_INTERVAL_MS
             if number not in self._asked_ms or now_ms - self._asked_ms[number] >= interval_ms:
                 self._asked_ms[number] = now_ms
-                self._calls.ask([number], [CLOCK], partial(self._handle_replies, now_ms))
+                self._calls.call([number], [CLOCK], partial(self._handle_replies, now_ms))
         self._compare()
 
     def _handle_request(self, _: int, argv: Argv, answered: Answered) -> None:
@@ -122,7 +122,7 @@ class ClockMonitor:
                 self._agree(min(known), False, now_ms)
         time.peer_origins_ms = [reading.wall_ms for reading in self._readings.values()]
         time.has_all_readings = len(readings) >= quorum and all(
-            number in readings for number in view.others_reached()
+            number in readings for number in view.reachable_peers()
         )
         time.recent_jump_ms = self._recent_jump_ms(now_ms)
         self._report(self._skew(readings, confirmed, best), now_ms)

@@ -9,17 +9,17 @@ from collections.abc import Callable
 from typing import Any
 
 from respkv.cluster.addresses import node_info, set_addresses
-from respkv.cluster.bootstrap import FormingNode
+from respkv.cluster.bootstrap import Bootstrapper
 from respkv.cluster.client_ids import client_ids
-from respkv.cluster.initial_cluster import Genesis, Member
-from respkv.cluster.redirect import listeners_doubt
+from respkv.cluster.initial_cluster import InitialCluster, Member
+from respkv.cluster.redirect import listener_warning
 from respkv.cluster.replacements import (
+    MemberList,
     Replacement,
-    Roster,
     decode_replacements,
     encode_replacements,
 )
-from respkv.cluster.topology import METADATA, Register, first_register
+from respkv.cluster.topology import METADATA, Topology, first_topology
 from respkv.cluster.view import (
     PORT_MAX,
     ClusterView,
@@ -35,27 +35,27 @@ from respkv.log.files import FileSystem
 from respkv.log.snapshot import remove_strays
 from respkv.network.peer.link import link_grace_ms
 from respkv.network.peer.transport import PeerNetwork
-from respkv.node.cluster.acl_sync import UsersOfPeers
-from respkv.node.cluster.bootstrap import form
+from respkv.node.cluster.acl_sync import AclSync
+from respkv.node.cluster.bootstrap import run_bootstrap
 from respkv.node.cluster.clock_monitor import ClockMonitor
-from respkv.node.cluster.early_replacement import Replacing
+from respkv.node.cluster.early_replacement import EarlyReplacement
 from respkv.node.cluster.health_monitor import HealthMonitor
 from respkv.node.cluster.member_options import check_options, check_password
-from respkv.node.cluster.metadata_group import Metadata
-from respkv.node.cluster.rebalancer import Moving
+from respkv.node.cluster.metadata_group import MetadataGroup
+from respkv.node.cluster.rebalancer import Rebalancer
 from respkv.node.cluster.rollback_guard import REPORT, RollbackGuard
-from respkv.node.cluster.version_gate import TOLD, Upgrading
-from respkv.node.cluster_service import Follower, Link, Publications
+from respkv.node.cluster.version_gate import VERSION_INFO, VersionGate
+from respkv.node.cluster_service import Follower, Link, PublishCounters
 from respkv.node.multiraft.cluster_file import Membership
-from respkv.node.multiraft.leadership_transfer import HandingOver
-from respkv.node.multiraft.node_rpc import NodeCalls
+from respkv.node.multiraft.leadership_transfer import LeadershipTransfer
+from respkv.node.multiraft.node_rpc import NodeRpc
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
-from respkv.node.replicated.broadcast import OneServer
+from respkv.node.replicated.broadcast import Broadcaster
 from respkv.node.routing.router import ClusterRouter
 from respkv.replica.replica import Replica
-from respkv.replica.snapshots.consistency_check import Comparing
-from respkv.replica.snapshots.manager import SnapshotKeeper
+from respkv.replica.snapshots.consistency_check import ConsistencyChecker
+from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.steps import Steps
 
 logger = logging.getLogger("respkv")
@@ -66,19 +66,19 @@ NO_REPLICA = (
 )
 
 
-class Cluster:
+class ClusterCoordinator:
     """Wires up the components of a node with peers, in replicated or cluster mode.
 
     This is `node.cluster`. Command handlers use it through the `ClusterService` protocol.
     """
 
     network: PeerNetwork
-    comparing: Comparing
-    roster: Roster
-    register: Register
-    upgrading: Upgrading
-    moving: Moving
-    metadata: Metadata
+    consistency_check: ConsistencyChecker
+    member_list: MemberList
+    topology: Topology
+    version_gate: VersionGate
+    rebalancer: Rebalancer
+    metadata: MetadataGroup
     health: HealthMonitor
 
     def __init__(
@@ -87,9 +87,9 @@ class Cluster:
         """`adopt` is called with each replica before the replica starts."""
         self.node = node
         self.membership = Membership(fs, directory)
-        self.forming = FormingNode(self.membership, node.config, node.users.authentication)
-        self.replacing: Replacing | None = None  # None until `start`
-        self.handing_over: HandingOver
+        self.bootstrapper = Bootstrapper(self.membership, node.config, node.users.authentication)
+        self.early_replacement: EarlyReplacement | None = None  # None until `start`
+        self.leadership_transfer: LeadershipTransfer
         self._fs = fs
         self._directory = directory
         self._adopt = adopt
@@ -99,14 +99,14 @@ class Cluster:
         self._seen_at: dict[str, str] = {}  # by node id: the host that the peer last connected from
         self._disconnect_tasks: set[asyncio.Task[None]] = set()
         self._has_network = False
-        self._broadcaster: OneServer | None = None  # only in replicated mode
+        self._broadcaster: Broadcaster | None = None  # only in replicated mode
         if not node.in_cluster_mode:
             node.client_ids = client_ids(self.membership.node_id)
         view = ClusterView(1, 1, 1)  # a placeholder until the initial cluster is known
         view.nodes[1] = NodeInfo(self.membership.node_id, "", node.config["port"])
         self._set_view(view)
         node.replicas = lambda: list(self.partitions.replicas.values())
-        node.keepers = lambda: list(self.partitions.keepers.values())
+        node.snapshot_managers = lambda: list(self.partitions.snapshot_managers.values())
 
     def _set_view(self, view: ClusterView) -> None:
         self.view = view
@@ -116,36 +116,36 @@ class Cluster:
 
     # --- starting ----------------------------------------------------------------------------
 
-    async def form(self) -> None:
+    async def bootstrap(self) -> None:
         """Wait until every member has persisted the initial cluster, then load the topology."""
-        await form(self.forming, self.node.certificates.links)
-        initial_cluster = self.take_roster()
+        await run_bootstrap(self.bootstrapper, self.node.certificates.links)
+        initial_cluster = self.load_topology()
         logger.info(
             "cluster %s: node %s of %d, %d partitions, replication factor %d",
             initial_cluster.cluster_id,
             self.membership.node_id,
-            len(self.register.members),
+            len(self.topology.members),
             initial_cluster.partitions,
-            self.register.copies,
+            self.topology.replication_factor,
         )
 
-    def take_roster(self) -> Genesis:
+    def load_topology(self) -> InitialCluster:
         """Load the members and the partition placement; create the components that use them."""
-        initial_cluster, node_id = self.membership.genesis, self.membership.node_id
+        initial_cluster, node_id = self.membership.initial_cluster, self.membership.node_id
         if initial_cluster is None:
             raise InvariantViolation("a confirmed membership without a genesis")
-        self.roster = Roster(initial_cluster, self.membership.replacements)
-        if self.membership.register:
-            topology = Register.decode(self.membership.register)
+        self.member_list = MemberList(initial_cluster, self.membership.replacements)
+        if self.membership.topology:
+            topology = Topology.decode(self.membership.topology)
         else:
-            topology = first_register(initial_cluster, self.roster, [])
+            topology = first_topology(initial_cluster, self.member_list, [])
         own_number = topology.number_of(node_id)
         if not own_number:
             raise ForeignDirectory(
                 f"{self._directory} belongs to node {node_id}, which was replaced or removed: "
                 "start this node with an empty directory to join the cluster again"
             )
-        self.register = topology
+        self.topology = topology
         check_options(self.node, self.membership, topology, self._directory)
         if initial_cluster.databases:
             self.node.config.set("databases", str(initial_cluster.databases), "the cluster")
@@ -164,30 +164,32 @@ class Cluster:
                 view.set_leader(partition, view.preferred[partition], 0)
         self._set_view(view)
         self._guard = RollbackGuard(
-            self.node, self.membership, self.partitions, self._fs, self._directory, self._tell_peers
+            self.node, self.membership, self.partitions, self._fs, self._directory, self._announce
         )
         self.network = self._new_network(initial_cluster, self._introduction())
         self.partitions.network = self.network
-        self.network.gate = self.node.gate
+        self.network.fault_hook = self.node.fault_hook
         self.network.on_introduction = self._handle_introduction
-        self.network.on_announcement = self._take_announcement
+        self.network.on_announcement = self._handle_announcement
         self.network.on_publication = self.node.pubsub.deliver
         self.node.pubsub.to_other_nodes = self._publish
         self.node.runtime.send_messages = self.network.flush
         self._has_network = True
-        self.upgrading = Upgrading(
-            self.membership, view, self.members, self.network, self._tell_peers
+        self.version_gate = VersionGate(
+            self.membership, view, self.members, self.network, self._announce
         )
         partitions = self.partitions
-        self.comparing = Comparing(
-            own_number, partitions.groups, partitions.keepers, self._tell_peers
+        self.consistency_check = ConsistencyChecker(
+            own_number, partitions.groups, partitions.snapshot_managers, self._announce
         )
-        self.moving = Moving(partitions, self.node.runtime, self.membership, self._first_voters)
+        self.rebalancer = Rebalancer(
+            partitions, self.node.runtime, self.membership, self._first_voters
+        )
         return initial_cluster
 
     def members(self) -> dict[int, Member]:
         """Return the current members by node number."""
-        return {number: each.member for number, each in self.register.members.items()}
+        return {number: each.member for number, each in self.topology.members.items()}
 
     def _publish(self, channel: bytes, message: bytes) -> None:
         """Send a pub/sub message to all reachable peers."""
@@ -210,7 +212,7 @@ class Cluster:
             "run_id": self.membership.run_id,
             "runs": self.membership.runs,
             "requirepass": bool(self.node.config["requirepass"]),
-            **TOLD,
+            **VERSION_INFO,
         }
         set_addresses(self.view.own, self.members()[self.view.own_number], peer_info)
         return json.dumps(peer_info).encode()
@@ -220,15 +222,15 @@ class Cluster:
         if self._has_network:
             self.network.introduce(self._introduction())
             with contextlib.suppress(OSError):  # a full disk
-                self.membership.keep_requirepass(bool(self.node.config["requirepass"]))
+                self.membership.persist_requirepass(bool(self.node.config["requirepass"]))
 
-    def _new_network(self, initial_cluster: Genesis, introduction: bytes) -> PeerNetwork:
+    def _new_network(self, initial_cluster: InitialCluster, introduction: bytes) -> PeerNetwork:
         return PeerNetwork(
             self.view.own_number,
             self.membership.node_id,
             initial_cluster.cluster_id,
             self.node.config["cluster-secret"].encode(),
-            self.partitions.take_message,
+            self.partitions.handle_message,
             self.partitions.peer_state,
             self.node.config["cluster-peer-queue-bytes"],
             lambda: link_grace_ms(self.node.config["cluster-election-timeout-ms"]) / 1000,
@@ -239,7 +241,7 @@ class Cluster:
     def join(self) -> None:
         """Listen for peers and dial them."""
         self.listen()
-        self._follow_register()
+        self._follow_topology()
 
     def listen(self) -> None:
         """Listen on the cluster bus port; do nothing before bootstrap has finished.
@@ -256,10 +258,10 @@ class Cluster:
                 raise OSError(f"cluster bus port {port} is out of range: choose a lower port")
             self.network.listen(config["bind"].split()[0], port)
 
-    def _follow_register(self) -> None:
+    def _follow_topology(self) -> None:
         """Make the view, the peer links and the accepted node ids match the current members."""
-        if self.register.version or self.register.gone:
-            self._tell_peers()  # reaches removed members too, before their links close
+        if self.topology.version or self.topology.removed:
+            self._announce()  # reaches removed members too, before their links close
         members = self.members()
         for number in [number for number in self.view.nodes if number not in members]:
             del self.view.nodes[number]
@@ -272,29 +274,29 @@ class Cluster:
                 self.view.nodes[number].up = False
             if number != self.view.own_number:
                 self._dial(number)
-        self.network.replaced = set(self.register.gone)
-        self.view.replication_factor = min(self.register.copies, len(members))
-        voters, self.view.preferred = self.register.placement()
+        self.network.replaced = set(self.topology.removed)
+        self.view.replication_factor = min(self.topology.replication_factor, len(members))
+        voters, self.view.preferred = self.topology.placement()
         for partition, shown in enumerate(self.view.shown):
             if shown not in members:
                 self.view.show(partition, self.view.preferred[partition])
             if partition not in self.partitions.replicas:
                 self.view.voters[partition] = voters[partition]
 
-    def _tell_peers(self) -> None:
+    def _announce(self) -> None:
         """Announce the topology, member addresses, replica and snapshot states, and semantics.
 
         Two nodes that move at once learn each other's new addresses from a third one. The keys of
         the announcement are part of the peer protocol.
         """
         announcement = {
-            "replacements": encode_replacements(self.roster.replacements),
-            "version": self.register.version,
-            "register": self.membership.register,
+            "replacements": encode_replacements(self.member_list.replacements),
+            "version": self.topology.version,
+            "register": self.membership.topology,
             "copies": self._replica_report,
             "peers": self.membership.peers,
             "node": self.view.own_number,
-            "snapshots": self.comparing.told(),
+            "snapshots": self.consistency_check.report(),
             "semantics": self.view.semantics,
             REPORT: self._guard.report(),
         }
@@ -307,7 +309,7 @@ class Cluster:
 
     def _dial(self, number: int) -> None:
         """Maintain a link to a peer at its announced address, and update the view."""
-        member = self.register.members[number].member
+        member = self.topology.members[number].member
         peer_info = self.membership.peers.get(member.node_id, {})
         set_addresses(
             self.view.nodes[number], member, peer_info, self._seen_at.get(member.node_id, "")
@@ -324,61 +326,61 @@ class Cluster:
 
         Return False if the disk is full; the caller must then retry.
         """
-        initial_cluster = self.membership.genesis
-        if self.register.version or initial_cluster is None:
+        initial_cluster = self.membership.initial_cluster
+        if self.topology.version or initial_cluster is None:
             return True
-        member_list = Roster(initial_cluster, self.roster.replacements)
+        member_list = MemberList(initial_cluster, self.member_list.replacements)
         if not (member_list.merge(replacements) or founders):
             return True
         try:
-            self.membership.keep_replacements(member_list.replacements)
+            self.membership.persist_replacements(member_list.replacements)
         except OSError:
             return False
-        self.roster.merge(replacements)
-        return self._apply_topology(first_register(initial_cluster, self.roster, founders))
+        self.member_list.merge(replacements)
+        return self._apply_topology(first_topology(initial_cluster, self.member_list, founders))
 
-    def learn_register(self, topology: Register) -> None:
+    def learn_topology(self, topology: Topology) -> None:
         """Apply a topology if its version is newer than the current one."""
-        if topology.version > self.register.version:
+        if topology.version > self.topology.version:
             self._apply_topology(topology)
 
-    def _apply_topology(self, topology: Register) -> bool:
+    def _apply_topology(self, topology: Topology) -> bool:
         """Persist a topology and apply it; return False if the disk is full."""
         if topology.version:
             try:
-                self.membership.keep_register(topology.encode())
+                self.membership.persist_topology(topology.encode())
             except OSError:
                 return False
         if not topology.number_of(self.membership.node_id):
             logger.warning("this node was removed from its cluster; shutting down")
             self.node.stop()
             return True
-        for old_id in topology.gone.keys() - self.register.gone.keys():
-            new_id = topology.gone[old_id]
+        for old_id in topology.removed.keys() - self.topology.removed.keys():
+            new_id = topology.removed[old_id]
             outcome = f"replaced by node {new_id}" if new_id else "removed"
             logger.info("node %s was %s", old_id, outcome)
-        self.register = topology
+        self.topology = topology
         self._first_voters[METADATA] = topology.founders
-        if self.replacing is not None:
-            self.metadata.register = topology
-        self._follow_register()
+        if self.early_replacement is not None:
+            self.metadata.topology = topology
+        self._follow_topology()
         return True
 
-    def begin_with(self, replica: Replica, snapshot_manager: SnapshotKeeper) -> None:
+    def start_from_standalone(self, replica: Replica, snapshot_manager: SnapshotManager) -> None:
         """Make a standalone server the first node in replicated mode; data and clients stay."""
-        self.forming.form_alone()
-        self.take_roster()
-        self.partitions.take_over(replica, snapshot_manager)
+        self.bootstrapper.bootstrap_alone()
+        self.load_topology()
+        self.partitions.adopt_standalone(replica, snapshot_manager)
         self.join()
         self.start()
 
-    def recovering(self) -> Steps[None]:
+    def recover(self) -> Steps[None]:
         """Open this node's replicas, loading one snapshot chunk per step."""
         recovered = self.node.runtime.wal.recovered
         remove_strays(self._fs, self._directory, recovered)
-        for partition, placement in self.register.places.items():
+        for partition, placement in self.topology.placements.items():
             if placement.holds(self.view.own_number) or partition in recovered:
-                yield from self.moving.recovering(partition)
+                yield from self.rebalancer.recover(partition)
         if not (self.node.in_cluster_mode or self.partitions.replicas):
             raise ForeignDirectory(NO_REPLICA.format(node_id=self.membership.node_id))
 
@@ -387,35 +389,35 @@ class Cluster:
         partitions, node = self.partitions, self.node
         self._guard.start()
         partitions.start()
-        self.handing_over = HandingOver(partitions, node.runtime)
-        calls = NodeCalls(node, self.view.own_number, partitions.send, self.membership.starts)
-        has_joined = self.view.own_number > len(self.roster.genesis.members)
-        UsersOfPeers(node, self.view, calls, has_joined)
+        self.leadership_transfer = LeadershipTransfer(partitions, node.runtime)
+        calls = NodeRpc(node, self.view.own_number, partitions.send, self.membership.starts)
+        has_joined = self.view.own_number > len(self.member_list.initial_cluster.members)
+        AclSync(node, self.view, calls, has_joined)
         self._clocks = ClockMonitor(node, self.view, calls)
-        partitions.take_node_call = calls.take
+        partitions.handle_node_call = calls.handle_message
         self.health = HealthMonitor(node, partitions, calls)
-        self.metadata = Metadata(
-            self.register, partitions, calls, node.config, self.learn_register, self.newcomers
+        self.metadata = MetadataGroup(
+            self.topology, partitions, calls, node.config, self.learn_topology, self.joining_nodes
         )
-        self.replacing = Replacing(
+        self.early_replacement = EarlyReplacement(
             partitions,
-            self.roster,
-            self.moving,
+            self.member_list,
+            self.rebalancer,
             self.metadata,
             self._apply_replacements,
-            self.newcomers,
+            self.joining_nodes,
         )
         if partitions.router is not None:
             return partitions.router
-        self._broadcaster = OneServer(
+        self._broadcaster = Broadcaster(
             node, partitions, calls, self._publish, self.membership.starts
         )
-        self.network.on_publication = self._broadcaster.take_publication
+        self.network.on_publication = self._broadcaster.handle_publication
         return partitions.replicas[0]
 
-    def newcomers(self) -> list[Member]:
+    def joining_nodes(self) -> list[Member]:
         """Return the nodes that are waiting to join."""
-        return self.forming.newcomers.waiting(self.node.runtime.monotonic_ms())
+        return self.bootstrapper.joining_nodes.waiting(self.node.runtime.monotonic_ms())
 
     # --- running -----------------------------------------------------------------------------
 
@@ -423,25 +425,25 @@ class Cluster:
         """Advance all cluster components by one heartbeat interval."""
         self.partitions.tick()
         self._guard.tick()
-        check_password(self.node, self.membership, self.register)
+        check_password(self.node, self.membership, self.topology)
         if self._broadcaster is not None:
             self._broadcaster.tick()
-        if self.replacing is not None:
+        if self.early_replacement is not None:
             self._clocks.tick()
-            self.replacing.tick()
-            self.moving.tick(self.register)
+            self.early_replacement.tick()
+            self.rebalancer.tick(self.topology)
             self._report_replicas()
             self.metadata.tick(self._replica_report)
-            self.handing_over.tick(disk_is_stalled)
+            self.leadership_transfer.tick(disk_is_stalled)
             self.health.tick()
 
     def _report_replicas(self) -> None:
         """Announce changes of the local replicas that the topology does not reflect yet."""
-        if self.register.version:
-            report = self.moving.told(self.register)
+        if self.topology.version:
+            report = self.rebalancer.report(self.topology)
             if report != self._replica_report:
                 self._replica_report = report
-                self._tell_peers()
+                self._announce()
 
     def end_turn(self) -> None:
         """Complete the requests whose conditions this turn has satisfied."""
@@ -463,37 +465,39 @@ class Cluster:
         """Store and dial a peer's announced address; gossip it to the others if it is new."""
         has_changed = peer_info != self.membership.peers.get(node_id)
         with contextlib.suppress(OSError):  # a full disk: the file only detects copied directories
-            self.membership.keep_peer(node_id, peer_info)
-        number = self.register.number_of(node_id)
+            self.membership.persist_peer(node_id, peer_info)
+        number = self.topology.number_of(node_id)
         self._dial(number)
         if has_changed:
-            warning = listeners_doubt(self.view.own, self.view.nodes[number])
+            warning = listener_warning(self.view.own, self.view.nodes[number])
             if warning:
                 logger.warning("%s", warning)
-            self._tell_peers()
+            self._announce()
 
-    def _take_announcement(self, body: bytes) -> None:
+    def _handle_announcement(self, body: bytes) -> None:
         try:
             announcement = json.loads(body)
             self._guard.handle_report(announcement.get("node", 0), announcement.get(REPORT))
-            if announcement.get("version", 0) > self.register.version:
-                self.learn_register(Register.decode(announcement["register"]))
+            if announcement.get("version", 0) > self.topology.version:
+                self.learn_topology(Topology.decode(announcement["register"]))
             else:
                 self._apply_replacements(decode_replacements(announcement["replacements"]), [])
             for node_id, peer_info in announcement.get("peers", {}).items():
                 if self._has_restarted(node_id, peer_info["starts"]):
                     self._update_peer(node_id, peer_info)
-            if "copies" in announcement and self.replacing is not None:
-                self.metadata.take_told(announcement["node"], announcement["copies"])
-            self.comparing.take(announcement.get("node", 0), announcement.get("snapshots", {}))
-            self.upgrading.learn(announcement.get("semantics", 0))
+            if "copies" in announcement and self.early_replacement is not None:
+                self.metadata.handle_report(announcement["node"], announcement["copies"])
+            self.consistency_check.handle_report(
+                announcement.get("node", 0), announcement.get("snapshots", {})
+            )
+            self.version_gate.learn(announcement.get("semantics", 0))
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             logger.error("ignoring a malformed peer announcement: %s", error)
 
     def _has_restarted(self, node_id: str, starts: int) -> bool:
         """Return whether another member has restarted since this node learned its address."""
         known = self.membership.peers.get(node_id, {}).get("starts", 0)
-        is_member = self.register.number_of(node_id) not in (0, self.view.own_number)
+        is_member = self.topology.number_of(node_id) not in (0, self.view.own_number)
         return is_member and starts > known
 
     async def close(self) -> None:
@@ -514,12 +518,12 @@ class Cluster:
         return self.network.counters.messages_received if self._has_network else 0
 
     @property
-    def publications(self) -> Publications:
+    def publications(self) -> PublishCounters:
         """The numbers of pub/sub messages sent to peers, received and dropped since startup."""
         if not self._has_network:
-            return Publications(0, 0, 0)
+            return PublishCounters(0, 0, 0)
         counters = self.network.counters
-        return Publications(
+        return PublishCounters(
             counters.publications_sent,
             counters.publications_received,
             counters.publications_dropped,
@@ -545,11 +549,11 @@ class Cluster:
         """Return the node id that determines a node's position on the hash ring."""
         if not self._has_network:
             return self.membership.node_id
-        return self.register.members[number].ring_id
+        return self.topology.members[number].ring_id
 
-    def heard_ms(self, number: int) -> int:
+    def last_received_ms(self, number: int) -> int:
         """Return the Unix time in milliseconds of a peer's last message, or 0 if there was none."""
-        heard = self.network.heard.get(number) if self._has_network else None
+        heard = self.network.last_received.get(number) if self._has_network else None
         if heard is None:
             return 0
         return self.node.runtime.now_ms() - int((time.monotonic() - heard) * 1000)

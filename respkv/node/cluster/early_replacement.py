@@ -10,10 +10,10 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.cluster.initial_cluster import Member
-from respkv.cluster.redirect import Entrance, redirect
+from respkv.cluster.redirect import ClientEndpoint, redirect
 from respkv.cluster.replacements import (
+    MemberList,
     Replacement,
-    Roster,
     decode_founders,
     decode_replacements,
     encode_replacements,
@@ -21,8 +21,8 @@ from respkv.cluster.replacements import (
 from respkv.cluster.topology import founders_of, refusal
 from respkv.consensus.configuration import Configuration
 from respkv.errors import CommandError
-from respkv.node.cluster.metadata_group import Metadata, newcomer_for
-from respkv.node.cluster.rebalancer import Moving
+from respkv.node.cluster.metadata_group import MetadataGroup, find_successor
+from respkv.node.cluster.rebalancer import Rebalancer
 from respkv.node.multiraft.partitions import Partitions
 from respkv.replica.replica import Replica
 
@@ -30,15 +30,15 @@ DECIDING_PARTITION: Final = 0  # the partition whose log records which node repl
 METADATA_SEMANTICS: Final = 4  # the first semantics with a metadata group
 
 
-class Replacing:
+class EarlyReplacement:
     """Commits replacements in partition 0, and later founds the metadata group."""
 
     def __init__(
         self,
         partitions: Partitions,
-        member_list: Roster,
-        rebalancer: Moving,
-        metadata: Metadata,
+        member_list: MemberList,
+        rebalancer: Rebalancer,
+        metadata: MetadataGroup,
         learn: Callable[[list[Replacement], list[int]], bool],
         joining_nodes: Callable[[], list[Member]],
     ) -> None:
@@ -56,11 +56,11 @@ class Replacing:
 
     def tick(self) -> None:
         """Apply committed replacements; found the metadata group once all nodes support it."""
-        if self._metadata.register.version:
+        if self._metadata.topology.version:
             return
         for partition, replica in self._partitions.replicas.items():
             self._learn(partition, replica)
-        topology = self._metadata.register
+        topology = self._metadata.topology
         deciding = self._partitions.replicas.get(DECIDING_PARTITION)
         if (
             deciding is not None
@@ -89,7 +89,7 @@ class Replacing:
         configuration = Configuration(current.voters, current.learners, encoded)
         return self._rebalancer.propose(DECIDING_PARTITION, replica, configuration)
 
-    def decide(self, old_id: str, new_id: str, client_endpoint: Entrance) -> dict[str, str]:
+    def decide(self, old_id: str, new_id: str, client_endpoint: ClientEndpoint) -> dict[str, str]:
         """Replace a member with a joining node; a repeated call reports the progress.
 
         An empty `new_id` selects the joining node at the old node's address.
@@ -125,7 +125,7 @@ class Replacing:
         waiting = [
             each for each in self._joining_nodes() if not member_list.number_ever(each.node_id)
         ]
-        member = newcomer_for(member_list.members()[number], new_id, waiting)
+        member = find_successor(member_list.members()[number], new_id, waiting)
         if not self._propose_replacements(
             replica, [*member_list.replacements, Replacement(old_id, member)], []
         ):

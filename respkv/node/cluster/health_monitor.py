@@ -13,8 +13,8 @@ from typing import Final
 from respkv.commands.table import resolve
 from respkv.consensus.election_timer import TICK_MS
 from respkv.errors import CommandError
-from respkv.node.clients.internal_client import Asker
-from respkv.node.multiraft.node_rpc import NodeCalls
+from respkv.node.clients.internal_client import InternalClient
+from respkv.node.multiraft.node_rpc import NodeRpc
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.node.stats.readiness import CATCHING_UP, NO_LEADER, NO_QUORUM
@@ -37,7 +37,7 @@ LEADERLESS_ALARM: Final = "no_leader"
 class HealthMonitor:
     """Updates `node.readiness` and two alarms on each tick."""
 
-    def __init__(self, node: Node, partitions: Partitions, calls: NodeCalls) -> None:
+    def __init__(self, node: Node, partitions: Partitions, calls: NodeRpc) -> None:
         self._node = node
         self._partitions = partitions
         self._view = partitions.view
@@ -48,14 +48,14 @@ class HealthMonitor:
         self._was_blocked = False  # by an alarm
         self._has_seen_leader = False
         self._behind = set(partitions.replicas)  # not yet shown to have caught up
-        self._reads: dict[int, Asker] = {}  # by partition: the linearizable read in flight
+        self._reads: dict[int, InternalClient] = {}  # by partition: the linearizable read in flight
         self._ticked_ms = node.runtime.monotonic_ms()
         node.readiness.cluster_fields = self._info_fields
         self._update_readiness()
 
     def tick(self) -> None:
         """Update availability, alarms and readiness; called once per heartbeat interval."""
-        self._calls.abandon_all_but(self._view.others_reached())
+        self._calls.abandon_all_but(self._view.reachable_peers())
         now_ms = self._node.runtime.monotonic_ms()
         has_stalled = now_ms - self._ticked_ms > 2 * self._timeout_ms
         self._ticked_ms = now_ms
@@ -113,7 +113,7 @@ class HealthMonitor:
 
     def _find_unavailable(self) -> set[int]:
         view = self._view
-        reachable = {view.own_number, *view.others_reached()}
+        reachable = {view.own_number, *view.reachable_peers()}
         reaches_all = len(reachable) == len(view.nodes)
         unavailable = set()
         for partition in range(view.partitions):
@@ -134,7 +134,7 @@ class HealthMonitor:
         view = self._view
         if not self._unavailable:
             return False
-        is_in_minority = 2 * (1 + len(view.others_reached())) < len(view.nodes)
+        is_in_minority = 2 * (1 + len(view.reachable_peers())) < len(view.nodes)
         return is_in_minority or len(self._unavailable) == view.partitions
 
     def _evict_clients(self) -> None:
@@ -155,7 +155,7 @@ class HealthMonitor:
         if self._cut_off_ticks:
             alarms.set(
                 CUT_OFF_ALARM,
-                f"no quorum: the node reaches {len(view.others_reached())} of "
+                f"no quorum: the node reaches {len(view.reachable_peers())} of "
                 f"{len(view.nodes) - 1} other nodes; start them, or repair the network between them",
             )
         else:
@@ -175,7 +175,7 @@ class HealthMonitor:
         replicas = self._partitions.replicas
         self._behind.intersection_update(replicas)
         for partition, replica in replicas.items():
-            if replica.is_distrusted:
+            if replica.is_diverged:
                 self._behind.add(partition)
             elif partition in self._behind and partition not in self._reads and replica.follows:
                 self._read(replica)
@@ -184,7 +184,9 @@ class HealthMonitor:
         """Start a linearizable read on a follower; it has caught up if that completes promptly."""
         partition, runtime = replica.partition, self._node.runtime
         calls = self._partitions.calls
-        if self._node.in_cluster_mode and not calls.may_ask:  # the leader may be of release 0.1.0
+        if (
+            self._node.in_cluster_mode and not calls.is_supported
+        ):  # the leader may be of release 0.1.0
             if replica.applied_index == replica.raft.commit_index:
                 self._behind.discard(partition)
             return
@@ -199,7 +201,7 @@ class HealthMonitor:
         def answered(reply: Reply) -> None:
             ended(not isinstance(reply, CommandError))
 
-        client = self._reads[partition] = Asker(0, answered, lambda: ended(False))
+        client = self._reads[partition] = InternalClient(0, answered, lambda: ended(False))
         argv = [b"DBSIZE"]
         command = resolve(argv).with_handler(lambda *_: OK)
         if self._node.in_cluster_mode:
@@ -226,7 +228,7 @@ class HealthMonitor:
     def _info_fields(self) -> dict[str, object]:
         """Return, by node numbers, the unreachable peers and the distinct sets of voters."""
         view = self._view
-        unreachable = view.nodes.keys() - {view.own_number, *view.others_reached()}
+        unreachable = view.nodes.keys() - {view.own_number, *view.reachable_peers()}
         sets = {
             "/".join(map(str, sorted(voters)))
             for partition in range(view.partitions)

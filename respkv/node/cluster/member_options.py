@@ -3,7 +3,7 @@
 from typing import Final
 
 from respkv.acl.user import DEFAULT
-from respkv.cluster.topology import Register
+from respkv.cluster.topology import Topology
 from respkv.config import Config
 from respkv.log.damage import ForeignDirectory
 from respkv.node.multiraft.cluster_file import Membership
@@ -23,7 +23,7 @@ NO_PASSWORD_ALARM: Final = (
 )
 
 
-def check_options(node: Node, membership: Membership, topology: Register, directory: str) -> None:
+def check_options(node: Node, membership: Membership, topology: Topology, directory: str) -> None:
     """Check the options of this start against those of the last one, before any peer is dialed.
 
     Raises:
@@ -45,10 +45,10 @@ def check_options(node: Node, membership: Membership, topology: Register, direct
         stricter = _stricter_peers(node, membership, topology)
         if stricter and (membership.has_requirepass or len(stricter) == len(topology.members) - 1):
             raise ForeignDirectory(NO_PASSWORD)
-    membership.keep_options(configured or membership.configured, bool(config["requirepass"]))
+    membership.persist_options(configured or membership.configured, bool(config["requirepass"]))
 
 
-def check_password(node: Node, membership: Membership, topology: Register) -> None:
+def check_password(node: Node, membership: Membership, topology: Topology) -> None:
     """Keep an alarm raised while a running node has no password and other members have one.
 
     The node continues to serve, because a password is rolled out one node at a time.
@@ -59,7 +59,7 @@ def check_password(node: Node, membership: Membership, topology: Register) -> No
         node.alarms.clear("no_password")
 
 
-def _stricter_peers(node: Node, membership: Membership, topology: Register) -> list[str]:
+def _stricter_peers(node: Node, membership: Membership, topology: Topology) -> list[str]:
     """Return the members that last had `requirepass`, if this node lacks it and needs it."""
     if node.config["requirepass"] or DEFAULT in node.users.rules:
         return []
@@ -70,7 +70,7 @@ def _stricter_peers(node: Node, membership: Membership, topology: Register) -> l
     ]
 
 
-def _stored_addresses(membership: Membership, topology: Register) -> list[Address]:
+def _stored_addresses(membership: Membership, topology: Topology) -> list[Address]:
     """Return every client address by which the directory knows a node of its cluster."""
     addresses = set(membership.configured)
     for each in topology.members.values():

@@ -11,13 +11,13 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.cluster.initial_cluster import Member
-from respkv.cluster.topology import METADATA, Register, refusal
+from respkv.cluster.topology import METADATA, Topology, refusal
 from respkv.cluster.view import ClusterView
-from respkv.commands.internal import register_text, register_version
+from respkv.commands.internal import serialized_topology, topology_version
 from respkv.config import Config
 from respkv.config.tokenizer import to_bytes, to_text
 from respkv.errors import CommandError
-from respkv.node.multiraft.node_rpc import Answered, NodeCalls
+from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.multiraft.partitions import Partitions
 from respkv.replica.replica import Replica
 from respkv.wire.run import Argv
@@ -57,7 +57,7 @@ class _AdminRequest:
         self.result: dict[str, Any] = {}
 
 
-class Metadata:
+class MetadataGroup:
     """Forwards admin requests to the group's leader, and proposes topologies while it leads.
 
     `topology` is the newest version that this node knows.
@@ -65,15 +65,15 @@ class Metadata:
 
     def __init__(
         self,
-        topology: Register,
+        topology: Topology,
         partitions: Partitions,
-        calls: NodeCalls,
+        calls: NodeRpc,
         config: Config,
-        learn: Callable[[Register], None],
+        learn: Callable[[Topology], None],
         joining_nodes: Callable[[], list[Member]],
     ) -> None:
         """`learn` applies a newer topology; `joining_nodes` returns the nodes waiting to join."""
-        self.register = topology
+        self.topology = topology
         self._partitions = partitions
         self._view: ClusterView = partitions.view
         self._calls = calls
@@ -85,7 +85,7 @@ class Metadata:
         self._requests: list[_AdminRequest] = []
         self._proposed: list[_AdminRequest] = []  # the requests in the proposal that is in flight
         self._proposed_topology = ""
-        calls.verbs[ADMIN_REQUEST] = lambda _, argv, answered: self._handle_request(
+        calls.handlers[ADMIN_REQUEST] = lambda _, argv, answered: self._handle_request(
             argv[1:], answered
         )
 
@@ -95,14 +95,14 @@ class Metadata:
         `report` is this node's own replica report.
         """
         if report is not self._reports.get(self._view.own_number):
-            self.take_told(self._view.own_number, report)
+            self.handle_report(self._view.own_number, report)
         replica = self._partitions.groups.get(METADATA)
         if replica is None:
             return
-        if register_version(replica.keyspace) > self.register.version:
-            self._learn(Register.decode(register_text(replica.keyspace)))
+        if topology_version(replica.keyspace) > self.topology.version:
+            self._learn(Topology.decode(serialized_topology(replica.keyspace)))
         if self._proposed and replica.is_settled:
-            self._answer_proposed(register_text(replica.keyspace) == self._proposed_topology)
+            self._answer_proposed(serialized_topology(replica.keyspace) == self._proposed_topology)
         if replica.serving and replica.is_settled:
             if self._has_work():
                 self._propose_changes(replica)
@@ -111,14 +111,14 @@ class Metadata:
             for request in requests:
                 request.answered(CommandError(NO_LEADER))
 
-    def take_told(self, number: int, report: dict[str, Any]) -> None:
+    def handle_report(self, number: int, report: dict[str, Any]) -> None:
         """Store a node's replica report; see `Rebalancer.report`."""
         self._reports[number] = report
         self._checked_version = -1
 
     # --- admin requests ----------------------------------------------------------------------
 
-    def order(self, argv: Argv, answered: Answered) -> None:
+    def submit(self, argv: Argv, answered: Answered) -> None:
         """Send an admin request to the group's leader; `answered` gets JSON or an error."""
         subcommand = to_text(argv[0])
         if ARGUMENT_COUNTS.get(subcommand) != len(argv) - 1:
@@ -128,7 +128,7 @@ class Metadata:
         if leader not in self._view.nodes:
             answered(CommandError(NO_LEADER))
             return
-        self._calls.ask(
+        self._calls.call(
             [leader],
             [ADMIN_REQUEST, _encode(self._joining_nodes()), *argv],
             lambda replies: answered(replies.get(leader, CommandError(OUTCOME_UNKNOWN))),
@@ -153,16 +153,16 @@ class Metadata:
     def _has_work(self) -> bool:
         return bool(
             self._requests
-            or self._checked_version != self.register.version
+            or self._checked_version != self.topology.version
             or (self._config["cluster-auto-join"] and self._waiting([]))
         )
 
     def _propose_changes(self, replica: Replica) -> None:
-        before = self.register.encode()
-        proposal = Register.decode(before)
+        before = self.topology.encode()
+        proposal = Topology.decode(before)
         for number, report in self._reports.items():
             _apply_report(proposal, number, report)
-        proposal.settle()
+        proposal.finish_removals()
         if self._config["cluster-auto-join"]:
             for member in self._waiting([]):
                 proposal.add(member)
@@ -173,7 +173,7 @@ class Metadata:
                 request.result = self._execute(proposal, request)
                 self._refuse_without_majority(proposal)
             except CommandError as error:
-                proposal = Register.decode(checkpoint)
+                proposal = Topology.decode(checkpoint)
                 request.attempts_left -= 1
                 if isinstance(error, _UnknownJoiningNode) and request.attempts_left:
                     self._requests.append(request)
@@ -182,21 +182,21 @@ class Metadata:
             else:
                 self._proposed.append(request)
         if proposal.encode() == before:
-            self._checked_version = self.register.version
+            self._checked_version = self.topology.version
             self._answer_proposed(True)
             return
         proposal.choose_leaders()
         proposal.version += 1
         self._proposed_topology = proposal.encode()
-        replica.keep_register(proposal.version, self._proposed_topology)
+        replica.log_topology(proposal.version, self._proposed_topology)
 
-    def _execute(self, topology: Register, request: _AdminRequest) -> dict[str, Any]:
+    def _execute(self, topology: Topology, request: _AdminRequest) -> dict[str, Any]:
         subcommand, args = request.subcommand, request.args
         if subcommand == "ADD":
             return self._add(topology, args[0], request.joining_nodes)
         if subcommand == "REPLACE":
             return self._replace(topology, args[0], args[1], request.joining_nodes)
-        if subcommand == "REMOVE" and args[0] in topology.gone:
+        if subcommand == "REMOVE" and args[0] in topology.removed:
             return topology.plan()  # a repeated request
         if subcommand == "REMOVE":
             number = self._member(topology, *args)
@@ -211,7 +211,7 @@ class Metadata:
                 )
             topology.drain(self._member(topology, *args))
         elif subcommand == "COPIES":
-            topology.set_copies(_number(args[0]))
+            topology.set_replication_factor(_number(args[0]))
         elif subcommand == "MOVE":
             left = topology.move(_number(args[0]), self._member(topology, args[1]))
             source_id = topology.members[left].member.node_id if left in topology.members else ""
@@ -223,7 +223,7 @@ class Metadata:
         return topology.plan()
 
     def _add(
-        self, topology: Register, id_or_address: str, joining_nodes: list[Member]
+        self, topology: Topology, id_or_address: str, joining_nodes: list[Member]
     ) -> dict[str, Any]:
         waiting = self._waiting(joining_nodes)
         known = [each.member for each in topology.members.values()]
@@ -239,9 +239,9 @@ class Metadata:
         return {"new": member.node_id, **topology.plan()}
 
     def _replace(
-        self, topology: Register, old_id: str, new_id: str, joining_nodes: list[Member]
+        self, topology: Topology, old_id: str, new_id: str, joining_nodes: list[Member]
     ) -> dict[str, Any]:
-        successor = topology.gone.get(old_id)
+        successor = topology.removed.get(old_id)
         if successor is not None:
             if new_id not in ("", successor):
                 outcome = f"replaced by node {successor}" if successor else "removed"
@@ -254,21 +254,21 @@ class Metadata:
                 "permanently lost: the cluster refuses the old node afterwards"
             )
         self._check_majorities(topology, old)
-        member = newcomer_for(topology.members[old].member, new_id, self._waiting(joining_nodes))
+        member = find_successor(topology.members[old].member, new_id, self._waiting(joining_nodes))
         topology.replace(old, member)
         return {"state": "decided", "new": member.node_id}
 
     def _waiting(self, joining_nodes: list[Member]) -> list[Member]:
         """Return the nodes waiting to join, known locally or in `joining_nodes`, each once."""
-        topology = self.register
+        topology = self.topology
         known = {member.node_id: member for member in [*joining_nodes, *self._joining_nodes()]}
         return [
             member
             for node_id, member in known.items()
-            if not topology.number_of(node_id) and node_id not in topology.gone
+            if not topology.number_of(node_id) and node_id not in topology.removed
         ]
 
-    def _member(self, topology: Register, id_or_address: str) -> int:
+    def _member(self, topology: Topology, id_or_address: str) -> int:
         for number, each in topology.members.items():
             if id_or_address in (each.member.node_id, _address(each.member)):
                 return number
@@ -277,7 +277,7 @@ class Metadata:
     def _is_up(self, number: int) -> bool:
         return number == self._view.own_number or self._view.nodes[number].up
 
-    def _refuse_without_majority(self, topology: Register) -> None:
+    def _refuse_without_majority(self, topology: Topology) -> None:
         """Refuse a topology that moves a partition to nodes of which half or more are down."""
         nodes = self._view.nodes
         for partition, placement in topology.moving().items():
@@ -291,9 +291,9 @@ class Metadata:
                     "that node, or use respkv cluster remove or replace if its data is lost"
                 )
 
-    def _check_majorities(self, topology: Register, lost: int) -> None:
+    def _check_majorities(self, topology: Topology, lost: int) -> None:
         """Refuse to drop a lost node if one of its partitions has no quorum without it."""
-        for partition, placement in topology.places.items():
+        for partition, placement in topology.placements.items():
             left = [number for number in placement.voters if number != lost]
             up = [number for number in left if number in topology.members and self._is_up(number)]
             if lost in placement.voters and len(up) <= len(placement.voters) // 2:
@@ -309,7 +309,7 @@ class Metadata:
                 )
 
 
-def newcomer_for(old: Member, new_id: str, waiting: list[Member]) -> Member:
+def find_successor(old: Member, new_id: str, waiting: list[Member]) -> Member:
     """Return the joining node that replaces `old`: the one with `new_id`, or else at its address.
 
     Raises:
@@ -335,15 +335,15 @@ def newcomer_for(old: Member, new_id: str, waiting: list[Member]) -> Member:
     )
 
 
-def _apply_report(topology: Register, number: int, report: dict[str, Any]) -> None:
+def _apply_report(topology: Topology, number: int, report: dict[str, Any]) -> None:
     if number not in topology.members:
         return
     for partition, (config_epoch, voters, learners) in report["places"].items():
-        topology.places[int(partition)].take_told(
+        topology.placements[int(partition)].apply_report(
             config_epoch, voters, list(topology.members), learners
         )
     for partition, released in report["deleted"].items():
-        topology.places[int(partition)].take_deleted(number, released)
+        topology.placements[int(partition)].apply_deletion(number, released)
 
 
 def _encode(joining_nodes: list[Member]) -> bytes:

@@ -7,12 +7,12 @@ replica deletes it, and persists only its term, its vote and its last log positi
 import logging
 from typing import Any, Final
 
-from respkv.cluster.topology import METADATA, Register, stamp_of
+from respkv.cluster.topology import METADATA, Topology, config_epoch_of
 from respkv.cluster.view import ClusterView
 from respkv.consensus.configuration import Configuration
 from respkv.consensus.reconfiguration import next_configuration
 from respkv.errors import NotLeader, NotReady
-from respkv.node.multiraft.cluster_file import Left, Membership
+from respkv.node.multiraft.cluster_file import DeletedReplicaState, Membership
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.runtime.asyncio_runtime import NodeRuntime
 from respkv.replica.replica import Replica
@@ -24,7 +24,7 @@ TRANSFER_TICKS: Final = 5  # before leadership is offered to another follower
 DELETE_GRACE_TICKS: Final = 20  # grace period for the clients of a replica that is to be deleted
 
 
-class Moving:
+class Rebalancer:
     """Moves replicas: adds learners, promotes them, deletes removed replicas."""
 
     def __init__(
@@ -41,11 +41,11 @@ class Moving:
         self._membership = membership
         self._first_voters = first_voters
         self._busy: set[int] = set()  # partitions that are being opened or deleted
-        self._followed: Register | None = None  # a topology that the local replicas already match
+        self._followed: Topology | None = None  # a topology that the local replicas already match
         self._ticks = 0
         self._released: dict[tuple[int, int], int] = {}  # by partition and epoch: tick first seen
 
-    def tick(self, topology: Register) -> None:
+    def tick(self, topology: Topology) -> None:
         """Advance the reconfiguration of partitions led here, and open or delete local replicas."""
         self._ticks += 1
         for replica in self._partitions.unsettled(topology):
@@ -53,10 +53,10 @@ class Moving:
         if topology is not self._followed:
             self._follow(topology)
 
-    def _follow(self, topology: Register) -> None:
+    def _follow(self, topology: Topology) -> None:
         """Open and delete local replicas as the topology requires."""
         own = self._view.own_number
-        for partition, placement in topology.places.items():
+        for partition, placement in topology.placements.items():
             if partition in self._busy:
                 continue
             replica = self._partitions.groups.get(partition)
@@ -66,12 +66,13 @@ class Moving:
             elif replica is not None and self._may_delete(replica, placement.others.get(own, 0)):
                 self._delete(partition, replica)
         if not (
-            self._busy or any([own in placement.others for placement in topology.places.values()])
+            self._busy
+            or any([own in placement.others for placement in topology.placements.values()])
         ):
             self._followed = topology
 
-    def _advance(self, partition: int, replica: Replica, topology: Register) -> None:
-        raft, placement = replica.raft, topology.places[partition]
+    def _advance(self, partition: int, replica: Replica, topology: Topology) -> None:
+        raft, placement = replica.raft, topology.placements[partition]
         current = raft.configuration
         next_config = next_configuration(
             current,
@@ -104,21 +105,23 @@ class Moving:
 
     # --- local replicas ----------------------------------------------------------------------
 
-    def recovering(self, partition: int) -> Steps[None]:
+    def recover(self, partition: int) -> Steps[None]:
         """Open a replica: recover it from disk, or create an empty one."""
-        left = self._membership.left.get(partition)
+        left = self._membership.deleted_replicas.get(partition)
         yield from self._partitions.open(partition, self._first_voters[partition], left)
 
     def _open(self, partition: int) -> Steps[None]:
-        yield from self.recovering(partition)
+        yield from self.recover(partition)
         self._busy.discard(partition)
         self._runtime.log_writer.touch(self._partitions.groups[partition])
 
     def _delete(self, partition: int, replica: Replica) -> None:
         raft = replica.raft
-        last_term, last_index = max((raft.log.last_term, raft.last_index), raft.left_at)
+        last_term, last_index = max((raft.log.last_term, raft.last_index), raft.removed_at)
         try:
-            self._membership.keep_left(partition, Left(raft.term, raft.vote, last_term, last_index))
+            self._membership.persist_deleted_replica(
+                partition, DeletedReplicaState(raft.term, raft.vote, last_term, last_index)
+            )
         except OSError:
             return  # the disk is full: retry on a later tick
         replica.leave()
@@ -128,7 +131,7 @@ class Moving:
         )
         self._partitions.close(partition, lambda: self._busy.discard(partition))
 
-    def told(self, topology: Register) -> dict[str, Any]:
+    def report(self, topology: Topology) -> dict[str, Any]:
         """Return the replica report: new configurations, and replicas deleted from this node.
 
         The keys are part of the peer protocol; see `MetadataGroup.handle_report`.
@@ -136,14 +139,14 @@ class Moving:
         placements = {}
         for replica in self._partitions.unsettled(topology):
             partition, raft = replica.partition, replica.raft
-            current, placement = raft.configuration, topology.places[partition]
-            config_epoch = stamp_of(raft.term, raft.configuration_index)
+            current, placement = raft.configuration, topology.placements[partition]
+            config_epoch = config_epoch_of(raft.term, raft.configuration_index)
             if (
                 not current.outgoing
                 # Report despite learners: one joining node may wait for another, which becomes a
                 # learner only once the topology reflects this configuration.
                 and set(current.learners) <= set(placement.target())
-                and placement.is_news(config_epoch, current.voters, current.learners)
+                and placement.is_changed_by(config_epoch, current.voters, current.learners)
             ):
                 placements[partition] = [config_epoch, current.voters, current.learners]
         if topology is self._followed:
@@ -151,7 +154,7 @@ class Moving:
         own = self._view.own_number
         deleted = {
             partition: placement.others[own]
-            for partition, placement in topology.places.items()
+            for partition, placement in topology.placements.items()
             if placement.others.get(own)
             and partition not in self._busy
             and (
@@ -167,7 +170,7 @@ class Moving:
         """
         raft = replica.raft
         if (
-            not 0 < released >= stamp_of(raft.log.last_term, raft.configuration_index)
+            not 0 < released >= config_epoch_of(raft.log.last_term, raft.configuration_index)
             or replica.leads
             or self._serves_replicated_mode(replica.partition)
         ):

@@ -91,7 +91,7 @@ class RollbackGuard:
         """Protect the entries that earlier runs saw committed from truncation."""
         for partition, replica in self._partitions.groups.items():
             if self._is_reset:
-                replica.fatal.marks[COMMITTED] = 0
+                replica.poison.marks[COMMITTED] = 0
             # Under the other policies a power loss may take committed entries from a majority.
             if self._node.config["appendfsync"] == "always":
                 replica.raft.protect_committed(*self._committed.get(partition, (0, 0)))
@@ -113,7 +113,7 @@ class RollbackGuard:
                     "replacements": "",
                     REPORT: self.report(peer.node_id),
                 }
-                self._partitions.network.tell(number, json.dumps(body).encode())
+                self._partitions.network.send_announcement(number, json.dumps(body).encode())
         for partition, replica in self._partitions.groups.items():
             term, index = _last_committed(replica)
             if term:
@@ -263,5 +263,5 @@ class RollbackGuard:
 
 def _last_committed(replica: Replica) -> tuple[int, int]:
     """Return term and index of the entry marked as committed; the term is 0 if there is none."""
-    index = replica.fatal.marks[COMMITTED]
+    index = replica.poison.marks[COMMITTED]
     return replica.raft.term_at(index), index

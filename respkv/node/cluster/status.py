@@ -5,20 +5,20 @@ The keys of the reports are JSON fields that the CLI and the HTTP API read.
 
 from typing import Any
 
-from respkv.cluster.redirect import Entrance, address_of
-from respkv.cluster.topology import METADATA, Place, Register
-from respkv.node.cluster.coordinator import Cluster
+from respkv.cluster.redirect import ClientEndpoint, address_of
+from respkv.cluster.topology import METADATA, PartitionPlacement, Topology
+from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.replica.replica import Replica
 
 
-def members_told(cluster: Cluster, client_endpoint: Entrance) -> dict[str, Any]:
+def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint) -> dict[str, Any]:
     """Return the members, the nodes waiting to join, and the progress of moves this node leads.
 
     `bytes` is the memory used by each partition that this node leads.
     """
-    topology, view = cluster.register, cluster.view
+    topology, view = cluster.topology, cluster.view
     placements = [
-        placement for partition, placement in topology.places.items() if partition != METADATA
+        placement for partition, placement in topology.placements.items() if partition != METADATA
     ]
     members = []
     for number, each in topology.members.items():
@@ -28,7 +28,7 @@ def members_told(cluster: Cluster, client_endpoint: Entrance) -> dict[str, Any]:
                 "id": each.member.node_id,
                 "address": f"{address.host}:{address.port}",
                 "zone": each.member.zone,
-                "duty": each.duty,
+                "duty": each.state,
                 "up": number == view.own_number or view.nodes[number].up,
                 "copies": sum([number in placement.voters for placement in placements]),
                 "coming": sum(
@@ -37,20 +37,20 @@ def members_told(cluster: Cluster, client_endpoint: Entrance) -> dict[str, Any]:
                         for placement in placements
                     ]
                 ),
-                "decides": number in topology.places[METADATA].voters,
+                "decides": number in topology.placements[METADATA].voters,
             }
         )
     waiting = [
         {"id": member.node_id, "address": f"{member.peer_host or member.host}:{member.port}"}
-        for member in cluster.newcomers()
-        if not topology.number_of(member.node_id) and member.node_id not in topology.gone
+        for member in cluster.joining_nodes()
+        if not topology.number_of(member.node_id) and member.node_id not in topology.removed
     ]
     return {
         "version": topology.version,
-        "copies": len(topology.members) if topology.on_every_node else topology.copies,
+        "copies": len(topology.members) if topology.on_every_node else topology.replication_factor,
         "members": members,
         "waiting": waiting,
-        "crowded": topology.crowded(),
+        "crowded": topology.count_zone_violations(),
         "without_majority": sum(
             [not _has_majority(cluster, placement) for placement in placements]
         ),
@@ -68,28 +68,30 @@ def members_told(cluster: Cluster, client_endpoint: Entrance) -> dict[str, Any]:
     }
 
 
-def _has_majority(cluster: Cluster, placement: Place) -> bool:
+def _has_majority(cluster: ClusterCoordinator, placement: PartitionPlacement) -> bool:
     nodes = cluster.view.nodes
     up = [number for number in placement.voters if number in nodes and nodes[number].up]
     return len(up) > len(placement.voters) // 2
 
 
-def plan_of(topology: Register) -> dict[str, Any]:
+def rebalance_plan(topology: Topology) -> dict[str, Any]:
     """Return the moves that a rebalance would make."""
-    wanted = Register.decode(topology.encode())
+    wanted = Topology.decode(topology.encode())
     wanted.rebalance()
     return wanted.plan()
 
 
-def _leads(cluster: Cluster, partition: int) -> bool:
+def _leads(cluster: ClusterCoordinator, partition: int) -> bool:
     replica = cluster.partitions.groups.get(partition)
     return replica is not None and replica.serving
 
 
-def _move_status(cluster: Cluster, partition: int, placement: Place) -> dict[str, Any]:
+def _move_status(
+    cluster: ClusterCoordinator, partition: int, placement: PartitionPlacement
+) -> dict[str, Any]:
     """Return the progress of one move; the byte counts are those of snapshots in flight."""
-    node_ids = {number: each.member.node_id for number, each in cluster.register.members.items()}
-    sent, size = cluster.partitions.keepers[partition].sending()
+    node_ids = {number: each.member.node_id for number, each in cluster.topology.members.items()}
+    sent, size = cluster.partitions.snapshot_managers[partition].sending()
     return {
         "to": [node_ids[number] for number in placement.wanted if number not in placement.voters],
         "from": [
@@ -102,19 +104,19 @@ def _move_status(cluster: Cluster, partition: int, placement: Place) -> dict[str
     }
 
 
-def replaced(cluster: Cluster, old_id: str) -> dict[str, Any]:
+def replacement_status(cluster: ClusterCoordinator, old_id: str) -> dict[str, Any]:
     """Return the progress of a node replacement in each partition that this node leads."""
-    topology = cluster.register
-    new_id = topology.gone.get(old_id)
+    topology = cluster.topology
+    new_id = topology.removed.get(old_id)
     if not new_id:
         return {"new": None, "partitions": 0, "led": {}}
     newest = new_id
-    while topology.gone.get(newest):
-        newest = topology.gone[newest]
+    while topology.removed.get(newest):
+        newest = topology.removed[newest]
     new = topology.number_of(newest)
     concerned = [
         partition
-        for partition, placement in topology.places.items()
+        for partition, placement in topology.placements.items()
         if new in placement.target() and partition != METADATA
     ]
     led = {
@@ -125,9 +127,9 @@ def replaced(cluster: Cluster, old_id: str) -> dict[str, Any]:
     return {"new": new_id, "partitions": len(concerned), "led": led}
 
 
-def _phase(replica: Replica, new: int, cluster: Cluster) -> str:
+def _phase(replica: Replica, new: int, cluster: ClusterCoordinator) -> str:
     raft = replica.raft
-    has_only_members = all([voter in cluster.register.members for voter in raft.voters])
+    has_only_members = all([voter in cluster.topology.members for voter in raft.voters])
     if new in raft.voters and has_only_members and raft.configuration_is_committed:
         return "done"
     return "learning" if new in raft.learners else "waiting"

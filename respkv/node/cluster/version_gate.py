@@ -14,7 +14,7 @@ from respkv import __version__
 from respkv.cluster.initial_cluster import Member
 from respkv.cluster.view import ClusterView
 from respkv.config.tokenizer import to_bytes
-from respkv.entry import SEMANTICS, UNTOLD_SEMANTICS
+from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
 from respkv.errors import CommandError
 from respkv.network.peer.transport import PeerNetwork
 from respkv.node.multiraft.cluster_file import Membership
@@ -23,10 +23,10 @@ logger = logging.getLogger("respkv")
 
 UNANNOUNCED_RELEASE: Final = "0.1.0"  # the release that does not announce its version
 
-TOLD: Final = {"release": __version__, "knows": SEMANTICS}  # part of each introduction
+VERSION_INFO: Final = {"release": __version__, "knows": SEMANTICS}  # part of each introduction
 
 
-class Upgrading:
+class VersionGate:
     """Tracks the cluster's active semantics, and raises them once all members support that."""
 
     def __init__(
@@ -50,10 +50,10 @@ class Upgrading:
         """Adopt a peer's higher semantics: if one node uses them, every member supports them."""
         if self._view.semantics < semantics <= SEMANTICS:
             with contextlib.suppress(OSError):  # a full disk: peers will announce them again
-                self._membership.keep_semantics(semantics)
+                self._membership.persist_semantics(semantics)
             self._use(semantics)
 
-    def switch_on(self) -> dict[str, Any]:
+    def upgrade(self) -> dict[str, Any]:
         """Enable the newest semantics permanently, and return the new `status`.
 
         Raises:
@@ -69,13 +69,13 @@ class Upgrading:
             raise CommandError(to_bytes(message))
         if self._view.semantics < SEMANTICS:
             try:
-                self._membership.keep_semantics(SEMANTICS)
+                self._membership.persist_semantics(SEMANTICS)
             except OSError as error:
                 raise CommandError(to_bytes(f"ERR {error}")) from None
             self._use(SEMANTICS)
-        return self.facts()
+        return self.status()
 
-    def facts(self) -> dict[str, Any]:
+    def status(self) -> dict[str, Any]:
         """Return the active semantics, the newest supported here, and each node's release."""
         return {"semantics": self._view.semantics, "newest": SEMANTICS, "nodes": self._nodes()}
 
@@ -89,7 +89,7 @@ class Upgrading:
         found = []
         for number, member in self._members().items():
             own = number == self._view.own_number
-            peer_info = TOLD if own else self._membership.peers.get(member.node_id, {})
+            peer_info = VERSION_INFO if own else self._membership.peers.get(member.node_id, {})
             node = self._view.nodes[number]
             found.append(
                 {
@@ -97,7 +97,7 @@ class Upgrading:
                     "address": f"{node.host or member.peer_host}:{node.port}",
                     "up": node.up,
                     "release": peer_info.get("release", UNANNOUNCED_RELEASE),
-                    "knows": peer_info.get("knows", UNTOLD_SEMANTICS),
+                    "knows": peer_info.get("knows", DEFAULT_SEMANTICS),
                 }
             )
         return found

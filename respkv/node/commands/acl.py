@@ -5,10 +5,10 @@ import secrets
 from collections.abc import Callable
 from typing import Final
 
-from respkv.acl.commands import ORDERED, loading
+from respkv.acl.commands import ORDERED, load_command
 from respkv.acl.denial import CHANNEL, COMMAND, KEY
-from respkv.acl.file import read_acl_text
-from respkv.acl.selector import Selector, has_blanks
+from respkv.acl.file import parse_acl_file
+from respkv.acl.selector import Selector, has_whitespace
 from respkv.acl.user import DEFAULT
 from respkv.commands.arguments import parse_int64
 from respkv.commands.introspection.describe import find_called, list_reply
@@ -27,13 +27,13 @@ from respkv.config import ConfigError
 from respkv.config.tokenizer import to_bytes
 from respkv.errors import BadSubcommand, CommandError, WrongArity, quoted
 from respkv.node.acl.access_control import EMPTY_FILE
-from respkv.node.acl.acl_log import REASONS, Refused
+from respkv.node.acl.acl_log import REASONS, AclLogEntry
 from respkv.node.acl.files import read_acl_file
-from respkv.node.clients.internal_client import Asker
+from respkv.node.clients.internal_client import InternalClient
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
-from respkv.node.host.config_file import write_whole
-from respkv.node.node import LOADING_TEXT
+from respkv.node.host.config_file import write_atomically
+from respkv.node.node import LOADING_ERROR
 from respkv.wire.reply import OK, Reply, SetReply
 from respkv.wire.run import Argv
 
@@ -80,16 +80,16 @@ def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Rep
     """Commit an ACL change; reply with the result of `finish` once reachable nodes enforce it."""
     node = session.node
     if node.loading:
-        raise CommandError(LOADING_TEXT)
+        raise CommandError(LOADING_ERROR)
     is_load = argv[0] == b"RESPKV.LOADUSERS"
 
     def refresh_all(then: Callable[[], None]) -> None:
-        node.call_soon(lambda: node.users.refresh(lambda: node.tell_of_users(then)))
+        node.call_soon(lambda: node.users.refresh(lambda: node.sync_acl_to_peers(then)))
 
     def submit() -> None:
         if session.id in node.clients:  # otherwise the client's own user may be gone by now
             session.changes_users = True
-            node.change_users(argv, Asker(0, answered, session.close_unknown))
+            node.change_users(argv, InternalClient(0, answered, session.close_unknown))
 
     def answered(done: Reply) -> None:
         if isinstance(done, CommandError):
@@ -102,7 +102,7 @@ def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Rep
         session.changes_users = False
         is_replaced = is_load and reply is OK and session.user_name != DEFAULT
         stays = node.users.may_stay(session) and not is_replaced
-        node.call_soon(session.go_on if stays else session.quit)
+        node.call_soon(session.resume if stays else session.quit)
 
     session.wait()
     if is_load or argv[0] == b"RESPKV.SETUSER":
@@ -117,12 +117,12 @@ def save_users(session: Connection, lines: list[bytes], write: Callable[[], Repl
 
     Because of the logged digest, the next start does not mistake the file for an operator's edit.
     """
-    digest = read_acl_text(b"", b"\n".join(lines)).digest
+    digest = parse_acl_file(b"", b"\n".join(lines)).digest
 
     def finish() -> Reply:
         reply = write()
         if reply is OK:
-            session.node.users.has_file(digest)
+            session.node.users.record_file(digest)
         return reply
 
     return _change(session, [b"RESPKV.SAVEUSERS", digest], finish)
@@ -142,7 +142,7 @@ def setuser(session: Connection, argv: Argv) -> Reply:
     name = argv[2]
     if not name:  # the empty name denotes the unrestricted internal principal
         raise CommandError(b"ERR the username must not be empty")
-    if has_blanks(name):
+    if has_whitespace(name):
         raise CommandError(b"ERR Usernames can't contain spaces or null characters")
     first = session.node.users.rules_of(name) if name == DEFAULT else b""
     return _change(session, [b"RESPKV.SETUSER", name, first or b"", *argv[3:]], lambda: OK)
@@ -159,8 +159,8 @@ def dryrun(session: Connection, argv: Argv) -> Reply:
         raise CommandError(b"ERR Command '%b' not found" % quoted(called[0]))
     if not found.accepts(len(called)):
         raise WrongArity(found.display_name.encode())
-    refusal = user.refusal(found, called)
-    return OK if refusal is None else _DRY_RUN[refusal.kind] % refusal.thing
+    refusal = user.denial(found, called)
+    return OK if refusal is None else _DRY_RUN[refusal.kind] % refusal.target
 
 
 @command(name="ACL|GENPASS", arity=-2, flags=_ALWAYS, group="server")
@@ -191,9 +191,9 @@ def getuser(session: Connection, argv: Argv) -> Reply:
 
 def _rules(selector: Selector) -> dict[bytes, Reply]:
     return {
-        b"commands": selector.commands_text(),
-        b"keys": selector.keys_text(),
-        b"channels": selector.channels_text(),
+        b"commands": selector.command_rules(),
+        b"keys": selector.key_rules(),
+        b"channels": selector.channel_rules(),
     }
 
 
@@ -220,10 +220,10 @@ def load(session: Connection, argv: Argv) -> Reply:
     def finish() -> Reply:
         if file.is_empty:
             logger.warning(EMPTY_FILE, config.acl_path)
-        session.node.users.has_file(file.digest)
+        session.node.users.record_file(file.digest)
         return OK
 
-    return _change(session, loading(file, ORDERED), finish)
+    return _change(session, load_command(file, ORDERED), finish)
 
 
 @command(name="ACL|SAVE", arity=2, flags=_ADMIN, group="server")
@@ -235,7 +235,7 @@ def save(session: Connection, argv: Argv) -> Reply:
 
     def write() -> Reply:
         try:
-            write_whole(config.acl_path, b"\n".join([*lines, b""]))
+            write_atomically(config.acl_path, b"\n".join([*lines, b""]))
         except OSError as error:
             logger.warning("ACL SAVE: %s: %s", config.acl_path, error.strerror)
             return CommandError(_NOT_SAVED)
@@ -256,12 +256,12 @@ def log(session: Connection, argv: Argv) -> Reply:
     return [_log_entry_reply(entry, now_ms) for entry in users.log.latest(count)]
 
 
-def _log_entry_reply(entry: Refused, now_ms: int) -> Reply:
+def _log_entry_reply(entry: AclLogEntry, now_ms: int) -> Reply:
     return {
         b"count": entry.count,
         b"reason": REASONS[entry.kind],
         b"context": entry.context,
-        b"object": entry.thing,
+        b"object": entry.target,
         b"username": entry.user,
         b"age-seconds": max(0, now_ms - entry.time_ms) / 1000,
         b"client-info": entry.client,

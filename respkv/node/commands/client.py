@@ -8,7 +8,7 @@ from respkv.commands.common.blocking import parse_timeout_ms
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import ADMIN, CONNECTION, LOADING, NOSCRIPT, STALE, command, container
 from respkv.errors import BadSubcommand, BadSyntax, CommandError, NotAnInteger
-from respkv.node.commands.client_unblock import Unblocking
+from respkv.node.commands.client_unblock import UnblockRequest
 from respkv.node.commands.connection import checked_name
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
@@ -121,7 +121,7 @@ def _unblock_in_transaction(session: Connection, argv: Argv) -> Reply:
     outcome = 0 if request is None else request.outcome()
     if request is None or outcome is not None:
         return outcome
-    request.see_to_it(lambda _: None)
+    request.poll(lambda _: None)
     return 1
 
 
@@ -137,7 +137,7 @@ def client_unblock(session: Connection, argv: Argv) -> Reply:
     return LATER
 
 
-def _parse_unblock(session: Connection, argv: Argv) -> Unblocking | None:
+def _parse_unblock(session: Connection, argv: Argv) -> UnblockRequest | None:
     if len(argv) > 4:
         raise _wrong_call(argv[1])
     if len(argv) == 4 and argv[3].upper() not in (b"TIMEOUT", b"ERROR"):
@@ -147,7 +147,7 @@ def _parse_unblock(session: Connection, argv: Argv) -> Unblocking | None:
         raise NotAnInteger()
     reason = argv[3].upper() if len(argv) == 4 else b"TIMEOUT"
     client = session.node.clients.get(number)
-    return None if client is None else Unblocking(session, client, reason)
+    return None if client is None else UnblockRequest(session, client, reason)
 
 
 def _wrong_call(subcommand: bytes) -> CommandError:

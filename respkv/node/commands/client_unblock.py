@@ -6,12 +6,12 @@ from typing import Final
 from respkv.commands.table import BLOCKING, lookup
 from respkv.node.clients.session import Session
 from respkv.node.frontend.connection import Connection
-from respkv.replica.client import Wait
+from respkv.replica.client import BlockedCallHandle
 
 POLL_SECONDS: Final = 0.001
 
 
-class Unblocking:
+class UnblockRequest:
     """One CLIENT UNBLOCK in progress.
 
     The outcome is not known at once. The target's blocking command may still be on its way to the
@@ -22,7 +22,7 @@ class Unblocking:
         self._caller = caller
         self._client = client
         self._reason = reason
-        self._ended: Wait | None = None
+        self._ended: BlockedCallHandle | None = None
         # A new list per wait, so it identifies this wait.
         self._queued_requests = client.requests_waiting()
 
@@ -33,7 +33,7 @@ class Unblocking:
             return 0
         if self._ended is None:
             if client.blocked is None or client.requests_waiting() is not self._queued_requests:
-                if node.waiting.end(client, self._reason):
+                if node.replication_waits.end(client, self._reason):
                     return 1
                 return None if self._may_yet_block() else 0
             self._ended = client.blocked
@@ -45,20 +45,20 @@ class Unblocking:
     def answer_later(self) -> None:
         """Suspend the caller until the outcome is known, then reply."""
         self._caller.wait()
-        self.see_to_it(self._answer)
+        self.poll(self._answer)
 
-    def see_to_it(self, done: Callable[[int], None]) -> None:
+    def poll(self, done: Callable[[int], None]) -> None:
         """Poll until the outcome is known, and pass it to `done`."""
         outcome = self.outcome()
         if outcome is None:
-            self._caller.node.call_later(POLL_SECONDS, lambda: self.see_to_it(done))
+            self._caller.node.call_later(POLL_SECONDS, lambda: self.poll(done))
         else:
             done(outcome)
 
     def _answer(self, outcome: int) -> None:
         if not self._caller.closing:
             self._caller.node.router.answer(self._caller, outcome)
-            self._caller.go_on()
+            self._caller.resume()
 
     def _may_yet_block(self) -> bool:
         """Return whether the client's last command is in flight and may yet block."""

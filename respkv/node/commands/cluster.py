@@ -54,7 +54,7 @@ def _map_for(session: Connection) -> ClusterService:
     cluster = cluster_of(session)
     router = session.node.router
     if isinstance(router, ClusterRouter):
-        router.map_shown(session)
+        router.record_slot_map(session)
     return cluster
 
 
@@ -63,19 +63,19 @@ def cluster_slots(session: Connection, argv: Argv) -> Reply:
     """Return each slot range and its master."""
     view = _map_for(session).view
     followers: bool = session.node.config["cluster-announce-replicas"]
-    return replies.slots_reply(view, session.entrance, _preferred(session), followers)
+    return replies.slots_reply(view, session.endpoint, _preferred(session), followers)
 
 
 @command(name="CLUSTER|SHARDS", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_shards(session: Connection, argv: Argv) -> Reply:
     """Return one shard per node, with the slot ranges that the node leads."""
-    return replies.shards_reply(_map_for(session), session.entrance, _preferred(session))
+    return replies.shards_reply(_map_for(session), session.endpoint, _preferred(session))
 
 
 @command(name="CLUSTER|NODES", arity=2, flags=_QUERY, group="cluster", tips=VARIES)
 def cluster_nodes(session: Connection, argv: Argv) -> Reply:
     """Describe each node in one line."""
-    return Verbatim(replies.nodes_text(_map_for(session), session.entrance).encode())
+    return Verbatim(replies.nodes_text(_map_for(session), session.endpoint).encode())
 
 
 @command(name="CLUSTER|INFO", arity=2, flags=_QUERY, group="cluster", tips=VARIES)

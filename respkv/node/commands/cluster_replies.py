@@ -6,14 +6,14 @@ also names nodes that should lead nothing, as replicas, so that clients know the
 lost. With cluster-announce-replicas it names all followers, for clients that can read there.
 """
 
-from respkv.cluster.redirect import Entrance, address_of, endpoint_of
+from respkv.cluster.redirect import ClientEndpoint, address_of, endpoint_of
 from respkv.cluster.view import ClusterView, NodeInfo
 from respkv.node.cluster_service import ClusterService, Link
 from respkv.wire.reply import Reply
 
 
 def slots_reply(
-    view: ClusterView, client_endpoint: Entrance, preferred: str, followers: bool = False
+    view: ClusterView, client_endpoint: ClientEndpoint, preferred: str, followers: bool = False
 ) -> Reply:
     """Return the CLUSTER SLOTS reply: for each range, its first and last slot and its master.
 
@@ -29,7 +29,7 @@ def slots_reply(
     ]
 
 
-def _slots_node(node: NodeInfo, client_endpoint: Entrance, preferred: str) -> Reply:
+def _slots_node(node: NodeInfo, client_endpoint: ClientEndpoint, preferred: str) -> Reply:
     address = address_of(node, client_endpoint)
     endpoint = endpoint_of(address, preferred)
     metadata: dict[bytes, Reply] = {}  # networking metadata besides the endpoint
@@ -41,7 +41,7 @@ def _slots_node(node: NodeInfo, client_endpoint: Entrance, preferred: str) -> Re
     return [name, address.port, node.node_id.encode(), metadata]
 
 
-def shards_reply(cluster: ClusterService, client_endpoint: Entrance, preferred: str) -> Reply:
+def shards_reply(cluster: ClusterService, client_endpoint: ClientEndpoint, preferred: str) -> Reply:
     """Return the CLUSTER SHARDS reply: one shard per node, with that node as its only member."""
     return [
         {
@@ -53,7 +53,7 @@ def shards_reply(cluster: ClusterService, client_endpoint: Entrance, preferred: 
 
 
 def _shards_node(
-    cluster: ClusterService, number: int, client_endpoint: Entrance, preferred: str
+    cluster: ClusterService, number: int, client_endpoint: ClientEndpoint, preferred: str
 ) -> Reply:
     node = cluster.view.nodes[number]
     address = address_of(node, client_endpoint)
@@ -74,13 +74,13 @@ def _shards_node(
     return fields
 
 
-def nodes_text(cluster: ClusterService, client_endpoint: Entrance) -> str:
+def nodes_text(cluster: ClusterService, client_endpoint: ClientEndpoint) -> str:
     """Return the CLUSTER NODES reply: one line per node."""
     numbers = sorted(cluster.view.nodes)
     return "".join([_node_line(cluster, number, client_endpoint) + "\n" for number in numbers])
 
 
-def _node_line(cluster: ClusterService, number: int, client_endpoint: Entrance) -> str:
+def _node_line(cluster: ClusterService, number: int, client_endpoint: ClientEndpoint) -> str:
     view = cluster.view
     node = view.nodes[number]
     address = address_of(node, client_endpoint)
@@ -92,7 +92,7 @@ def _node_line(cluster: ClusterService, number: int, client_endpoint: Entrance) 
         flags if node.up else flags + ",fail",
         "-",  # master id, for replicas
         "0",  # ping-sent
-        str(cluster.heard_ms(number)),
+        str(cluster.last_received_ms(number)),
         str(view.epoch_of(number)),
         "connected" if node.up else "disconnected",
     ]

@@ -32,7 +32,7 @@ def ping(session: Connection, argv: Argv) -> Reply:
     """Return PONG, or the given message."""
     if len(argv) > 2:
         raise WrongArity(b"ping")
-    if session.hears_messages_only:
+    if session.is_resp2_subscriber:
         return [b"pong", argv[1] if len(argv) == 2 else b""]
     return argv[1] if len(argv) == 2 else "PONG"
 
@@ -186,7 +186,7 @@ def unwatch(session: Connection, argv: Argv) -> Reply:
 def _wait_in_transaction(session: Connection, argv: Argv) -> Reply:
     """Return the current number of acknowledging replicas: WAIT does not block in a transaction."""
     _wait_arguments(argv)
-    return session.node.waiting.copies(session)[0]
+    return session.node.replication_waits.count_acks(session)[0]
 
 
 @command(name="WAIT", arity=3, flags=CONNECTION | NOSCRIPT, group="generic",
@@ -196,7 +196,7 @@ def _wait_in_transaction(session: Connection, argv: Argv) -> Reply:
 def wait(session: Connection, argv: Argv) -> Reply:
     """Block until enough peers have this connection's writes on disk; return how many do."""
     wanted, timeout_ms = _wait_arguments(argv)
-    session.node.waiting.begin(session, wanted, timeout_ms)
+    session.node.replication_waits.begin(session, wanted, timeout_ms)
     return LATER
 
 

@@ -77,7 +77,7 @@ def _answer(session: Connection, argv: Argv) -> None:
 def _answer_and_resume(session: Connection, reply: Reply) -> None:
     if not session.closing:
         session.node.router.answer(session, reply)
-        session.go_on()
+        session.resume()
 
 
 def _seconds(value: bytes) -> float:

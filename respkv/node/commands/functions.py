@@ -5,7 +5,7 @@ from respkv.commands.table import ALLOW_BUSY, CONNECTION, NOSCRIPT, VARIES, comm
 from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.functions import Function
 from respkv.node.frontend.connection import Connection
-from respkv.replica.admission import busy_text
+from respkv.replica.admission import busy_error_line
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv
 
@@ -15,7 +15,7 @@ _FLAGS = CONNECTION | NOSCRIPT | ALLOW_BUSY
 @command(name="FUNCTION|KILL", arity=2, flags=_FLAGS, group="scripting",
          tips=("request_policy:all_shards", "response_policy:one_succeeded"))  # fmt: skip
 def function_kill(session: Connection, argv: Argv) -> Reply:
-    session.node.end_scripts(functions=True)
+    session.node.kill_scripts(functions=True)
     return OK
 
 
@@ -26,11 +26,11 @@ def function_stats(session: Connection, argv: Argv) -> Reply:
     running: Reply = None
     for run in node.running_scripts():
         if not isinstance(run.program, Function):
-            raise CommandError(busy_text(run.program))
+            raise CommandError(busy_error_line(run.program))
         running = {
             b"name": run.program.name,
             b"command": run.argv,
-            b"duration_ms": int(1000 * (node.usage.clock() - run.since)),
+            b"duration_ms": int(1000 * (node.command_stats.clock() - run.since)),
         }
     libraries = node.libraries()
     counts = {
@@ -38,4 +38,4 @@ def function_stats(session: Connection, argv: Argv) -> Reply:
         b"functions_count": len(libraries.functions),
     }
     stats = {b"running_script": running, b"engines": {b"LUA": counts}}
-    return stats_shown_to(session.rights, stats)
+    return stats_shown_to(session.permissions, stats)

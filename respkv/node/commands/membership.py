@@ -20,10 +20,10 @@ from respkv.commands.table import (
 from respkv.config.tokenizer import to_bytes, to_text
 from respkv.errors import ClusterDisabled, CommandError
 from respkv.keyspace.slots import slot_of
-from respkv.network.listener import refuse_taken
-from respkv.node.cluster.coordinator import Cluster
+from respkv.network.listener import check_can_listen
+from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.cluster.early_replacement import METADATA_SEMANTICS
-from respkv.node.cluster.status import members_told, plan_of, replaced
+from respkv.node.cluster.status import members_status, rebalance_plan, replacement_status
 from respkv.node.commands import cluster_replies as replies
 from respkv.node.commands.cluster import cluster_of
 from respkv.node.frontend.connection import Connection
@@ -43,10 +43,10 @@ _NOT_BOOTSTRAPPED: Final = b"ERR this node is not part of a cluster, or bootstra
 def answer(session: Connection, argv: Argv) -> Reply:
     """Handle a signed bootstrap or join request from another node."""
     cluster = session.node.cluster
-    if not isinstance(cluster, Cluster):
+    if not isinstance(cluster, ClusterCoordinator):
         raise CommandError(b"ERR the node runs standalone, with cluster-enabled no")
     host = session.peer.rpartition(":")[0]
-    fields: Reply = cluster.forming.answer(argv, session.node.runtime.monotonic_ms(), host)
+    fields: Reply = cluster.bootstrapper.answer(argv, session.node.runtime.monotonic_ms(), host)
     return fields or OK
 
 
@@ -62,15 +62,15 @@ def members(session: Connection, argv: Argv) -> Reply:
     if subcommand == [b"INFO"]:
         return Verbatim(replies.info_text(cluster).encode())
     if subcommand == [b"NODES"]:
-        return Verbatim(replies.nodes_text(cluster, session.entrance).encode())
+        return Verbatim(replies.nodes_text(cluster, session.endpoint).encode())
     if subcommand == [b"KEYSLOT"] and len(argv) == 3:
         return slot_of(argv[2])
     raise CommandError(b"ERR RESPKV.CLUSTER takes INFO, NODES or KEYSLOT key")
 
 
-def _bootstrapped_cluster(session: Connection) -> Cluster:
+def _bootstrapped_cluster(session: Connection) -> ClusterCoordinator:
     cluster = session.node.cluster
-    if not isinstance(cluster, Cluster) or cluster.replacing is None:
+    if not isinstance(cluster, ClusterCoordinator) or cluster.early_replacement is None:
         raise CommandError(_NOT_BOOTSTRAPPED)
     return cluster
 
@@ -93,11 +93,11 @@ def _submit_admin_request(
         if format_reply is not None and isinstance(reply, bytes):
             reply = format_reply(reply)
         session.node.router.answer(session, reply)
-        session.node.call_soon(session.go_on)
+        session.node.call_soon(session.resume)
 
     def submit(attempts: int) -> None:
         if cluster.partitions.metadata_leader or not attempts:
-            cluster.metadata.order(argv, answered)
+            cluster.metadata.submit(argv, answered)
         else:  # just after bootstrap, or during an election
             session.node.call_later(LEADER_POLL_SECONDS, lambda: submit(attempts - 1))
 
@@ -115,10 +115,10 @@ def orders(session: Connection, argv: Argv) -> Any:
     CANCEL. PLAN shows what REBALANCE would do.
     """
     if [word.upper() for word in argv[1:]] == [b"PLAN"]:
-        return json.dumps(plan_of(_bootstrapped_cluster(session).register)).encode()
+        return json.dumps(rebalance_plan(_bootstrapped_cluster(session).topology)).encode()
     if len(argv) > 1:
         return _submit_admin_request(session, [argv[1].upper(), *argv[2:]])
-    status = members_told(_bootstrapped_cluster(session), session.entrance)
+    status = members_status(_bootstrapped_cluster(session), session.endpoint)
     return json.dumps(
         {**status, "has_secret": bool(session.node.config["cluster-secret"])}
     ).encode()
@@ -133,9 +133,9 @@ def replace(session: Connection, argv: Argv) -> Any:
     `respkv cluster replace` sends this to the leader of partition 0; the reply is JSON.
     """
     cluster = _bootstrapped_cluster(session)
-    if cluster.register.version or cluster.replacing is None:
+    if cluster.topology.version or cluster.early_replacement is None:
         return _submit_admin_request(session, [b"REPLACE", *argv[1:]])
-    found = cluster.replacing.decide(to_text(argv[1]), to_text(argv[2]), session.entrance)
+    found = cluster.early_replacement.decide(to_text(argv[1]), to_text(argv[2]), session.endpoint)
     return json.dumps(found).encode()
 
 
@@ -147,7 +147,7 @@ def replacement(session: Connection, argv: Argv) -> Reply:
 
     `respkv cluster replace` sends this to every node; the reply is JSON.
     """
-    return json.dumps(replaced(_bootstrapped_cluster(session), to_text(argv[1]))).encode()
+    return json.dumps(replacement_status(_bootstrapped_cluster(session), to_text(argv[1]))).encode()
 
 
 @command(
@@ -158,7 +158,7 @@ def semantics(session: Connection, argv: Argv) -> Reply:
 
     `respkv cluster status` sends this to any node; the reply is JSON.
     """
-    return json.dumps(_bootstrapped_cluster(session).upgrading.facts()).encode()
+    return json.dumps(_bootstrapped_cluster(session).version_gate.status()).encode()
 
 
 @command(
@@ -169,7 +169,7 @@ def upgrade(session: Connection, argv: Argv) -> Reply:
 
     `respkv cluster upgrade` sends this to any node; the reply is that of RESPKV.SEMANTICS.
     """
-    return json.dumps(_bootstrapped_cluster(session).upgrading.switch_on()).encode()
+    return json.dumps(_bootstrapped_cluster(session).version_gate.upgrade()).encode()
 
 
 @command(name="CLUSTER|MEET", arity=-4, flags=_CHANGES, group="cluster")
@@ -196,9 +196,9 @@ def grow(session: Connection, argv: Argv) -> str:
     if port > PORT_MAX or not node.config["bind"]:
         raise CommandError(b"ERR no cluster bus port is available: restart with --cluster-port")
     try:
-        refuse_taken(node.config["bind"].split()[0], port, "--cluster-port or --bind")
+        check_can_listen(node.config["bind"].split()[0], port, "--cluster-port or --bind")
     except OSError as error:
         raise CommandError(to_bytes(f"ERR {error}")) from None
     node.grow()
-    warn_of_empty_secret(node.config, node.users.asks_password)
+    warn_of_empty_secret(node.config, node.users.requires_password)
     return OK

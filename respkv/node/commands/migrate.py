@@ -19,7 +19,7 @@ from respkv.commands.table import CONNECTION, TABLE, VARIES, WRITE, command
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.network.reply_reader import ReplyReader, read_reply, send_request
-from respkv.node.clients.internal_client import Asker
+from respkv.node.clients.internal_client import InternalClient
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
 from respkv.node.routing.router import ClusterRouter
@@ -117,7 +117,7 @@ def migrate(session: Connection, argv: Argv) -> Reply:
     if replica is None:
         return LATER  # the command waits for a leader, and is run again then
     task = MigrationTask(session, replica, options)
-    session.park_when_answered(lambda: session.node.spawn(task.run()))
+    session.block_when_answered(lambda: session.node.spawn(task.run()))
     return LATER
 
 
@@ -125,7 +125,7 @@ class MigrationTask:
     """One MIGRATE in flight: dumps the keys, restores them on the target, and deletes them."""
 
     def __init__(self, session: Connection, replica: Replica, options: MigrateOptions) -> None:
-        self._client = Asker(session.db, self._answered, self._lost)
+        self._client = InternalClient(session.db, self._answered, self._lost)
         self._session = session
         self._replica = replica
         self._options = options
@@ -149,7 +149,7 @@ class MigrationTask:
             return
         if not session.closing:
             session.node.router.answer(session, reply)
-            session.go_on()
+            session.resume()
 
     async def _reply(self) -> Reply:
         try:

@@ -36,7 +36,7 @@ def script_flush(session: Connection, argv: Argv) -> Reply:
 @command(name="SCRIPT|KILL", arity=2, flags=_FLAGS | ALLOW_BUSY, group="scripting",
          tips=("request_policy:all_shards", "response_policy:one_succeeded"))  # fmt: skip
 def script_kill(session: Connection, argv: Argv) -> Reply:
-    session.node.end_scripts()
+    session.node.kill_scripts()
     return OK
 
 

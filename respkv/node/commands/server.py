@@ -112,18 +112,18 @@ def config_set(session: Connection, argv: Argv) -> Reply:
         )
     if refusal is not None:
         raise refusal
-    before = [(option, config.true_text(option.name)) for option, _ in changes]
+    before = [(option, config.unredacted_text(option.name)) for option, _ in changes]
     try:
-        config.take(changes)
+        config.apply(changes)
     except InvalidArgument as error:
         at = next(at for at, (option, _) in enumerate(changes) if option.name == error.name)
         raise _not_set(names[at], str(error)) from None
     possible = clients_possible(config) if "maxclients" in names else config["maxclients"]
     if possible < config["maxclients"]:
-        config.take(before)
+        config.apply(before)
         raise _not_set("maxclients", f"{_TOO_MANY_CLIENTS} {possible}")
     _apply(session, names, before)
-    for warning in config.take_warnings():
+    for warning in config.pop_warnings():
         logger.warning("CONFIG SET: %s", warning)
     if "appendfsync" in names:
         warn_of_appendfsync(config)
@@ -148,7 +148,7 @@ def _apply(session: Connection, names: list[str], before: list[tuple[Option, str
             node.certificates.read()
     except OSError as error:
         logger.warning("CONFIG SET: %s", error)
-        node.config.take(before)
+        node.config.apply(before)
         node.listen()
         failed = next(name for name in names if name in reasons)
         raise _not_set(failed, reasons[failed]) from None
@@ -228,7 +228,7 @@ def role(session: Connection, argv: Argv) -> Reply:
 @command(arity=-1, flags=CONNECTION | INTERNAL | LOADING | STALE, group="server")
 def sentinel(session: Connection, argv: Argv) -> Reply:
     """Answer as Redis Sentinel would; clients without a password use `sentinel-port` instead."""
-    return session.node.ask_sentinel(argv, session.entrance)
+    return session.node.ask_sentinel(argv, session.endpoint)
 
 
 @command(name="COMMAND|INFO", arity=-2, flags=_ALWAYS, group="server", categories=_CATEGORIES,
@@ -308,7 +308,7 @@ def save(session: Connection, argv: Argv) -> Reply:
     def ended(ok: bool) -> None:
         failed = CommandError(b"ERR the snapshot could not be written; see the log")
         session.node.router.answer(session, OK if ok else failed)
-        session.go_on()
+        session.resume()
 
     session.node.snapshots.start(ended)
     return LATER

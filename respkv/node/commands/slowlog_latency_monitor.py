@@ -16,7 +16,7 @@ from respkv.commands.table import (
 )
 from respkv.config.tokenizer import to_text
 from respkv.errors import BadSubcommand, CommandError, quoted
-from respkv.keyspace.command_stats import MICROSECOND, SECOND, Spent, longest_of
+from respkv.keyspace.command_stats import MICROSECOND, SECOND, CommandTimes, bucket_upper_bound
 from respkv.node.frontend.connection import Connection
 from respkv.node.stats.latency import graph, report
 from respkv.wire.reply import OK, MapReply, Reply, Verbatim
@@ -42,7 +42,7 @@ def slowlog_get(session: Connection, argv: Argv) -> Reply:
         raise BadSubcommand(b"SLOWLOG", argv[1])
     if count is None or count < -1:
         raise CommandError(b"ERR count should be greater than or equal to -1")
-    user = session.rights
+    user = session.permissions
     return [
         [found.number, found.time, found.microseconds, found.argv_for(user), found.peer, found.name]
         for found in session.node.slow_calls.log.latest(count)
@@ -108,9 +108,9 @@ def latency_reset(session: Connection, argv: Argv) -> Reply:
 @command(name="LATENCY|HISTOGRAM", arity=-2, flags=_LATENCY, group="server", tips=_EACH_NODE)
 def latency_histogram(session: Connection, argv: Argv) -> Reply:
     """Return each command's cumulative latency histogram: up to 1, 2, 4, ... microseconds."""
-    spent = session.node.usage.spent
+    spent = session.node.command_stats.spent
     wanted = [to_text(name).lower() for name in argv[2:]]
-    names = [name for name in spent if spent[name].by_step]
+    names = [name for name in spent if spent[name].by_bucket]
     if wanted:
         names = [
             name for each in wanted for name in names if name == each or name.startswith(f"{each}|")
@@ -118,10 +118,10 @@ def latency_histogram(session: Connection, argv: Argv) -> Reply:
     return MapReply([name.encode() for name in names], [_histogram(spent[name]) for name in names])
 
 
-def _histogram(spent: Spent) -> Reply:
+def _histogram(spent: CommandTimes) -> Reply:
     counts: dict[int, int] = {}  # by log2 of the bucket's upper bound in nanoseconds
     for step, calls in spent.durations().items():
-        power = max(FIRST_BUCKET_POWER, longest_of(step - 1).bit_length())
+        power = max(FIRST_BUCKET_POWER, bucket_upper_bound(step - 1).bit_length())
         counts[power] = counts.get(power, 0) + calls
     total = 0
     cumulated: list[Reply] = []

@@ -19,7 +19,7 @@ from respkv.commands.table import (
     command,
     container,
 )
-from respkv.config.unsupported_directives import FOLLOWS_NO_OTHER
+from respkv.config.unsupported_directives import REPLICAOF_UNSUPPORTED
 from respkv.errors import CommandError
 from respkv.node.frontend.connection import Connection
 from respkv.node.info import REDIS_VERSION, master_of
@@ -53,7 +53,7 @@ def _replicaof(session: Connection, argv: Argv) -> Reply:
     if session.node.in_cluster_mode:
         raise CommandError(b"ERR REPLICAOF not allowed in cluster mode.")
     if [word.upper() for word in argv[1:]] != [b"NO", b"ONE"]:
-        raise CommandError(b"ERR " + FOLLOWS_NO_OTHER.encode())
+        raise CommandError(b"ERR " + REPLICAOF_UNSUPPORTED.encode())
     if master_of(session.node) is not None:
         raise CommandError(_LEADERS)
     return OK

@@ -5,16 +5,16 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
-from respkv.cluster.redirect import Entrance
+from respkv.cluster.redirect import ClientEndpoint
 from respkv.config import BufferLimit
 from respkv.errors import CommandError, TryAgain
-from respkv.network.addresses import is_from_this_machine, keep_alive, other_end, own_end
-from respkv.network.socket_writer import Outlet
+from respkv.network.addresses import is_loopback_client, keep_alive, local_address, remote_address
+from respkv.network.socket_writer import SocketWriter
 from respkv.node.clients.session import UNKNOWN
 from respkv.node.frontend.dispatch import Dispatcher
-from respkv.node.frontend.query_buffer import CHUNK_BYTES, Backlog
+from respkv.node.frontend.query_buffer import CHUNK_BYTES, QueryBuffer
 from respkv.node.node import Node
-from respkv.replica.apply.transaction import answer_to
+from respkv.replica.apply.transaction import error_reply
 from respkv.wire.reply import (
     BULK_HEADERS,
     CRLF,
@@ -30,7 +30,7 @@ from respkv.wire.reply import (
 )
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, Run, encode_command
-from respkv.wire.streamed_reply import Encoded, LongReply, encode_or_begin
+from respkv.wire.streamed_reply import Encoded, StreamedReply, encode_or_begin
 
 # backpressure: unanswered request bytes at which reading pauses
 UNANSWERED_BYTES_MAX: Final = 4 << 20
@@ -50,16 +50,16 @@ class Connection(Dispatcher):
         self.mute_next = 0  # CLIENT REPLY SKIP
         self._parser = RequestParser(node.config["proto-max-bulk-len"])
         self._transport: Any = None
-        self._writer: Outlet | None = None
+        self._writer: SocketWriter | None = None
         self._reads_slowly = False  # the transport's write buffer is above its high-water mark
-        self._long: LongReply | None = None  # the streamed reply that is being sent
+        self._long: StreamedReply | None = None  # the streamed reply that is being sent
         self._has_long = False  # a streamed reply is being sent, or is queued in `replies`
         self._keyspaces_replaced = 0  # the node's counter when the first streamed reply was queued
         self._waits_for_long = False  # requests are suspended behind a streamed reply
         self._long_is_due = False  # the streamed reply continues in `resume_writing`
         self._over_soft_since = 0.0  # when the output exceeded the soft limit; 0 while below it
         self._waiting: list[Run] | None = None  # parsed requests that wait for `resume`
-        self._backlog = Backlog()  # unparsed bytes that follow `_waiting`
+        self._backlog = QueryBuffer()  # unparsed bytes that follow `_waiting`
         self._read_pause_reasons: set[str] = set()  # why reading is paused: ANSWERS, BACKLOG
         self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
         self._defers_eof = False  # EOF is handled only after the requests in `_waiting`
@@ -71,16 +71,16 @@ class Connection(Dispatcher):
     def connection_made(self, transport: asyncio.Transport) -> None:
         """Admit a new client, or send the reason for refusing it and close."""
         self._transport = transport
-        self._writer = Outlet(transport)
+        self._writer = SocketWriter(transport)
         path = transport.get_extra_info("sockname")
         is_unix = self.is_unix = isinstance(path, (str, bytes))
-        peer, local = other_end(transport), own_end(transport)
+        peer, local = remote_address(transport), local_address(transport)
         self.peer = f"{path}:0" if is_unix else f"{peer[0]}:{peer[1]}"
         self.local = f"{path}:0" if is_unix else f"{local[0]}:{local[1]}"
         self.is_tls = transport.get_extra_info("ssl_object") is not None
         if not is_unix:
             keep_alive(transport, self.node.config["tcp-keepalive"])
-        self.is_local = is_unix or is_from_this_machine(peer[0])
+        self.is_local = is_unix or is_loopback_client(peer[0])
         self._reset_authentication()  # not earlier: a password may be set during the TLS handshake
         refusal = self.node.admit(self, self.is_local)
         if refusal:
@@ -98,7 +98,7 @@ class Connection(Dispatcher):
             return
         self.node.input_bytes += len(data)
         if self._waiting is None and not self._read_pause_reasons:
-            if len(data) <= CHUNK_BYTES or self._parser.is_amid_long:
+            if len(data) <= CHUNK_BYTES or self._parser.in_long_argument:
                 self._read(data)
             else:  # an event loop may deliver 32 chunks at once, which would starve other clients
                 self._backlog.add(data)
@@ -119,7 +119,7 @@ class Connection(Dispatcher):
         node = self.node
         runtime = node.runtime
         runtime.current_client = self
-        self.users_are = UNKNOWN
+        self.acl_state = UNKNOWN
         self.begin_input()
         parser = self._parser
         self.last_input = node.turn_time
@@ -176,7 +176,7 @@ class Connection(Dispatcher):
         if self._waiting is not None or self.closing:
             self._resume_reading(BACKLOG)
             return
-        data = self._backlog.take()
+        data = self._backlog.pop_chunk()
         if data:
             self._read(data)
             self.node.call_soon(self._read_backlog)
@@ -197,7 +197,7 @@ class Connection(Dispatcher):
             self._waiting = []
             self._defers_eof = True
 
-    def park_when_answered(self, call: Callable[[], None]) -> None:
+    def block_when_answered(self, call: Callable[[], None]) -> None:
         """Suspend the next requests, and invoke `call` once all earlier ones are answered.
 
         `call` must arrange for `resume`. EOF is not deferred, so a disconnect is detected at once.
@@ -207,7 +207,7 @@ class Connection(Dispatcher):
         self._when_answered = call
         self._check_answered()
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         """Run the suspended requests, until one of them suspends the connection again."""
         waiting, self._waiting = self._waiting, None
         self._defers_eof = self._waits_for_long = False
@@ -232,7 +232,7 @@ class Connection(Dispatcher):
         return self._waiting is not None
 
     @property
-    def has_left(self) -> bool:
+    def is_abandoned(self) -> bool:
         """Whether the client has sent EOF, and its requests are blocked or have waited too long.
 
         False while a streamed reply is being sent: a half-closed client still receives that reply.
@@ -270,7 +270,7 @@ class Connection(Dispatcher):
         self.replies.clear()
         long, self._long = self._long, None
         if long is not None:
-            self.node.runtime.run_steps(long.giving_up())
+            self.node.runtime.run_steps(long.discard())
         self._has_long = False
         self.node.forget(self)
         if self.blocked is not None:
@@ -322,7 +322,7 @@ class Connection(Dispatcher):
             else:
                 self.reply(reply)
 
-    def take_encoded(self, replies: list[Encoded]) -> None:
+    def append_encoded(self, replies: list[Encoded]) -> None:
         """Append replies that the cluster router has already encoded and counted."""
         for reply in replies:
             if self.mute_next:
@@ -377,7 +377,7 @@ class Connection(Dispatcher):
             return
         before: Any = []
         for reply in self.replies:
-            if isinstance(reply, LongReply):
+            if isinstance(reply, StreamedReply):
                 self._long = reply
                 break
             before.append(reply)
@@ -391,9 +391,9 @@ class Connection(Dispatcher):
         long = self._long
         if long is None or self._transport.is_closing():
             return False
-        if not long.is_made and self.node.is_ahead():
+        if not long.is_computed and self.node.is_ahead():
             return True
-        if long.looks_up and not long.is_made and self._reads_old_keyspace():
+        if long.looks_up and not long.is_computed and self._reads_old_keyspace():
             long.end_with(TryAgain())
         parts: list[bytes] = []
         part: bytes | None = b""
@@ -401,7 +401,7 @@ class Connection(Dispatcher):
             try:
                 part = long.next_part()
             except Exception as error:
-                answer = answer_to(error, [])
+                answer = error_reply(error, [])
                 self.node.count_error(answer)
                 long.end_with(answer)
                 part = b""
@@ -431,7 +431,7 @@ class Connection(Dispatcher):
 
     def _resume_after_long(self) -> None:
         if self._waits_for_long:
-            self.go_on()
+            self.resume()
 
     def check_output(self) -> None:
         """Close the client if its output buffer exceeds client-output-buffer-limit."""
@@ -452,7 +452,7 @@ class Connection(Dispatcher):
 
         def answered() -> None:
             call()
-            self.node.call_soon(self.go_on)
+            self.node.call_soon(self.resume)
 
         self._when_answered = answered
         self._check_answered()
@@ -507,13 +507,13 @@ class Connection(Dispatcher):
     # --- commands ----------------------------------------------------------------------------
 
     @property
-    def entrance(self) -> Entrance:
+    def endpoint(self) -> ClientEndpoint:
         """The endpoint that the client connected to, which selects the advertised addresses."""
         if self.is_unix:
-            return Entrance("127.0.0.1")
+            return ClientEndpoint("127.0.0.1")
         host, _, port = self.local.rpartition(":")
-        listener = self.node.config["client-listener"].place_of(int(port))
-        return Entrance(host, listener, self.is_tls)
+        listener = self.node.config["client-listener"].position_of(int(port))
+        return ClientEndpoint(host, listener, self.is_tls)
 
     def wait_with(self, argvs: list[Argv]) -> None:
         """Suspend the connection, and run these requests first on `resume`."""
@@ -534,7 +534,7 @@ class Connection(Dispatcher):
         self._parser.authenticated = True
 
     def _reset_authentication(self) -> None:
-        self.authenticated = self._parser.authenticated = not self.node.users.asks_password
+        self.authenticated = self._parser.authenticated = not self.node.users.requires_password
 
     def reset(self) -> None:
         """Restore the state of a new connection, for RESET."""
@@ -550,4 +550,4 @@ class Connection(Dispatcher):
         self.name = b""
         self.muted = False
         self._reset_authentication()
-        self.node.users.begin(self)
+        self.node.users.assign_default_user(self)

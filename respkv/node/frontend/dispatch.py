@@ -4,7 +4,7 @@ from time import perf_counter
 from typing import Final
 
 from respkv.acl.user import DEFAULT, User
-from respkv.acl.without_quorum import asks_for_users, is_harmless
+from respkv.acl.without_quorum import allowed_without_quorum, needs_current_acl
 from respkv.commands.common.blocking import may_wait
 from respkv.commands.generic.sort import is_logged
 from respkv.commands.routing import is_routed
@@ -20,8 +20,8 @@ from respkv.commands.table import (
     NO_MULTI,
     PUBSUB,
     READONLY,
-    RUNS_FIRST,
     SCRIPT,
+    SPECULATIVE,
     TABLE,
     WRITE,
     Command,
@@ -29,20 +29,20 @@ from respkv.commands.table import (
     lookup,
     resolve,
 )
-from respkv.errors import CommandError, Discarded, Huge, NotForSubscribers
+from respkv.errors import CommandError, Discarded, HugeCommand, NotForSubscribers
 from respkv.keyspace.keyspace import Watched
 from respkv.node.clients.session import UNKNOWN, ClientTracking, Session
-from respkv.node.node import LOADING_TEXT, Node
+from respkv.node.node import LOADING_ERROR, Node
 from respkv.node.pubsub.broker import Subscriptions
 from respkv.node.routing.router import ClusterRouter
 from respkv.node.runtime.loop import Timer
 from respkv.replica.admission import OUT_OF_MEMORY
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.batch import database_number, select_in_transaction
-from respkv.replica.client import Wait
-from respkv.replica.principal import Author
+from respkv.replica.client import BlockedCallHandle
+from respkv.replica.principal import Principal
 from respkv.scripts.as_user import AsUser
-from respkv.scripts.cache import is_by_name, is_function
+from respkv.scripts.cache import is_evalsha, is_function
 from respkv.scripts.queued import QueuedScripts
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command
@@ -87,14 +87,14 @@ class Dispatcher(Session):
         self._blocked_timer: Timer | None = None
         self._is_deferred = False  # the current command will be dispatched again
         # Takes effect once all commands that were allowed under the older ACL are answered.
-        self._next_principal = self.author
+        self._next_principal = self.principal
 
     def begin_input(self) -> None:
         """Start a group of commands that are dispatched together."""
         router = self.node.router
         router.begin_input()
-        if self.author is not self._next_principal and router.is_idle(self):
-            self.author = self._next_principal
+        if self.principal is not self._next_principal and router.is_idle(self):
+            self.principal = self._next_principal
 
     def dispatch(self, argvs: list[Argv], raw: bytes) -> None:
         """Run commands that have the same name and argument count. `raw` is their RESP form."""
@@ -124,7 +124,7 @@ class Dispatcher(Session):
                     break
             return
         self.last_command = name = command.display_name
-        node.usage.call(name, len(argvs))
+        node.command_stats.call(name, len(argvs))
         if command.flags & WRITE:
             node.router.submit_write(self, command, argvs, raw)
         else:
@@ -142,12 +142,12 @@ class Dispatcher(Session):
         ):
             return False
         self.last_command = name = command.display_name
-        node.usage.call(name, len(argvs))
+        node.command_stats.call(name, len(argvs))
         if not self.replies:
             node.runtime.replies_ready(self)
         began = perf_counter()
         replies = [execute(command.handler, self, argv) for argv in argvs]
-        node.usage.took(command.handler, argvs, len(argvs), began, self)
+        node.command_stats.record(command.handler, argvs, len(argvs), began, self)
         self.reply_all(replies)
         return True
 
@@ -165,12 +165,12 @@ class Dispatcher(Session):
         found = command
         calls = []
         for argv in argvs:
-            found, call = node.scripts.with_text(command, argv)
-            if is_by_name(found):
+            found, call = node.scripts.with_source(command, argv)
+            if is_evalsha(found):
                 return False
             calls.append(call)
         self.last_command = name = command.display_name
-        node.usage.call(name, len(argvs))
+        node.command_stats.call(name, len(argvs))
         node.router.submit_write(self, found, calls, raw)
         return True
 
@@ -179,18 +179,18 @@ class Dispatcher(Session):
         node = self.node
         command = lookup(argv[0])
         if command is None and argv[0].upper() in FROM_BROWSERS:
-            node.warn_of_browser(self)
+            node.warn_cross_protocol(self)
             self.abort()
             return
         try:
             command = resolve(argv)
             flags = command.flags
-            if not (self.authenticated or flags & NO_AUTH) and node.users.asks_password:
+            if not (self.authenticated or flags & NO_AUTH) and node.users.requires_password:
                 raise CommandError(b"NOAUTH Authentication required.")
             if (
-                self.rights is not None
-                or asks_for_users(command, argv)
-                or (node.users.are_in_doubt and not is_harmless(command, argv))
+                self.permissions is not None
+                or needs_current_acl(command, argv)
+                or (node.users.acl_unverified and not allowed_without_quorum(command, argv))
             ):
                 if node.loading:
                     self._check_while_loading(command, argv)
@@ -199,8 +199,8 @@ class Dispatcher(Session):
                     return
                 node.users.check(self, command, argv)
             if len(argv) > LONG_ITEMS and node.limits.refuses_huge:
-                raise Huge
-            if self.hears_messages_only and command.name not in ALLOWED_TO_SUBSCRIBERS:
+                raise HugeCommand
+            if self.is_resp2_subscriber and command.name not in ALLOWED_TO_SUBSCRIBERS:
                 raise NotForSubscribers(command.display_name.encode())
             if flags & ADMIN and command.name == b"DEBUG":
                 node.check_debug(self)
@@ -218,7 +218,7 @@ class Dispatcher(Session):
             node.router.answer(self, error)
             return
         self.last_command = name = command.display_name
-        node.usage.call(name)
+        node.command_stats.call(name)
         if node.monitors:
             self._run_monitored(command, argv)
         else:
@@ -226,9 +226,11 @@ class Dispatcher(Session):
 
     def _check_while_loading(self, command: Command, argv: Argv) -> None:
         """Raise LOADING unless the ACL known at startup suffices to authorize this command."""
-        may_have_changed = self.node.cluster is not None or self.node.users.are_in_doubt
-        if may_have_changed and not (command.flags & NO_AUTH or is_harmless(command, argv)):
-            raise CommandError(LOADING_TEXT)
+        may_have_changed = self.node.cluster is not None or self.node.users.acl_unverified
+        if may_have_changed and not (
+            command.flags & NO_AUTH or allowed_without_quorum(command, argv)
+        ):
+            raise CommandError(LOADING_ERROR)
 
     def _run_monitored(self, command: Command, argv: Argv) -> None:
         """Run one command and report it to MONITOR clients. EXEC reports the queued commands."""
@@ -239,15 +241,15 @@ class Dispatcher(Session):
             return
         if queued is not None and command.name == b"EXEC":
             for _, queued_argv, _ in queued.commands:
-                monitors.tell(self, resolve(queued_argv), queued_argv)
-        monitors.tell(self, command, argv)
+                monitors.report(self, resolve(queued_argv), queued_argv)
+        monitors.report(self, command, argv)
 
     def _run(self, command: Command, argv: Argv) -> None:
         node, flags = self.node, command.flags
-        if flags & (CONNECTION | SCRIPT) and node.takes_over(self, command, argv):
+        if flags & (CONNECTION | SCRIPT) and node.intercept_command(self, command, argv):
             return
         if flags & SCRIPT and self.transaction is None:
-            command, argv = node.scripts.with_text(command, argv)
+            command, argv = node.scripts.with_source(command, argv)
         command = self._with_permissions(command)
         if self._special or flags & (CONNECTION | BLOCKING):
             self._dispatch_special(command, argv)
@@ -286,22 +288,22 @@ class Dispatcher(Session):
         elif may_wait(command, argv):
             router.submit_write(self, command, [argv], encode_command(argv))
             if not self.is_waiting:  # else it is held for a leader, and is dispatched again
-                self.park_when_answered(self.unblocked)
+                self.block_when_answered(self.unblocked)
         elif not command.flags & CONNECTION:
-            command = self.node.tracking.remembering(self, command)
+            command = self.node.tracking.with_tracking(self, command)
             if is_logged(command, argv):
                 router.submit_write(self, command, [argv], encode_command(argv))
             else:
                 router.submit_read(self, command, [argv])
         elif name in READS_KEYSPACES and self.node.is_ahead():
             self._defer(command, argv)
-            self.node.call_later(AHEAD_SECONDS, self.go_on)
+            self.node.call_later(AHEAD_SECONDS, self.resume)
         else:
             began = perf_counter()
             reply = execute(command.handler, self, argv)
-            self.node.usage.took(command.handler, [argv], 1, began, self)
+            self.node.command_stats.record(command.handler, [argv], 1, began, self)
             if type(reply) is not bytes and isinstance(reply, CommandError):
-                self.node.usage.fail(command.handler, argv)
+                self.node.command_stats.fail(command.handler, argv)
             if reply is not LATER:
                 router.answer(self, reply)
         if self.tracking is not None and self.transaction is None and name[:7] != b"CLIENT|":
@@ -318,13 +320,13 @@ class Dispatcher(Session):
 
     def _defer(self, command: Command, argv: Argv) -> None:
         """Put a command back, so that `resume` dispatches it as if it had just arrived."""
-        self.node.usage.call(command.display_name, -1)
+        self.node.command_stats.call(command.display_name, -1)
         self.wait_with([argv])
         self._is_deferred = True
 
     # --- blocking commands -------------------------------------------------------------------
 
-    def park(self, wait: Wait) -> None:
+    def block(self, wait: BlockedCallHandle) -> None:
         """Block the client on its last command, and start the command's timeout."""
         if self.has_closed or self.closing:
             wait.end(b"GONE")
@@ -340,11 +342,11 @@ class Dispatcher(Session):
 
     def unblocked(self) -> None:
         self.blocked = None
-        self.users_are = UNKNOWN  # the ACL may have changed while the client was blocked
+        self.acl_state = UNKNOWN  # the ACL may have changed while the client was blocked
         if self._blocked_timer is not None:
             self._blocked_timer.cancel()
             self._blocked_timer = None
-        self.node.call_soon(self.go_on)
+        self.node.call_soon(self.resume)
 
     # --- transactions ------------------------------------------------------------------------
 
@@ -383,11 +385,11 @@ class Dispatcher(Session):
             self._raws.append(encode_command(argv))
         else:
             local = command.flags & CONNECTION != 0
-            command = self.node.tracking.remembering(self, command)
+            command = self.node.tracking.with_tracking(self, command)
             handler = command.in_transaction or command.handler
             self._transaction_runs_alone |= _runs_alone(command)
             transaction.has_scripts |= command.flags & SCRIPT != 0 or command.name[:7] == b"SCRIPT|"
-            transaction.runs_first |= command.flags & RUNS_FIRST != 0
+            transaction.is_speculative |= command.flags & SPECULATIVE != 0
             transaction.commands.append((handler, argv, local))
             if not local:
                 self._raws.append(encode_command(argv))
@@ -405,7 +407,7 @@ class Dispatcher(Session):
     def end_transaction(self) -> None:
         """Drop the queued commands and the watched keys, for DISCARD or after EXEC."""
         if self.transaction is not None:
-            self.transaction.uncount(self.node.usage)
+            self.transaction.uncount(self.node.command_stats)
         self.transaction = None
         self._raws = []
         self._transaction_broken = self._transaction_runs_alone = False
@@ -428,7 +430,7 @@ class Dispatcher(Session):
             router.answer(self, CommandError(message))
             return
         transaction.watches = self._watches
-        if self.rights is not None:
+        if self.permissions is not None:
             self._refuse_queued(transaction)
         if isinstance(router, ClusterRouter) and router.holds_exec(self, transaction, argv):
             return
@@ -475,15 +477,15 @@ class Dispatcher(Session):
                 continue
             command = lookup(argv[0])
             if command is not None and command.flags & SCRIPT:
-                has_source = not (is_by_name(command) or is_function(command))
-                command, found = scripts.with_text(command, argv)
-                handler = self._with_permissions(node.tracking.remembering(self, command)).handler
+                has_source = not (is_evalsha(command) or is_function(command))
+                command, found = scripts.with_source(command, argv)
+                handler = self._with_permissions(node.tracking.with_tracking(self, command)).handler
                 if has_source:
-                    handler = scripts.keeping(argv[1], handler)
+                    handler = scripts.caching(argv[1], handler)
                 transaction.commands[position] = handler, found, False
                 self._raws[logged] = encode_command(found)
             logged += 1
-        return scripts.change_what_is_known
+        return scripts.changes_cache
 
     def _select_after(self, transaction: Transaction) -> None:
         if transaction.last_db >= 0:
@@ -511,35 +513,35 @@ class Dispatcher(Session):
         """
         self.db = database_number(argv, self.node.config["databases"])
 
-    def track(self, state: ClientTracking | None) -> None:
+    def set_tracking(self, state: ClientTracking | None) -> None:
         """Set the client's CLIENT TRACKING options. None turns tracking off."""
         self.tracking = state
         self._update_special()
 
-    def listen(self, subscriptions: Subscriptions | None) -> None:
+    def set_subscriptions(self, subscriptions: Subscriptions | None) -> None:
         """Enter subscriber mode, or leave it if `subscriptions` is None."""
         self.subscriptions = subscriptions
         self._update_special()
 
-    def become(self, principal: Author, user: User) -> None:
+    def switch_user(self, principal: Principal, user: User) -> None:
         """Run later commands as this user, with its permissions."""
         self.user_name = name = principal.name
         self._next_principal = principal
-        if name != self.author.name or principal.version < self.author.version:
-            self.author = principal
-        may_do_all = user.may_do_all
+        if name != self.principal.name or principal.version < self.principal.version:
+            self.principal = principal
+        may_do_all = user.is_unrestricted
         # Any user but `default` can be deleted at any time, so its commands are always checked.
-        self.rights = None if may_do_all and name == DEFAULT else user
+        self.permissions = None if may_do_all and name == DEFAULT else user
         self.limited_user = b"" if may_do_all else name
         self._update_special()
 
     @property
-    def hears_messages_only(self) -> bool:
+    def is_resp2_subscriber(self) -> bool:
         """Whether the client has subscribed over RESP2, and so may not send ordinary commands."""
         return self.resp == 2 and self.subscriptions is not None
 
     def _update_special(self) -> None:
-        states = (self.transaction, self.tracking, self.subscriptions, self.rights)
+        states = (self.transaction, self.tracking, self.subscriptions, self.permissions)
         self._special = any([state is not None for state in states])
 
 

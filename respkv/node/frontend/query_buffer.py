@@ -6,7 +6,7 @@ from typing import Final
 CHUNK_BYTES: Final = 64 << 10  # input that runs in one turn: 10 ms for the shortest commands
 
 
-class Backlog:
+class QueryBuffer:
     """A FIFO of unparsed input, in chunks of at most `CHUNK_BYTES`. `size` is the total."""
 
     def __init__(self) -> None:
@@ -23,7 +23,7 @@ class Backlog:
             chunks[-1] += part
         self.size += len(data)
 
-    def take(self) -> bytes:
+    def pop_chunk(self) -> bytes:
         """Remove and return the next chunk, or b"" if the buffer is empty."""
         if not self._chunks:
             return b""

@@ -14,5 +14,5 @@ def close_due(node: Node) -> None:
             continue
         if checks_output and client.output_limit.soft:
             client.check_output()
-        if client.has_left:  # disconnected while its requests were suspended
+        if client.is_abandoned:  # disconnected while its requests were suspended
             client.abort()

@@ -6,17 +6,17 @@ import time
 from datetime import UTC, datetime
 from typing import Final
 
-from respkv.cluster.view import has_others, has_tls_links
+from respkv.cluster.view import has_tls_links, is_multi_node
 from respkv.config import Config
 from respkv.network.peer.tls import PeerTls
 from respkv.network.tls.contexts import (
     dialing_context,
     expiries_of,
-    has_authorities,
+    has_trusted_cas,
     named,
     server_context,
 )
-from respkv.network.tls.server import TlsDoor
+from respkv.network.tls.server import TlsAcceptor
 
 logger = logging.getLogger("respkv")
 
@@ -29,9 +29,9 @@ class Certificates:
 
     def __init__(self, config: Config) -> None:
         self._config = config
-        self.door = TlsDoor()
+        self.tls_server = TlsAcceptor()
         self.links = PeerTls()
-        self.ends: dict[str, float] = {}  # expiry by directive, in Unix seconds
+        self.expiries: dict[str, float] = {}  # expiry by directive, in Unix seconds
 
     def read(self) -> None:
         """Load the certificate files if TLS is enabled. Only new connections use them.
@@ -43,11 +43,11 @@ class Certificates:
         context = accepting = dialing = None
         ends: dict[str, float] = {}
         is_wanted = has_tls_links(config)
-        if is_wanted and has_others(config) and not config["tls-port"]:
+        if is_wanted and is_multi_node(config) and not config["tls-port"]:
             raise OSError("tls-cluster requires tls-port, where other nodes connect: set tls-port")
         if config["tls-port"] or is_wanted:
             context = server_context(config, config["tls-auth-clients"])
-            if is_wanted or has_authorities(config):
+            if is_wanted or has_trusted_cas(config):
                 dialing = dialing_context(config)
                 accepting = server_context(config, "yes")
             for option in ("tls-cert-file", "tls-client-cert-file"):
@@ -55,23 +55,23 @@ class Certificates:
                     ends[option] = min(expiries_of(named(config, option)))
             if config["tls-ca-cert-file"]:  # expired certificates in a CA bundle are harmless
                 ends["tls-ca-cert-file"] = max(expiries_of(named(config, "tls-ca-cert-file")))
-        self.door.context, self.ends = context, ends
-        links.accepting, links.dialing, links.is_wanted = accepting, dialing, is_wanted
+        self.tls_server.context, self.expiries = context, ends
+        links.accepting, links.dialing, links.is_required = accepting, dialing, is_wanted
         self.warn()
 
-    def read_again(self) -> None:
+    def reload(self) -> None:
         """Reload the certificates on SIGHUP, and log the outcome instead of raising."""
         try:
             self.read()
         except OSError as error:
             logger.error("cannot reload the certificates; the previous ones stay in use: %s", error)
         else:
-            if self.ends:
+            if self.expiries:
                 logger.info("certificates reloaded")
 
     def warn(self) -> None:
         """Log a warning for each certificate that has expired or expires soon."""
-        for option, expiry in self.ends.items():
+        for option, expiry in self.expiries.items():
             days = (expiry - time.time()) / DAY_SECONDS
             if days > WARNED_DAYS:
                 continue

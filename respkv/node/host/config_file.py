@@ -15,12 +15,12 @@ def rewrite_config(config: Config, path: str, users: list[bytes] | None = None) 
         OSError: the file cannot be read or written.
     """
     try:
-        write_whole(path, rewritten(config, file_text(path), users))
+        write_atomically(path, rewritten(config, file_text(path), users))
     except ConfigError as error:
         raise OSError(str(error)) from None
 
 
-def write_whole(path: str, content: bytes) -> None:
+def write_atomically(path: str, content: bytes) -> None:
     """Write a temporary file, sync it, and rename it. A crash leaves the old or the new content.
 
     Raises:

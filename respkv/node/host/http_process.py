@@ -10,7 +10,7 @@ from typing import Final
 
 from respkv.cluster.view import has_tls_links
 from respkv.config import Config
-from respkv.network.listener import EVERYWHERE
+from respkv.network.listener import WILDCARD_HOSTS
 from respkv.network.tls.contexts import has_client_files
 from respkv.own_modules import run_module
 from respkv.system import system
@@ -40,7 +40,7 @@ class HttpProcess:
     def read_certificates(self) -> None:
         """Send SIGHUP to the process, so that it reloads its certificates, if it uses any."""
         if self._process is not None and {"--tls", "--https-cert"} & set(self._started_with[0]):
-            self._process.send_signal(system.hang_up)
+            self._process.send_signal(system.sighup)
 
     async def run(self) -> None:
         """Supervise the process while `http-port` is set. Cancelling this task stops it."""
@@ -108,7 +108,7 @@ class HttpProcess:
         if not port or not node_port or not config["bind"]:
             return [], password
         bind = config["bind"].split()[0].removeprefix("-")
-        host = EVERYWHERE.get(bind, bind)
+        host = WILDCARD_HOSTS.get(bind, bind)
         node = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)
         return [
             *("--bind", host, "--port", f"{port}", "--node", f"{node}:{node_port}"),

@@ -6,14 +6,14 @@ from collections.abc import Callable
 from respkv.cluster.view import bus_port
 from respkv.config import Config
 from respkv.network.listener import ListeningPorts
-from respkv.network.tls.server import TlsDoor
+from respkv.network.tls.server import TlsAcceptor
 
 
 class ClientPorts:
     """The client listeners, all on the `bind` addresses. `tls_server` handles `tls-port`."""
 
     def __init__(
-        self, factory: Callable[[], asyncio.BaseProtocol], config: Config, tls_server: TlsDoor
+        self, factory: Callable[[], asyncio.BaseProtocol], config: Config, tls_server: TlsAcceptor
     ) -> None:
         self._factory = factory
         self._config = config
@@ -52,7 +52,7 @@ class ClientPorts:
                 self._ports.pop((number, not has_tls)).close()
         for key, options in wanted.items():
             if key not in self._ports:
-                factory = self._tls_server.leading_to(self._factory) if key[1] else self._factory
+                factory = self._tls_server.wrap_factory(self._factory) if key[1] else self._factory
                 self._ports[key] = ListeningPorts(factory, options, config["tcp-backlog"])
             self._ports[key].listen(config["bind"].split(), key[0])
         for key in self._ports.keys() - wanted.keys():

@@ -49,9 +49,9 @@ def start_logging(config: Config) -> None:
     plain = logging.Formatter("%(asctime)s %(levelname)s %(message)s")
     handler.setFormatter(JsonLines() if config["log-format"] == "json" else plain)
     logging.basicConfig(handlers=[handler])
-    follow_level(config)
+    apply_log_level(config)
 
 
-def follow_level(config: Config) -> None:
+def apply_log_level(config: Config) -> None:
     """Apply the `loglevel` directive."""
     logging.getLogger().setLevel(_LEVELS[config["loglevel"]])

@@ -3,9 +3,9 @@
 import logging
 from typing import Final
 
-from respkv.cluster.view import has_others
+from respkv.cluster.view import is_multi_node
 from respkv.config import Config
-from respkv.network.peer.transport import STRANGERS_MAX
+from respkv.network.peer.transport import UNAUTHENTICATED_MAX
 from respkv.system import system
 
 logger = logging.getLogger("respkv")
@@ -15,17 +15,17 @@ FILES_PER_PEER: Final = 4  # one connection each way, and their replacements
 PEERS_MIN: Final = 8  # a cluster may grow
 
 
-def own_files(config: Config) -> int:
+def reserved_files(config: Config) -> int:
     """Return how many file descriptors are reserved for the server's own use."""
-    if not has_others(config):
+    if not is_multi_node(config):
         return OWN_FILES
     peers = max(len(config["cluster-peers"]), PEERS_MIN)
-    return OWN_FILES + STRANGERS_MAX + FILES_PER_PEER * peers
+    return OWN_FILES + UNAUTHENTICATED_MAX + FILES_PER_PEER * peers
 
 
 def clients_possible(config: Config) -> int:
     """Raise the open file limit as far as maxclients needs. Return how many clients fit."""
-    own = own_files(config)
+    own = reserved_files(config)
     needed = own + int(config["maxclients"])
     system.allow_files(needed)
     return min(needed, system.files_max()) - own
@@ -37,7 +37,7 @@ def fit_clients(config: Config) -> None:
     Raises:
         OSError: the limit does not allow a single client.
     """
-    wanted, possible, own = config["maxclients"], clients_possible(config), own_files(config)
+    wanted, possible, own = config["maxclients"], clients_possible(config), reserved_files(config)
     if possible < 1:
         raise OSError(
             f"this process may open {possible + own} files and needs {own + 1}: raise its limit "

@@ -15,7 +15,7 @@ _EXTEND_BY_SECONDS: Final = 30  # the startup timeout that is requested repeated
 _EXTEND_INTERVAL_SECONDS: Final = 10
 
 
-class Supervision:
+class ServiceManager:
     """Implements `supervised` and `pidfile`.
 
     The protocol is at https://www.freedesktop.org/software/systemd/man/sd_notify.
@@ -44,7 +44,7 @@ class Supervision:
             except OSError as error:
                 logger.warning("pidfile %s: %s", path, error.strerror)
 
-    async def ask_for_patience(self) -> None:
+    async def extend_startup_timeout(self) -> None:
         """Extend systemd's startup timeout repeatedly, for as long as loading takes."""
         while self._address and not self._is_ready:
             self._notify(f"EXTEND_TIMEOUT_USEC={_EXTEND_BY_SECONDS * 1_000_000}")

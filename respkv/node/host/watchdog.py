@@ -16,5 +16,5 @@ _PAUSE_SECONDS: Final = 1.0
 
 def watch(loop: asyncio.AbstractEventLoop) -> None:
     """Start the watchdog, and rearm it every second for as long as the loop runs."""
-    system.end_after(TURN_SECONDS_MAX)
+    system.set_cpu_watchdog(TURN_SECONDS_MAX)
     loop.call_later(_PAUSE_SECONDS, watch, loop)

@@ -6,13 +6,13 @@ The JSON keys, such as "genesis", "register" and "left", are part of the on-disk
 import json
 from typing import Any, Final
 
-from respkv.cluster.initial_cluster import Genesis
+from respkv.cluster.initial_cluster import InitialCluster
 from respkv.cluster.replacements import Replacement, decode_replacements, encode_replacements
 from respkv.cluster.runs import RUNS_MAX, Position, decode_positions
-from respkv.cluster.topology import Register
-from respkv.cluster.view import has_others
+from respkv.cluster.topology import Topology
+from respkv.cluster.view import is_multi_node
 from respkv.config import Config
-from respkv.entry import SEMANTICS, UNTOLD_SEMANTICS
+from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.files import FileSystem, join, replace_file
 
@@ -20,7 +20,7 @@ FILE: Final = "cluster"
 _FORMAT: Final = 2  # format 1 lacks replacements, starts and peers
 
 
-class Left:
+class DeletedReplicaState:
     """The Raft state of a deleted replica. If the replica is added again, its votes honour it."""
 
     def __init__(self, term: int, vote: int, last_term: int, last_index: int) -> None:
@@ -43,15 +43,15 @@ class Membership:
 
     def __init__(self, fs: FileSystem, directory: str) -> None:
         self.node_id = ""
-        self.genesis: Genesis | None = None
+        self.initial_cluster: InitialCluster | None = None
         self.is_confirmed = False  # all members have persisted this initial cluster
         self.replacements: list[Replacement] = []
         self.starts = 0  # lets peers detect a node that starts from a copied directory
         self.run_id = f"{fs.random_salt():016x}"
         self.peers: dict[str, dict[str, Any]] = {}
-        self.semantics = UNTOLD_SEMANTICS  # the semantics in use, see replica/DESIGN.md
-        self.register = ""
-        self.left: dict[int, Left] = {}  # by partition
+        self.semantics = DEFAULT_SEMANTICS  # the semantics in use, see replica/DESIGN.md
+        self.topology = ""
+        self.deleted_replicas: dict[int, DeletedReplicaState] = {}  # by partition
         self.runs: list[Position] = []  # the latest, oldest first; see cluster/runs.py
         self.configured: list[tuple[str, int]] = []  # cluster-peers and cluster-join, as last given
         self.has_requirepass = False  # when the node last ran
@@ -64,48 +64,48 @@ class Membership:
         else:
             self.node_id = "".join(f"{fs.random_salt():016x}" for _ in range(3))[:40]
         self.starts += 1
-        self._write(self.genesis, self.is_confirmed)
+        self._write(self.initial_cluster, self.is_confirmed)
 
     @property
     def is_shared(self) -> bool:
         """Whether other nodes hold replicas of this node's data."""
-        return _has_others(self.genesis, self.register)
+        return _has_others(self.initial_cluster, self.topology)
 
-    def accept(self, initial_cluster: Genesis) -> bool:
+    def accept(self, initial_cluster: InitialCluster) -> bool:
         """Persist the first initial cluster offered. Return whether this one matches it."""
-        if self.genesis is None:
+        if self.initial_cluster is None:
             self.semantics = initial_cluster.semantics
             self._write(initial_cluster, False)
-            self.genesis = initial_cluster
-        return self.genesis.encode() == initial_cluster.encode()
+            self.initial_cluster = initial_cluster
+        return self.initial_cluster.encode() == initial_cluster.encode()
 
     def confirm(self) -> None:
         """Record that all members have persisted the initial cluster, so elections may begin."""
         if not self.is_confirmed:
-            self._write(self.genesis, True)
+            self._write(self.initial_cluster, True)
             self.is_confirmed = True
 
-    def keep_replacements(self, replacements: list[Replacement]) -> None:
+    def persist_replacements(self, replacements: list[Replacement]) -> None:
         """Persist which node has replaced which."""
         self._persist("replacements", list(replacements))
 
-    def keep_register(self, topology: str) -> None:
+    def persist_topology(self, topology: str) -> None:
         """Persist a newer version of the topology."""
-        self._persist("register", topology)
+        self._persist("topology", topology)
 
-    def keep_left(self, partition: int, state: Left) -> None:
+    def persist_deleted_replica(self, partition: int, state: DeletedReplicaState) -> None:
         """Persist the Raft state of a replica that is about to be deleted."""
-        self._persist("left", {**self.left, partition: state})
+        self._persist("deleted_replicas", {**self.deleted_replicas, partition: state})
 
     def join(
-        self, initial_cluster: Genesis, replacements: list[Replacement], topology: str = ""
+        self, initial_cluster: InitialCluster, replacements: list[Replacement], topology: str = ""
     ) -> None:
         """Persist this node's membership in a cluster that is already bootstrapped."""
         self.replacements = list(replacements)
-        self.register = topology
+        self.topology = topology
         self.semantics = initial_cluster.semantics
         self._write(initial_cluster, True)
-        self.genesis = initial_cluster
+        self.initial_cluster = initial_cluster
         self.is_confirmed = True
 
     def refuse_foreign_log(self, has_data: bool) -> None:
@@ -114,7 +114,7 @@ class Membership:
         Raises:
             ForeignDirectory: the directory has a WAL, but no initial cluster.
         """
-        if has_data and self.genesis is None:
+        if has_data and self.initial_cluster is None:
             raise ForeignDirectory(
                 f"{self._directory} contains data that does not belong to a cluster node: use "
                 f"another directory with --dir. If this was a cluster node and its file '{FILE}' "
@@ -122,23 +122,25 @@ class Membership:
                 "run the command that the log then shows"
             )
 
-    def refuse_other_kind(self, in_cluster_mode: bool) -> None:
+    def refuse_mode_change(self, in_cluster_mode: bool) -> None:
         """Refuse to switch a directory between replicated mode and cluster mode.
 
         Raises:
             ForeignDirectory: cluster-enabled differs from its value at bootstrap.
         """
-        if self.genesis is not None and in_cluster_mode != (self.genesis.databases == 0):
+        if self.initial_cluster is not None and in_cluster_mode != (
+            self.initial_cluster.databases == 0
+        ):
             raise ForeignDirectory(
                 f"{self._directory} belongs to a node that was bootstrapped with cluster-enabled "
                 f"{'no' if in_cluster_mode else 'yes'}: start it with that setting"
             )
 
-    def keep_peer(self, node_id: str, handshake: dict[str, Any]) -> None:
+    def persist_peer(self, node_id: str, handshake: dict[str, Any]) -> None:
         """Persist a peer's handshake, if it has changed."""
         if self.peers.get(node_id) != handshake:
             self.peers[node_id] = handshake
-            self._write(self.genesis, self.is_confirmed)
+            self._write(self.initial_cluster, self.is_confirmed)
 
     def forget_starts_of_peers(self) -> None:
         """Reset the peers' recorded start counts, if this directory has a run history."""
@@ -151,18 +153,18 @@ class Membership:
         """Add this run to `runs`, with the LSN at which the recovered log ends."""
         self._persist("runs", [*self.runs, Position(self.starts, self.run_id, lsn)][-RUNS_MAX:])
 
-    def keep_options(self, configured: list[tuple[str, int]], has_requirepass: bool) -> None:
+    def persist_options(self, configured: list[tuple[str, int]], has_requirepass: bool) -> None:
         """Persist the options that the next start is compared with (`member_options.py`)."""
         if configured != self.configured:
             self._persist("configured", configured)
-        self.keep_requirepass(has_requirepass)
+        self.persist_requirepass(has_requirepass)
 
-    def keep_requirepass(self, is_set: bool) -> None:
+    def persist_requirepass(self, is_set: bool) -> None:
         """Persist whether `requirepass` is set."""
         if is_set != self.has_requirepass:
             self._persist("has_requirepass", is_set)
 
-    def keep_semantics(self, semantics: int) -> None:
+    def persist_semantics(self, semantics: int) -> None:
         """Persist a raised semantics version."""
         self._persist("semantics", semantics)
 
@@ -171,7 +173,7 @@ class Membership:
         before = getattr(self, name)
         setattr(self, name, value)
         try:
-            self._write(self.genesis, self.is_confirmed)
+            self._write(self.initial_cluster, self.is_confirmed)
         except OSError:
             setattr(self, name, before)
             raise
@@ -183,16 +185,17 @@ class Membership:
                 raise ValueError(f"format {fields['format']} was written by a newer release")
             self.node_id = fields["node_id"]
             if fields["genesis"] is not None:
-                self.genesis = Genesis.decode(fields["genesis"].encode())
+                self.initial_cluster = InitialCluster.decode(fields["genesis"].encode())
             self.is_confirmed = fields["confirmed"]
             if fields["format"] > 1:
                 self.replacements = decode_replacements(fields["replacements"])
                 self.starts = fields["starts"]
                 self.peers = fields["peers"]
-            self.semantics = fields.get("semantics", UNTOLD_SEMANTICS)
-            self.register = fields.get("register", "")
-            self.left = {
-                int(partition): Left(*state) for partition, state in fields.get("left", {}).items()
+            self.semantics = fields.get("semantics", DEFAULT_SEMANTICS)
+            self.topology = fields.get("register", "")
+            self.deleted_replicas = {
+                int(partition): DeletedReplicaState(*state)
+                for partition, state in fields.get("left", {}).items()
             }
             self.runs = decode_positions(fields.get("runs", []))
             self.configured = [(host, port) for host, port in fields.get("configured", [])]
@@ -203,7 +206,7 @@ class Membership:
         except (ValueError, KeyError, TypeError) as error:
             raise LogDamaged(join(self._directory, FILE), 0, str(error)) from None
 
-    def _write(self, initial_cluster: Genesis | None, is_confirmed: bool) -> None:
+    def _write(self, initial_cluster: InitialCluster | None, is_confirmed: bool) -> None:
         fields = {
             "format": _FORMAT,
             "node_id": self.node_id,
@@ -213,28 +216,28 @@ class Membership:
             "starts": self.starts,
             "peers": self.peers,
             "semantics": self.semantics,
-            "register": self.register,
+            "register": self.topology,
             "runs": self.runs,
             "configured": self.configured,
             "requirepass": self.has_requirepass,
             "left": {
                 partition: [state.term, state.vote, state.last_term, state.last_index]
-                for partition, state in self.left.items()
+                for partition, state in self.deleted_replicas.items()
             },
         }
         replace_file(self._fs, self._directory, FILE, json.dumps(fields).encode())
 
 
-def is_one_of_several(config: Config, fs: FileSystem, directory: str) -> bool:
+def runs_with_peers(config: Config, fs: FileSystem, directory: str) -> bool:
     """Return whether the server has peers, according to its options or its directory.
 
     Raises:
         ForeignDirectory: the options say standalone, but the directory is a cluster node's.
     """
-    if has_others(config) or FILE not in fs.names(directory):
-        return has_others(config)
+    if is_multi_node(config) or FILE not in fs.names(directory):
+        return is_multi_node(config)
     initial_cluster = _fields(fs, directory).get("genesis")
-    if initial_cluster is not None and Genesis.decode(initial_cluster.encode()).databases:
+    if initial_cluster is not None and InitialCluster.decode(initial_cluster.encode()).databases:
         return True
     raise ForeignDirectory(
         f"{directory} belongs to a cluster node: start it with the same --cluster-peers and "
@@ -260,11 +263,11 @@ def is_member(fs: FileSystem, directory: str) -> bool:
         return False
     fields = _fields(fs, directory)
     initial_cluster = fields.get("genesis")
-    initial = None if initial_cluster is None else Genesis.decode(initial_cluster.encode())
+    initial = None if initial_cluster is None else InitialCluster.decode(initial_cluster.encode())
     return _has_others(initial, fields.get("register", ""))
 
 
-def _has_others(initial_cluster: Genesis | None, topology: str) -> bool:
+def _has_others(initial_cluster: InitialCluster | None, topology: str) -> bool:
     if topology:
-        return len(Register.decode(topology).members) > 1
+        return len(Topology.decode(topology).members) > 1
     return initial_cluster is not None and len(initial_cluster.members) > 1

@@ -23,7 +23,7 @@ ATTEMPT_TICKS: Final = 3  # ticks spent on one follower while the disk is full o
 RETRY_TICKS: Final = 100  # until followers that declined are asked again
 
 
-class HandingOver:
+class LeadershipTransfer:
     """Transfers the leadership of all local Raft groups, trying one follower after another."""
 
     def __init__(self, partitions: Partitions, runtime: NodeRuntime) -> None:
@@ -60,7 +60,7 @@ class HandingOver:
             self._problem_ticks = 0
             self._has_warned = False
             for replica in self._partitions.groups.values():
-                replica.raft.takes_over = not problem
+                replica.raft.accepts_transfer = not problem
                 replica.raft.may_lead = not (self._is_stopping or problem == "stalled")
         if problem:
             self._transfer_for_disk()
@@ -107,7 +107,7 @@ class HandingOver:
         return is_transferring
 
 
-async def send_clients_on(node: Node, router: ClusterRouter | None) -> None:
+async def redirect_clients_before_stop(node: Node, router: ClusterRouter | None) -> None:
     """Keep redirecting clients until they have found the new leaders, for at most a second."""
     if router is None:
         return

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 import hiredis
 
-from respkv.cluster.rpc import NODE_ANSWERED, NODE_ASKED, LeaderCall
+from respkv.cluster.rpc import NODE_REPLY, NODE_REQUEST, RpcMessage
 from respkv.errors import CommandError
 from respkv.node.node import Node
 from respkv.wire.reply import OK, Reply, Verbatim, encode
@@ -26,23 +26,23 @@ class _PendingCall:
         self.done = done
 
 
-class NodeCalls:
+class NodeRpc:
     """Sends and serves node RPCs. `handlers` serves them by command name, and `run` all others."""
 
     def __init__(
-        self, node: Node, own_number: int, send: Callable[[int, LeaderCall], None], starts: int
+        self, node: Node, own_number: int, send: Callable[[int, RpcMessage], None], starts: int
     ) -> None:
         """`starts` is this node's start count, which makes call ids unique across restarts."""
         self.run: Callable[[int, Argv, Answered], None] = lambda *_: None
         # Take precedence over `run`
-        self.verbs: dict[bytes, Callable[[int, Argv, Answered], None]] = {}
+        self.handlers: dict[bytes, Callable[[int, Argv, Answered], None]] = {}
         self._node = node
         self._own_number = own_number
         self._send = send
         self._number = starts << 32  # larger than any call id of an earlier start
         self._pending: dict[int, _PendingCall] = {}
 
-    def ask(
+    def call(
         self,
         nodes: list[int],
         argv: Argv,
@@ -62,31 +62,31 @@ class NodeCalls:
             if node == own:
                 self._run(own, argv, lambda reply: self._answered(number, own, reply))
             else:
-                self._send_message(node, NODE_ASKED, number, payload)
+                self._send_message(node, NODE_REQUEST, number, payload)
         if nodes:
             self._node.call_later(seconds, lambda: self._wait_only_for(number, []))
         else:
             self._node.call_soon(lambda: self._end(number))
 
-    def tell(self, node: int, argv: Argv) -> None:
+    def notify(self, node: int, argv: Argv) -> None:
         """Run a command on a peer, and ignore its reply."""
-        self._send_message(node, NODE_ASKED, 0, encode_command(argv))
+        self._send_message(node, NODE_REQUEST, 0, encode_command(argv))
 
-    def take(self, call: LeaderCall) -> None:
+    def handle_message(self, call: RpcMessage) -> None:
         """Handle an RPC request or response from a peer."""
         node, number = call.sender, call.number
-        if call.kind == NODE_ANSWERED:
-            self._answered(number, node, _decoded(call.text))
+        if call.kind == NODE_REPLY:
+            self._answered(number, node, _decoded(call.payload))
             return
-        ((argvs, _),) = RequestParser().feed(call.text)
+        ((argvs, _),) = RequestParser().feed(call.payload)
         self._run(
             node,
             argvs[0],
-            lambda reply: self._send_message(node, NODE_ANSWERED, number, encode(reply, 2)),
+            lambda reply: self._send_message(node, NODE_REPLY, number, encode(reply, 2)),
         )
 
     def _run(self, node: int, argv: Argv, answered: Answered) -> None:
-        self.verbs.get(argv[0], self.run)(node, argv, answered)
+        self.handlers.get(argv[0], self.run)(node, argv, answered)
 
     def _answered(self, number: int, node: int, reply: Reply) -> None:
         pending = self._pending.get(number)
@@ -116,7 +116,7 @@ class NodeCalls:
             pending.done(dict(sorted(pending.replies.items())))
 
     def _send_message(self, node: int, kind: int, number: int, payload: bytes) -> None:
-        self._send(0, LeaderCall(kind, self._own_number, node, number, 0, payload))
+        self._send(0, RpcMessage(kind, self._own_number, node, number, 0, payload))
 
 
 def _decoded(payload: bytes) -> Reply:

@@ -6,8 +6,8 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from respkv.cluster.rpc import NODE_KINDS, LeaderCall
-from respkv.cluster.topology import METADATA, Register
+from respkv.cluster.rpc import NODE_KINDS, RpcMessage
+from respkv.cluster.topology import METADATA, Topology
 from respkv.cluster.view import ClusterView
 from respkv.commands.routing import slot_of_command
 from respkv.commands.table import resolve_logged
@@ -20,22 +20,22 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.log.files import FileSystem
 from respkv.network.peer.transport import PeerNetwork
 from respkv.node.cluster_service import Follower
-from respkv.node.multiraft.cluster_file import Left
+from respkv.node.multiraft.cluster_file import DeletedReplicaState
 from respkv.node.multiraft.election_log import ElectionLog
 from respkv.node.multiraft.failure_detector import FailureDetector
 from respkv.node.node import Node
-from respkv.node.routing.leader_rpc import LeaderCalls
-from respkv.node.routing.propagation import LibrarySpreading, Spreading
-from respkv.node.routing.reply_order import Stream
+from respkv.node.routing.leader_rpc import LeaderRpc
+from respkv.node.routing.propagation import LibraryPropagator, Propagator
+from respkv.node.routing.reply_order import PartitionClient
 from respkv.node.routing.router import ClusterRouter
 from respkv.replica.client import Client
 from respkv.replica.protocol.codec import PeerMessage
 from respkv.replica.protocol.forward import Forward, ForwardAnswer
-from respkv.replica.protocol.snapshot_transfer import Pace, SnapshotAck, SnapshotChunk
+from respkv.replica.protocol.snapshot_transfer import RateLimiter, SnapshotAck, SnapshotChunk
 from respkv.replica.recovery import recovering_replica
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Peers
-from respkv.replica.snapshots.manager import SnapshotKeeper
+from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.steps import Steps
 from respkv.wire.run import Argv
 
@@ -69,26 +69,26 @@ class Partitions:
         self.replicas: dict[int, Replica] = {}
         self.groups: dict[int, Replica] = {}
         self.metadata_leader = 0  # as far as this node knows
-        self.keepers: dict[int, SnapshotKeeper] = {}
+        self.snapshot_managers: dict[int, SnapshotManager] = {}
         self.pairs = PairHeartbeats(view.own_number, self._step_replica)
         self.detector = FailureDetector(self._set_reachable, self._probe)
         self._senders: set[int] = set()  # the peers that have sent a message since the last tick
         self._elections = ElectionLog(view)
-        self.calls = LeaderCalls(view, self.replicas, self.send, node.runtime, starts)
+        self.calls = LeaderRpc(view, self.replicas, self.send, node.runtime, starts)
         parts = view, self.replicas, self.calls, node.runtime.monotonic_ms
-        self._libraries = LibrarySpreading(*parts)
-        self._users = Spreading(lambda keyspace: keyspace.users, b"RESPKV.USERS", *parts)
+        self._libraries = LibraryPropagator(*parts)
+        self._users = Propagator(lambda keyspace: keyspace.users, b"RESPKV.USERS", *parts)
         self.calls.change_libraries = self._libraries.submit_command
         self.calls.change_users = self._users.submit
-        self.calls.take_change = self._handle_change_request
+        self.calls.handle_change = self._handle_change_request
         self.router: ClusterRouter | None = None
-        self.take_node_call: Callable[[LeaderCall], None] = lambda _: None
+        self.handle_node_call: Callable[[RpcMessage], None] = lambda _: None
         # During CLIENT PAUSE: the nodes that have paused their clients, and the batches that other
         # nodes have forwarded. The key (sender, term, start, number) deduplicates retransmissions.
         self._paused_nodes: set[int] = set()
         self._held: dict[tuple[int, int, int, int], Forward] = {}
         self._starts = starts
-        self._pace = Pace()
+        self._pace = RateLimiter()
         self._node = node
         self._runtime = node.runtime
         self._fs = fs
@@ -96,7 +96,9 @@ class Partitions:
         self._adopt = adopt
         self._ticks = 0
 
-    def open(self, partition: int, voters: list[int], deleted: Left | None) -> Steps[None]:
+    def open(
+        self, partition: int, voters: list[int], deleted: DeletedReplicaState | None
+    ) -> Steps[None]:
         """Open and recover a local replica incrementally, one snapshot chunk per step.
 
         `voters` is the partition's initial configuration. `deleted` is the Raft state of an earlier
@@ -109,7 +111,9 @@ class Partitions:
             voters=voters if deleted is None else [], databases=config["databases"],
         )  # fmt: skip
         if deleted is not None:
-            replica.raft.remember(deleted.term, deleted.vote, deleted.last_term, deleted.last_index)
+            replica.raft.restore_after_removal(
+                deleted.term, deleted.vote, deleted.last_term, deleted.last_index
+            )
         self._adopt(replica)
         replica.raft.offers_lease = config["read-consistency"] == "lease"
         self._update_semantics(replica)
@@ -117,23 +121,23 @@ class Partitions:
         if partition != METADATA:
             self.replicas[partition] = replica
         self.pairs.add(partition, replica.raft)
-        self.keepers[partition] = SnapshotKeeper(
+        self.snapshot_managers[partition] = SnapshotManager(
             replica, runtime.wal, runtime.log_writer, runtime, self._fs, self._directory
         )
-        self.keepers[partition].pace = self._pace
+        self.snapshot_managers[partition].rate_limiter = self._pace
 
-    def take_over(self, replica: Replica, manager: SnapshotKeeper) -> None:
+    def adopt_standalone(self, replica: Replica, manager: SnapshotManager) -> None:
         """Adopt the only replica of a standalone server that is switching to replicated mode."""
         replica.peers = PartitionPeers(self, 0)
-        manager.pace = self._pace
+        manager.rate_limiter = self._pace
         self.groups[0] = self.replicas[0] = replica
-        self.keepers[0] = manager
+        self.snapshot_managers[0] = manager
         self.pairs.add(0, replica.raft)
         self.view.set_leader(0, self.view.own_number, replica.raft.term)
 
     def close(self, partition: int, then: Callable[[], None]) -> None:
         """Delete the local replica of a partition. `then` is called once that is durable."""
-        replica, manager = self.groups.pop(partition), self.keepers.pop(partition)
+        replica, manager = self.groups.pop(partition), self.snapshot_managers.pop(partition)
         self.replicas.pop(partition, None)
         self.pairs.remove(partition)
         self._runtime.wal.recovered.pop(partition, None)
@@ -153,7 +157,7 @@ class Partitions:
         for partition, replica in self.groups.items():
             is_preferred = self._is_preferred(partition)
             if is_preferred and replica.raft.role != LEADER:
-                replica.raft.stand_first()
+                replica.raft.campaign_first()
             self._runtime.log_writer.touch(replica)
         if self._node.config["cluster-enabled"]:
             self.router = ClusterRouter(
@@ -161,7 +165,7 @@ class Partitions:
                 self._node.loop, self._node.config,
             )  # fmt: skip
         else:
-            self.replicas[0].forward_as(self._starts)
+            self.replicas[0].enable_forwarding(self._starts)
 
     def _is_preferred(self, partition: int) -> bool:
         view = self.view
@@ -186,17 +190,17 @@ class Partitions:
         for partition, replica in self.groups.items():
             self._update_semantics(replica)
             replica.tick()
-            self.keepers[partition].tick()
+            self.snapshot_managers[partition].tick()
         self.calls.tick()
         if self._paused_nodes and not self._node.pause.active:
-            self.take_held()
+            self.release_held()
         if self._ticks % BALANCE_TICKS == 0 and not self._node.loading:
             self._balance()
         if self.router is not None:
             self._libraries.tick()
             self._users.tick()
-        elif self._node.waiting:
-            self.replicas[0].ask_for_copies()
+        elif self._node.replication_waits:
+            self.replicas[0].request_replication_progress()
         self._retry_held()
 
     def _handle_change_request(self, argv: Argv, again: bool, client: Client) -> None:
@@ -222,7 +226,7 @@ class Partitions:
             if self._is_preferred(partition)
             and own_number in replica.raft.voters
             and replica.raft.may_lead
-            and replica.raft.takes_over
+            and replica.raft.accepts_transfer
             and not replica.leads
             and replica.applied_index == replica.raft.commit_index
         ]
@@ -233,20 +237,20 @@ class Partitions:
 
     def end_turn(self) -> None:
         """Answer the WAIT calls and the reads that this turn's progress has satisfied."""
-        if self._node.waiting:
-            self._node.waiting.look()
-        self.calls.look()
+        if self._node.replication_waits:
+            self._node.replication_waits.poll()
+        self.calls.poll()
 
     def hold_all_but(self, paused_nodes: set[int]) -> None:
         """Until CLIENT PAUSE ends, hold forwarded batches unless they come from these nodes."""
         self._paused_nodes = paused_nodes
 
-    def take_held(self) -> None:
+    def release_held(self) -> None:
         """Process the forwarded batches that were held during CLIENT PAUSE."""
         self._paused_nodes = set()
         held, self._held = self._held, {}
         for message in held.values():
-            self.replicas[0].take_forward(message)
+            self.replicas[0].handle_forward(message)
 
     def leader_changed(self, partition: int, leader: int, term: int) -> None:
         """Update the view and the routing after a local replica has learned of a new leader."""
@@ -272,12 +276,12 @@ class Partitions:
         if router is not None:
             self._node.pubsub.end_shard_channels(lambda channel: not router.leads(channel))
 
-    def unsettled(self, topology: Register) -> list[Replica]:
+    def unsettled(self, topology: Topology) -> list[Replica]:
         """Return the local leaders that can reconfigure now, and are moving or off the topology."""
         found = []
         for partition, replica in self.groups.items():
             if replica.serving and replica.raft.configuration_is_committed:
-                now, placement = replica.raft.configuration, topology.places[partition]
+                now, placement = replica.raft.configuration, topology.placements[partition]
                 is_moving = now.learners or now.outgoing or placement.wanted or placement.others
                 if is_moving or set(now.voters) != set(placement.voters):
                     found.append(replica)
@@ -331,7 +335,7 @@ class Partitions:
         """Probe a peer by requesting its idle partitions, which every release answers."""
         self._send_pair(PairMessage(ASK, self.view.own_number, number, 0))
 
-    def take_message(self, partition: int, message: PeerMessage) -> None:
+    def handle_message(self, partition: int, message: PeerMessage) -> None:
         """Route a peer's message to the replica, snapshot manager or RPC layer that handles it."""
         self._senders.add(message.sender)
         if isinstance(message, Message):
@@ -346,11 +350,11 @@ class Partitions:
             if answer is not None:
                 self._send_pair(answer)
             return
-        if isinstance(message, LeaderCall):
+        if isinstance(message, RpcMessage):
             if message.kind in NODE_KINDS:
-                self.take_node_call(message)
+                self.handle_node_call(message)
             else:
-                self.calls.take(partition, message)
+                self.calls.handle_message(partition, message)
             return
         replica = self.groups.get(partition)
         if replica is None:
@@ -360,13 +364,13 @@ class Partitions:
                 key = message.sender, message.term, message.start, message.number
                 self._held.setdefault(key, message)
             else:
-                replica.take_forward(message)
+                replica.handle_forward(message)
         elif isinstance(message, ForwardAnswer):
-            replica.take_forward_answer(message)
+            replica.handle_forward_answer(message)
         elif isinstance(message, SnapshotChunk):
-            self.keepers[partition].take_chunk(message)
+            self.snapshot_managers[partition].handle_chunk(message)
         else:
-            self.keepers[partition].take_ack(message)
+            self.snapshot_managers[partition].handle_ack(message)
 
     def _handle_announcement(self, partition: int, heartbeat: Message) -> None:
         """Record the announced leader of a partition that has no local replica."""
@@ -424,7 +428,7 @@ class Partitions:
                 number,
                 partitions[number],
                 entries[number],
-                int(now - self.network.heard.get(number, now)),
+                int(now - self.network.last_received.get(number, now)),
             )
             for number in sorted(partitions)
         ]
@@ -457,7 +461,9 @@ class PartitionPeers(Peers):
         router = self._partitions.router
         if router is None:
             return NoLeader().text
-        if not isinstance(client, Stream):  # part of a fan-out, which replies to the client itself
+        if not isinstance(
+            client, PartitionClient
+        ):  # part of a fan-out, which replies to the client itself
             return SlotNotServed().text
         view = self._partitions.view
         slot = -1

@@ -8,7 +8,12 @@ from typing import Final, Protocol
 
 from respkv.keyspace.keyspace import Change
 from respkv.node.pubsub.pattern_index import PatternIndex
-from respkv.node.pubsub.remote_subscribers import CHANNELS, PATTERNS, SHARD_CHANNELS, Elsewhere
+from respkv.node.pubsub.remote_subscribers import (
+    CHANNELS,
+    PATTERNS,
+    SHARD_CHANNELS,
+    RemoteSubscribers,
+)
 from respkv.replica.client import Client
 from respkv.wire.reply import Push, encode
 
@@ -48,7 +53,7 @@ class Subscriber(Protocol):
     resp: int
     subscriptions: Subscriptions | None
 
-    def listen(self, subscriptions: Subscriptions | None) -> None:
+    def set_subscriptions(self, subscriptions: Subscriptions | None) -> None:
         """Enter subscriber mode, or leave it if `subscriptions` is None."""
         ...
 
@@ -73,7 +78,7 @@ class PubSub:
         # Replicated mode only: forwards shard messages, counts the peers' subscribers, and reports
         # local subscription changes to the peers.
         self.to_other_shards: Callable[[bytes, bytes], None] | None = None
-        self.elsewhere = Elsewhere()
+        self.remote_subscribers = RemoteSubscribers()
         self.changed: Callable[[Kind, bytes], None] = lambda *_: None
 
     def subscribe(self, client: Subscriber, kind: Kind, name: bytes) -> Push:
@@ -93,7 +98,7 @@ class PubSub:
             own.names[kind][name] = None
             self.changed(kind, name)
         if client.subscriptions is None:
-            client.listen(own)
+            client.set_subscriptions(own)
         return Push([kind.subscribed, name, own.count(kind)])
 
     def unsubscribe(self, client: Subscriber, kind: Kind, names: Iterable[bytes]) -> list[Push]:
@@ -128,7 +133,7 @@ class PubSub:
         """
         if self.to_other_nodes is not None:
             self.to_other_nodes(channel, message)
-        return self.deliver(channel, message) + self.elsewhere.receivers(channel)
+        return self.deliver(channel, message) + self.remote_subscribers.receivers(channel)
 
     def deliver(self, channel: bytes, message: bytes) -> int:
         """Deliver a message to the local subscribers, and return the number of deliveries."""
@@ -145,7 +150,9 @@ class PubSub:
         """Publish a message to a shard channel, and return the number of its subscribers."""
         if self.to_other_shards is not None:
             self.to_other_shards(channel, message)
-        return self.deliver_to_shard(channel, message) + self.elsewhere.count(SHARD.letter, channel)
+        return self.deliver_to_shard(channel, message) + self.remote_subscribers.count(
+            SHARD.letter, channel
+        )
 
     def deliver_to_shard(self, channel: bytes, message: bytes) -> int:
         """Deliver a message to a shard channel's local subscribers, and return their number."""
@@ -157,12 +164,15 @@ class PubSub:
     def names(self, kind: Kind) -> list[bytes]:
         """Return the channels or patterns that have subscribers."""
         here = self.subscribers[kind]
-        return [*here, *[name for name in self.elsewhere.names(kind.letter) if name not in here]]
+        return [
+            *here,
+            *[name for name in self.remote_subscribers.names(kind.letter) if name not in here],
+        ]
 
     def count(self, kind: Kind, name: bytes) -> int:
         """Return the number of subscribers of a channel or pattern."""
         here = len(self.subscribers[kind].get(name, ()))
-        return here + self.elsewhere.count(kind.letter, name)
+        return here + self.remote_subscribers.count(kind.letter, name)
 
     def _unsubscribe(self, client: Subscriber, kind: Kind, name: bytes) -> Push:
         own = client.subscriptions
@@ -178,7 +188,7 @@ class PubSub:
                     self._patterns.remove(name)
             self.changed(kind, name)
             if not any(own.names.values()):
-                client.listen(None)
+                client.set_subscriptions(None)
         return Push([kind.unsubscribed, name, own.count(kind)])
 
 
@@ -197,7 +207,7 @@ def _send(subscribers: dict[Subscriber, None], push: Push) -> int:
 # --- notifications from replicas -------------------------------------------------------------
 
 
-class Audience:
+class Notifier:
     """Implements `respkv.replica.runtime.Notifier`: reaches tracking clients and subscribers."""
 
     def __init__(

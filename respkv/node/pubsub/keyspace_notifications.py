@@ -15,14 +15,14 @@ class Notifications:
         self._notifies_for = notifies_for
         self._letters = ""
 
-    def choose(self, letters: str) -> bool:
+    def configure(self, letters: str) -> bool:
         """Apply notify-keyspace-events, and return whether it has changed."""
         changed, self._letters = letters != self._letters, letters
         by_key_or_event = "K" in letters or "E" in letters
         self.classes = classes_of(letters) if by_key_or_event else 0
         return changed
 
-    def tell(self, db: int, event: bytes, key: bytes) -> None:
+    def notify(self, db: int, event: bytes, key: bytes) -> None:
         """Publish an event on the key's keyspace channel and on the event's keyevent channel."""
         if not self._notifies_for(key):
             return

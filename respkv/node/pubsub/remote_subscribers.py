@@ -9,7 +9,7 @@ PATTERNS: Final = b"p"
 SHARD_CHANNELS: Final = b"s"
 
 
-class Elsewhere:
+class RemoteSubscribers:
     """The subscriber counts that peers have reported. Empty except in replicated mode."""
 
     def __init__(self) -> None:
@@ -21,7 +21,7 @@ class Elsewhere:
         }
         self._patterns = PatternIndex()
 
-    def note(self, node: int, kind: bytes, name: bytes, count: int) -> None:
+    def set_count(self, node: int, kind: bytes, name: bytes, count: int) -> None:
         """Record a peer's current number of subscribers of a channel or pattern."""
         names = self._counts[kind]
         if count:
@@ -41,7 +41,7 @@ class Elsewhere:
         """Drop a peer's counts, because it is gone or is about to resend all of them."""
         for kind, names in self._counts.items():
             for name in [name for name, nodes in names.items() if node in nodes]:
-                self.note(node, kind, name, 0)
+                self.set_count(node, kind, name, 0)
 
     def names(self, kind: bytes) -> list[bytes]:
         """Return the channels or patterns that have remote subscribers."""

@@ -13,14 +13,14 @@ from respkv.commands.table import SCRIPT, Command, resolve
 from respkv.errors import CommandError
 from respkv.node.clients.session import Session
 from respkv.node.frontend.dispatch import LATER
-from respkv.node.multiraft.node_rpc import ANSWER_SECONDS, NodeCalls
+from respkv.node.multiraft.node_rpc import ANSWER_SECONDS, NodeRpc
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
-from respkv.node.replicated.pause_barrier import LastWrites, confirm_as_leader
-from respkv.node.replicated.remote_session import Visitor
-from respkv.node.replicated.subscriber_gossip import SubscriberNews
+from respkv.node.replicated.pause_barrier import PauseBarrier, confirm_as_leader
+from respkv.node.replicated.remote_session import RemoteSession
+from respkv.node.replicated.subscriber_gossip import SubscriberGossip
 from respkv.replica.apply.transaction import execute
-from respkv.scripts.cache import is_by_name
+from respkv.scripts.cache import is_evalsha
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
@@ -113,14 +113,14 @@ BROADCAST_COMMANDS: Final[dict[bytes, Combine]] = {
 SENT_TO_SILENT_NODES: Final = frozenset((b"CLIENT|KILL", b"SCRIPT|FLUSH"))
 
 
-class OneServer:
+class Broadcaster:
     """Broadcasts CLIENT, SCRIPT and FUNCTION commands, and merges the replies."""
 
     def __init__(
         self,
         node: Node,
         partitions: Partitions,
-        calls: NodeCalls,
+        calls: NodeRpc,
         publish: Callable[[bytes, bytes], None],
         starts: int,
     ) -> None:
@@ -129,39 +129,39 @@ class OneServer:
         self._view = partitions.view
         self._partitions = partitions
         self._calls = calls
-        self._call = calls.ask
+        self._call = calls.call
         calls.run = self._handle_rpc
         self._missing_script = b""  # the SHA-1 of a script that no node has
         self._ticks = 0
         self._reachable: set[int] = set()
         self._pause_changed_ms = 0  # when CLIENT PAUSE or UNPAUSE last ran
-        self._gossip = SubscriberNews(
-            node.pubsub, self._view.others_reached, node.call_soon, self._send_subscribers, starts
+        self._gossip = SubscriberGossip(
+            node.pubsub, self._view.reachable_peers, node.call_soon, self._send_subscribers, starts
         )
-        node.takes_over = self.takes_over
+        node.intercept_command = self.intercept
         pubsub = node.pubsub
         pubsub.to_other_nodes = lambda channel, message: publish(CHANNEL_MARK + channel, message)
         pubsub.to_other_shards = lambda channel, message: publish(SHARD_MARK + channel, message)
 
     # --- commands of clients -----------------------------------------------------------------
 
-    def takes_over(self, client: Session, command: Command, argv: Argv) -> bool:
+    def intercept(self, client: Session, command: Command, argv: Argv) -> bool:
         """Intercept a command that is broadcast or needs a peer's script; return whether it was."""
         if command.flags & SCRIPT:
-            return is_by_name(command) and self._fetch_script(client, command, argv)
+            return is_evalsha(command) and self._fetch_script(client, command, argv)
         combine = BROADCAST_COMMANDS.get(command.name)
         if combine is None or client.transaction is not None:
             return False
         client.last_command = command.display_name
-        others = len(self._view.others_reached())
+        others = len(self._view.reachable_peers())
 
         def answer(replies: list[Reply]) -> None:
             if not client.closing:
                 reply = combine(replies)
                 if command.name == b"FUNCTION|STATS":
-                    reply = stats_shown_to(client.rights, reply)
+                    reply = stats_shown_to(client.permissions, reply)
                 self._node.router.answer(client, reply)
-                self._node.call_soon(client.go_on)
+                self._node.call_soon(client.resume)
 
         def answer_all(replies: dict[int, Reply]) -> None:
             own = replies.pop(self._view.own_number)
@@ -175,13 +175,13 @@ class OneServer:
 
         if command.name in SENT_TO_SILENT_NODES:
             for node in sorted(self._partitions.detector.silent):
-                self._calls.tell(node, argv)
+                self._calls.notify(node, argv)
         if command.name == b"CLIENT|PAUSE":
             self._pause(argv, self._node.runtime.monotonic_ms(), answer)
         elif command.name == b"CLIENT|KILL":
-            self._call(self._view.others_reached(), argv, kill_locally)
+            self._call(self._view.reachable_peers(), argv, kill_locally)
         else:
-            self._call([self._view.own_number, *self._view.others_reached()], argv, answer_all)
+            self._call([self._view.own_number, *self._view.reachable_peers()], argv, answer_all)
         client.wait()
         return True
 
@@ -209,7 +209,7 @@ class OneServer:
                     PAUSE_RETRY_SECONDS, lambda: self._pause(argv, began_ms, answer)
                 )
 
-        self._call([self._view.own_number, *self._view.others_reached()], argv, paused)
+        self._call([self._view.own_number, *self._view.reachable_peers()], argv, paused)
 
     def _fetch_script(self, client: Session, command: Command, argv: Argv) -> bool:
         """Fetch a script that is missing locally from peers; return whether the client waits."""
@@ -221,17 +221,17 @@ class OneServer:
         def fetched(sources: dict[int, Reply]) -> None:
             for source in sources.values():
                 if isinstance(source, bytes):
-                    scripts.load_if_correct(source)
+                    scripts.load_if_valid(source)
                 elif isinstance(source, list) and isinstance(source[0], bytes):
                     with suppress(CommandError):
                         scripts.load(source[0])
             self._missing_script = b"" if scripts.knows(name) else name
-            client.go_on()
+            client.resume()
             self._missing_script = b""
 
-        self._node.usage.call(command.display_name, -1)  # it is counted again when it runs
+        self._node.command_stats.call(command.display_name, -1)  # it is counted again when it runs
         client.wait_with([argv])
-        self._call(self._view.others_reached(), [GET_SCRIPT, name, WITH_PIN], fetched)
+        self._call(self._view.reachable_peers(), [GET_SCRIPT, name, WITH_PIN], fetched)
         return True
 
     # --- RPC handlers ------------------------------------------------------------------------
@@ -240,13 +240,13 @@ class OneServer:
         """Handle an RPC from a node, which may be this one."""
         name = argv[0]
         if name == GET_SCRIPT:
-            source = self._node.scripts.text_of(argv[1])
+            source = self._node.scripts.source_of(argv[1])
             is_pinned = source is not None and self._node.scripts.is_pinned(source)
             answered([source] if is_pinned and argv[2:] == [WITH_PIN] else source)
         elif name == SUBSCRIBERS:
-            self._gossip.take(node, int(argv[1]), argv[2] == b"1", argv[3:])
+            self._gossip.receive(node, int(argv[1]), argv[2] == b"1", argv[3:])
         elif name == SUBSCRIBERS_WANTED:
-            self._gossip.tell_all(node)
+            self._gossip.send_all(node)
         elif name == PAUSED_NODES:
             self._partitions.hold_all_but({int(word) for word in argv[1:]})
             confirm_as_leader(self._node, lambda has_led: answered(int(has_led)))
@@ -262,15 +262,15 @@ class OneServer:
             answered(error)
             return
         if not self._node.pause.active:
-            self._partitions.take_held()  # the batches held by a pause that has just ended
-        session = Visitor(self._node, answered)
+            self._partitions.release_held()  # the batches held by a pause that has just ended
+        session = RemoteSession(self._node, answered)
         reply = execute(command.handler, session, argv)
         if reply is LATER:
             return
         if command.name in (b"CLIENT|PAUSE", b"CLIENT|UNPAUSE"):
             self._pause_changed_ms = max(self._node.runtime.now_ms(), self._pause_changed_ms + 1)
         if command.name == b"CLIENT|PAUSE" and reply is OK:
-            LastWrites(
+            PauseBarrier(
                 self._node,
                 lambda are_applied: answered(OK if are_applied else CommandError(NOT_PAUSED)),
             )
@@ -279,7 +279,7 @@ class OneServer:
 
     # --- one-way messages --------------------------------------------------------------------
 
-    def take_publication(self, channel: bytes, message: bytes) -> None:
+    def handle_publication(self, channel: bytes, message: bytes) -> None:
         """Deliver a pub/sub message that a peer's client has published."""
         if channel.startswith(SHARD_MARK):
             self._node.pubsub.deliver_to_shard(channel[1:], message)
@@ -289,7 +289,7 @@ class OneServer:
     def tick(self) -> None:
         """Drop unreachable peers' subscriber counts, and send STATE to the peers that are due."""
         self._ticks += 1
-        reachable = set(self._view.others_reached())
+        reachable = set(self._view.reachable_peers())
         for node in self._reachable - reachable:
             self._gossip.forget(node)
         for node in reachable if self._ticks % STATE_TICKS == 0 else reachable - self._reachable:
@@ -298,19 +298,19 @@ class OneServer:
 
     def _send_subscribers(self, node: int, sequence: int, is_reset: bool, fields: Argv) -> None:
         argv = [SUBSCRIBERS, b"%d" % sequence, b"%d" % is_reset, *fields]
-        self._calls.tell(node, argv)
+        self._calls.notify(node, argv)
 
     def _send_state(self, node: int) -> None:
-        left_ms, everything = self._node.pause.left()
-        numbers = self._gossip.number_for(node), self._pause_changed_ms, left_ms, everything
-        self._calls.tell(node, [STATE, *[b"%d" % each for each in numbers]])
+        left_ms, everything = self._node.pause.remaining()
+        numbers = self._gossip.last_sent(node), self._pause_changed_ms, left_ms, everything
+        self._calls.notify(node, [STATE, *[b"%d" % each for each in numbers]])
 
     def _handle_state(
         self, node: int, sequence: int, changed_ms: int, left_ms: int, everything: int
     ) -> None:
         """Catch up on subscriber counts and pause changes missed while unreachable or down."""
         if not self._gossip.has_all(node, sequence):
-            self._calls.tell(node, [SUBSCRIBERS_WANTED])
+            self._calls.notify(node, [SUBSCRIBERS_WANTED])
         if changed_ms > self._pause_changed_ms:
             self._pause_changed_ms = changed_ms
             pause = self._node.pause

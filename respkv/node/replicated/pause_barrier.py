@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.errors import CommandError
-from respkv.node.clients.internal_client import Asker
+from respkv.node.clients.internal_client import InternalClient
 from respkv.node.node import Node
 from respkv.wire.reply import Reply
 
@@ -12,7 +12,7 @@ POLL_SECONDS: Final = 0.001
 TIMEOUT_MS: Final = 2000  # after this, a long-running script may still write
 
 
-class LastWrites:
+class PauseBarrier:
     """Waits until all that local clients sent before a pause is applied.
 
     `done` gets True then, or False on a timeout.
@@ -55,11 +55,11 @@ def confirm_as_leader(node: Node, done: Callable[[bool], None]) -> None:
     def confirm_leadership(are_applied: bool) -> None:
         """Confirm leadership with a linearizable read: another node may already lead."""
         if are_applied:
-            replica.submit_watch(Asker(0, answered, lambda: done(False)), [], [b""])
+            replica.submit_watch(InternalClient(0, answered, lambda: done(False)), [], [b""])
         else:
             done(False)
 
     if leads():
-        LastWrites(node, confirm_leadership)
+        PauseBarrier(node, confirm_leadership)
     else:
         done(False)

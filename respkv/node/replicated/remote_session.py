@@ -11,7 +11,7 @@ from respkv.node.node import Node
 from respkv.wire.reply import Reply
 
 
-class Visitor(Session):
+class RemoteSession(Session):
     """A session without a connection: it runs one command and passes the reply to `answered`."""
 
     def __init__(self, node: Node, answered: Callable[[Reply], None]) -> None:
@@ -22,7 +22,7 @@ class Visitor(Session):
     def wait(self) -> None:
         """Do nothing: there are no further requests to suspend."""
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         """Do nothing: there are no further requests to resume."""
 
     def reply(self, reply: Reply) -> None:

@@ -7,15 +7,15 @@ not require the data port's password.
 
 from typing import Any, Final
 
-from respkv.cluster.redirect import Entrance, address_of
+from respkv.cluster.redirect import ClientEndpoint, address_of
 from respkv.cluster.view import announced_node
 from respkv.commands.common.glob import Matcher, matcher
 from respkv.commands.table import unknown_command
 from respkv.errors import CommandError, WrongArity
-from respkv.network.addresses import is_from_this_machine, other_end, own_end
+from respkv.network.addresses import is_loopback_client, local_address, remote_address
 from respkv.network.listener import ListeningPorts
 from respkv.node.info import REDIS_VERSION
-from respkv.node.node import PROTECTED_TEXT, Node
+from respkv.node.node import PROTECTED_MODE_ERROR, Node
 from respkv.wire.reply import NULL_ARRAY, OK, Push, Reply, encode
 from respkv.wire.request import RequestParser
 
@@ -72,11 +72,13 @@ class Sentinel:
         """The name under which clients ask for the master."""
         return str(self.node.config["sentinel-master-name"]).encode()
 
-    def entrance(self, host: str) -> Entrance:
+    def client_endpoint(self, host: str) -> ClientEndpoint:
         """Return the endpoint for Sentinel clients; tls-replication selects TLS, as in Redis."""
-        return Entrance(host, has_tls=self.node.config["tls-replication"])
+        return ClientEndpoint(host, has_tls=self.node.config["tls-replication"])
 
-    def places(self, client_endpoint: Entrance) -> tuple[SentinelNode | None, list[SentinelNode]]:
+    def instances(
+        self, client_endpoint: ClientEndpoint
+    ) -> tuple[SentinelNode | None, list[SentinelNode]]:
         """Return the master (None while there is no leader) and all other nodes."""
         node, cluster = self.node, self.node.cluster
         own_port = node.config["sentinel-port"]
@@ -99,7 +101,7 @@ class Sentinel:
 
     def leader_changed(self) -> None:
         """Publish +switch-master if the master's address has changed."""
-        master, _ = self.places(self.entrance("127.0.0.1"))
+        master, _ = self.instances(self.client_endpoint("127.0.0.1"))
         if master is None:
             return
         now = master.host, master.port
@@ -116,7 +118,7 @@ class Sentinel:
         for session in list(self.sessions):
             session.publish(SWITCH, message)
 
-    def answer(self, argv: list[bytes], client_endpoint: Entrance) -> Reply:
+    def answer(self, argv: list[bytes], client_endpoint: ClientEndpoint) -> Reply:
         """Answer a SENTINEL command, with the addresses that suit `client_endpoint`.
 
         Raises:
@@ -125,7 +127,7 @@ class Sentinel:
         if len(argv) < 2:
             raise WrongArity(b"sentinel")
         subcommand, names = argv[1].upper(), argv[2:]
-        master, others = self.places(client_endpoint)
+        master, others = self.instances(client_endpoint)
         if subcommand == b"MASTERS":
             return [] if master is None else [self._master(master, others)]
         if subcommand == b"MYID":
@@ -199,16 +201,18 @@ class SentinelSession:
         self._parser = RequestParser(REQUEST_BYTES_MAX)
         self._transport: Any = None
         self._resp = 2
-        self._client_endpoint = Entrance("")
+        self._client_endpoint = ClientEndpoint("")
         self._channels: set[bytes] = set()
         self._patterns: dict[bytes, Matcher] = {}
 
     def connection_made(self, transport: Any) -> None:
         """Accept the client, unless protected mode refuses it."""
         self._transport = transport
-        self._client_endpoint = self._sentinel.entrance(own_end(transport)[0])
-        if self._sentinel.node.keeps_out(is_from_this_machine(other_end(transport)[0])):
-            transport.write(encode(CommandError(PROTECTED_TEXT), 2))
+        self._client_endpoint = self._sentinel.client_endpoint(local_address(transport)[0])
+        if self._sentinel.node.protected_mode_refuses(
+            is_loopback_client(remote_address(transport)[0])
+        ):
+            transport.write(encode(CommandError(PROTECTED_MODE_ERROR), 2))
             transport.close()
             return
         self._sentinel.sessions.add(self)
@@ -319,7 +323,7 @@ class SentinelSession:
         return replies
 
     def _info(self) -> str:
-        master, others = self._sentinel.places(self._client_endpoint)
+        master, others = self._sentinel.instances(self._client_endpoint)
         address = ":0" if master is None else f"{master.host}:{master.port}"
         status = "ok" if master is not None else "odown"
         lines = [

@@ -8,13 +8,13 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from respkv.node.pubsub.broker import KINDS, Kind, PubSub
-from respkv.node.pubsub.remote_subscribers import Elsewhere
+from respkv.node.pubsub.remote_subscribers import RemoteSubscribers
 from respkv.wire.run import Argv
 
 PART_BYTES: Final = 32 << 10  # approximate size limit of one message
 
 
-class SubscriberNews:
+class SubscriberGossip:
     """Sends changes of the local subscriber counts to peers, and records the peers' counts.
 
     `send(node, sequence, is_reset, fields)` transmits one message. `fields` holds triples of kind,
@@ -31,7 +31,7 @@ class SubscriberNews:
     ) -> None:
         """`nodes` returns the reachable peers."""
         self._pubsub = pubsub
-        self._remote: Elsewhere = pubsub.elsewhere
+        self._remote: RemoteSubscribers = pubsub.remote_subscribers
         self._nodes = nodes
         self._call_soon = call_soon
         self._transmit = send
@@ -41,7 +41,7 @@ class SubscriberNews:
         self._changed: dict[tuple[Kind, bytes], None] = {}
         pubsub.changed = self._note_change
 
-    def number_for(self, node: int) -> int:
+    def last_sent(self, node: int) -> int:
         """Return the sequence number of the last message sent to a node."""
         return self._sent.get(node, self._first)
 
@@ -49,7 +49,7 @@ class SubscriberNews:
         """Return whether all of a peer's messages up to `sequence` were received."""
         return self._received.get(node) == sequence
 
-    def take(self, node: int, sequence: int, is_reset: bool, fields: Argv) -> None:
+    def receive(self, node: int, sequence: int, is_reset: bool, fields: Argv) -> None:
         """Record a peer's subscriber counts, unless there is a gap in the sequence."""
         if is_reset:
             self._remote.forget(node)
@@ -58,14 +58,14 @@ class SubscriberNews:
             return
         self._received[node] = sequence
         for at in range(0, len(fields), 3):
-            self._remote.note(node, fields[at], fields[at + 1], int(fields[at + 2]))
+            self._remote.set_count(node, fields[at], fields[at + 1], int(fields[at + 2]))
 
     def forget(self, node: int) -> None:
         """Discard the counts of a peer that has become unreachable."""
         if self._received.pop(node, None) is not None:
             self._remote.forget(node)
 
-    def tell_all(self, node: int) -> None:
+    def send_all(self, node: int) -> None:
         """Send a peer the full state."""
         subscribers = self._pubsub.subscribers
         names = [(kind, name) for kind in KINDS for name in subscribers[kind]]
@@ -86,7 +86,7 @@ class SubscriberNews:
                 self._send(node, False, fields)
 
     def _send(self, node: int, is_reset: bool, fields: Argv) -> None:
-        self._sent[node] = self.number_for(node) + 1
+        self._sent[node] = self.last_sent(node) + 1
         self._transmit(node, self._sent[node], is_reset, fields)
 
     def _parts(self, names: list[tuple[Kind, bytes]]) -> Iterator[Argv]:

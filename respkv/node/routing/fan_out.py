@@ -3,12 +3,12 @@
 from collections.abc import Callable
 from typing import Any, Final
 
-from respkv.clock import Chance
+from respkv.clock import Rng
 from respkv.commands.common.scan_options import parse_cursor
 from respkv.commands.table import WRITE, Command
 from respkv.errors import CommandError, LeadersChanged
 from respkv.node.routing.keys_fan_out import all_or_error
-from respkv.node.routing.leader_rpc import LeaderCalls
+from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.replica.client import Client
 from respkv.replica.replica import Replica
 from respkv.steps import Steps
@@ -27,7 +27,7 @@ Combine = Callable[[list[tuple[int, Reply]]], Reply]
 class PartitionCall(Client):
     """The internal client that receives one partition's reply."""
 
-    def __init__(self, fan_out: "Gathering", partition: int) -> None:
+    def __init__(self, fan_out: "FanOut", partition: int) -> None:
         super().__init__()
         self.fan_out = fan_out
         self.partition = partition
@@ -45,14 +45,14 @@ class PartitionCall(Client):
         self.fan_out.handle_reply(self.partition, LeadersChanged())
 
 
-class Gathering:
+class FanOut:
     """One command in flight on the `wanted` partitions, whichever nodes lead them."""
 
     def __init__(
         self,
         replicas: dict[int, Replica],
         wanted: list[int],
-        calls: LeaderCalls,
+        calls: LeaderRpc,
         command: Command,
         argv: Argv,
         combine: Combine,
@@ -69,7 +69,7 @@ class Gathering:
         self.parts: dict[int, PartitionCall] = {}
         self._wanted = wanted
 
-    def start(self, partitions: int, rng: Chance) -> None:
+    def start(self, partitions: int, rng: Rng) -> None:
         """Submit the command; SCAN visits one partition at a time, selected by its cursor."""
         name = self._command.name
         if name == b"SCAN":
@@ -82,7 +82,7 @@ class Gathering:
             return
         if name in SHOWS_LIBRARIES:  # every partition has all libraries
             leading = [number for number, replica in self._replicas.items() if replica.leads]
-            followers = list(self._replicas) if self._calls.may_ask else []
+            followers = list(self._replicas) if self._calls.is_supported else []
             self._wanted = (leading or followers)[:1]
         if name == b"RANDOMKEY":
             self._wanted = sorted(self._wanted, key=lambda _: rng.below(1 << 30))
@@ -197,7 +197,7 @@ def _any(replies: list[tuple[int, Reply]]) -> Reply:
     return found[0] if found else None  # the partitions were queried in random order
 
 
-COMBINED: Final[dict[bytes, Combine]] = {
+FAN_OUT_COMMANDS: Final[dict[bytes, Combine]] = {
     b"DBSIZE": _sum,
     b"KEYS": all_or_error,  # see `KeysReplyBuilder`
     b"FLUSHALL": _ok,

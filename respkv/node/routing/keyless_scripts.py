@@ -4,13 +4,13 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from respkv.keyspace.cluster_wide.functions import Libraries
-from respkv.keyspace.command_stats import Usage
+from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.node.clients.session import Session
 from respkv.node.runtime.loop import Loop
 from respkv.replica.apply.effects_log import EntryEffects
-from respkv.replica.apply.transaction import LaterReply, execute
+from respkv.replica.apply.transaction import DeferredReply, execute
 from respkv.replica.cluster_time import ClusterTime
 from respkv.replica.runtime import Runtime
 from respkv.scripts.preemption import Run
@@ -30,7 +30,7 @@ class KeylessScripts:
         runtime: Runtime,
         cluster_time: ClusterTime,
         limits: Limits,
-        command_stats: Usage,
+        command_stats: CommandStats,
         answer: Callable[[Session, Reply], None],
         libraries: Callable[[], Libraries],
         users: Callable[[], dict[bytes, bytes]],
@@ -50,10 +50,10 @@ class KeylessScripts:
         keyspace = Keyspace(1)
         keyspace.leader_ms = keyspace.now_ms = self._cluster_time.now_ms()
         keyspace.limits = self._limits
-        keyspace.usage = self._command_stats
+        keyspace.command_stats = self._command_stats
         keyspace.libraries = self._libraries()
         keyspace.users.rules = self._users()
-        keyspace.publish = self._runtime.audience.publish
+        keyspace.publish = self._runtime.notifier.publish
         return keyspace
 
     def run(
@@ -72,7 +72,7 @@ class KeylessScripts:
         keyspace.effects = EntryEffects(keyspace, _WRITTEN_MAX, refuses_growth=False)
         began_ms = [runtime.monotonic_ms()]
         run = Run(lambda: execute(handler, keyspace, argv), lambda: runtime.is_time_up(began_ms[0]))
-        if run.go_on():
+        if run.resume():
             self._answer(client, _reply_of(run))
             return True
         self.running.append(run)
@@ -82,10 +82,10 @@ class KeylessScripts:
             while True:
                 yield 0
                 began_ms[0] = runtime.monotonic_ms()
-                if run.go_on():
+                if run.resume():
                     self.running.remove(run)
                     self._answer(client, _reply_of(run))
-                    self._loop.call_soon(client.go_on)
+                    self._loop.call_soon(client.resume)
                     return
 
         runtime.run_steps(run_to_completion())
@@ -94,4 +94,4 @@ class KeylessScripts:
 
 def _reply_of(run: Run[Reply]) -> Reply:
     reply = run.result
-    return reply.finish() if isinstance(reply, LaterReply) else reply
+    return reply.finish() if isinstance(reply, DeferredReply) else reply

@@ -31,7 +31,7 @@ def all_or_error(replies: list[tuple[int, Reply]]) -> Reply:
     return replies
 
 
-class Listing:
+class KeysReplyBuilder:
     """Filters and encodes the keys of one KEYS call in slices; `done` gets the encoded reply."""
 
     def __init__(

@@ -9,11 +9,11 @@ from collections.abc import Callable
 from typing import Final
 
 from respkv.clock import Clock
-from respkv.cluster.rpc import ANSWERED, ASKED, OUTCOME_UNKNOWN, LeaderCall
+from respkv.cluster.rpc import LEADER_REPLY, LEADER_REQUEST, OUTCOME_UNKNOWN, RpcMessage
 from respkv.cluster.view import ClusterView
 from respkv.commands.table import Command, resolve_logged
 from respkv.errors import CommandError, LeadersChanged
-from respkv.node.clients.internal_client import Asker
+from respkv.node.clients.internal_client import InternalClient
 from respkv.replica.client import Client
 from respkv.replica.replica import Replica
 from respkv.wire.reply import OK, Reply
@@ -44,14 +44,14 @@ class PendingCall:
         self.index = 0  # the read index, once the leader has replied
 
 
-class LeaderCalls:
+class LeaderRpc:
     """Both ends of a node's leader RPCs. Messages may be lost, delayed or duplicated."""
 
     def __init__(
         self,
         view: ClusterView,
         replicas: dict[int, Replica],
-        send: Callable[[int, LeaderCall], None],
+        send: Callable[[int, RpcMessage], None],
         clock: Clock,
         starts: int,
     ) -> None:
@@ -67,12 +67,12 @@ class LeaderCalls:
         # Cluster-wide changes: two hooks for local clients, and one for requests from peers.
         self.change_libraries: Callable[[Argv, Client], None] = lambda *_: None
         self.change_users: Callable[[Argv, Client], None] = lambda *_: None
-        self.take_change: Callable[[Argv, bool, Client], None] = lambda *_: None
+        self.handle_change: Callable[[Argv, bool, Client], None] = lambda *_: None
 
     # --- calling -----------------------------------------------------------------------------
 
     @property
-    def may_ask(self) -> bool:
+    def is_supported(self) -> bool:
         """Whether all peers support leader RPCs."""
         return self._view.semantics >= LEADER_RPC_SEMANTICS
 
@@ -116,9 +116,11 @@ class LeaderCalls:
         self._number += 1
         deadline_ms = self._clock.monotonic_ms() + TIMEOUT_MS
         self._unanswered[self._number] = PendingCall(partition, leader, deadline_ms, client, read)
-        self._send(partition, LeaderCall(ASKED, view.own_number, leader, self._number, 0, payload))
+        self._send(
+            partition, RpcMessage(LEADER_REQUEST, view.own_number, leader, self._number, 0, payload)
+        )
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Run the reads whose replica has reached the read index; called once per turn."""
         if self._behind:
             behind, self._behind = self._behind, []
@@ -158,9 +160,9 @@ class LeaderCalls:
 
     # --- receiving ---------------------------------------------------------------------------
 
-    def take(self, partition: int, call: LeaderCall) -> None:
+    def handle_message(self, partition: int, call: RpcMessage) -> None:
         """Handle an incoming request or reply."""
-        if call.kind == ASKED:
+        if call.kind == LEADER_REQUEST:
             self._handle_request(partition, call)
             return
         pending = self._unanswered.pop(call.number, None)
@@ -168,27 +170,27 @@ class LeaderCalls:
             return
         if call.kind == OUTCOME_UNKNOWN:
             pending.client.close_unknown()
-        elif call.text or pending.read is None:
-            pending.client.reply(CommandError(call.text) if call.text else OK)
+        elif call.payload or pending.read is None:
+            pending.client.reply(CommandError(call.payload) if call.payload else OK)
         else:
             pending.index = call.index
             self._read_or_wait(pending)
 
-    def _handle_request(self, partition: int, request: LeaderCall) -> None:
+    def _handle_request(self, partition: int, request: RpcMessage) -> None:
         replica = self._replicas.get(partition)
         if replica is None or not replica.leads:
-            self._answer(partition, request, ANSWERED, LeadersChanged.default_text)
+            self._answer(partition, request, LEADER_REPLY, LeadersChanged.default_text)
             return
 
         def answered(reply: Reply) -> None:
             error = reply.text if isinstance(reply, CommandError) else b""
-            self._answer(partition, request, ANSWERED, error, replica.applied_index)
+            self._answer(partition, request, LEADER_REPLY, error, replica.applied_index)
 
         def lost() -> None:
             self._answer(partition, request, OUTCOME_UNKNOWN)
 
-        client = Asker(0, answered, lost)
-        if not request.text:
+        client = InternalClient(0, answered, lost)
+        if not request.payload:
             # A ReadIndex request: once this empty read is served, the applied index is high enough.
             replica.submit_watch(client, [], [b""])
             return
@@ -196,19 +198,19 @@ class LeaderCalls:
         if request.number <= self._last_write.get(key, 0):
             return  # a duplicate
         self._last_write[key] = request.number
-        ((argvs, raw),) = RequestParser().feed(request.text)
+        ((argvs, raw),) = RequestParser().feed(request.payload)
         if argvs[0][0] == CHANGE:
-            self.take_change(argvs[0][2:], argvs[0][1] == b"1", client)
+            self.handle_change(argvs[0][2:], argvs[0][1] == b"1", client)
         else:
             replica.submit_write(client, resolve_logged(argvs[0]), argvs, raw)
 
     def _answer(
         self,
         partition: int,
-        request: LeaderCall,
+        request: RpcMessage,
         kind: int,
         error: bytes = b"",
         index: int = 0,
     ) -> None:
         own, caller = request.recipient, request.sender
-        self._send(partition, LeaderCall(kind, own, caller, request.number, index, error))
+        self._send(partition, RpcMessage(kind, own, caller, request.number, index, error))

@@ -11,13 +11,13 @@ from typing import Final
 from respkv.cluster.view import ClusterView
 from respkv.commands.table import Command, resolve_logged
 from respkv.errors import CommandError, LeadersChanged
-from respkv.keyspace.cluster_wide.versioned import ALL, Everywhere
+from respkv.keyspace.cluster_wide.versioned import ALL, VersionedState
 from respkv.keyspace.keyspace import Keyspace
-from respkv.node.clients.internal_client import Asker
-from respkv.node.routing.leader_rpc import LeaderCalls
+from respkv.node.clients.internal_client import InternalClient
+from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.replica.client import Client
 from respkv.replica.replica import Replica
-from respkv.scripts.libraries import NEED_UPGRADE, SEMANTICS, names_changed, texts_of
+from respkv.scripts.libraries import NEED_UPGRADE, SEMANTICS, names_changed, sources_of
 from respkv.wire.reply import OK, Reply
 from respkv.wire.run import Argv, encode_command
 
@@ -35,7 +35,7 @@ class _WaitingClient:
         self.deadline_ms = deadline_ms
 
 
-class Spreading:
+class Propagator:
     """Replicates one kind of cluster-wide state from partition 0 to all other partitions.
 
     `state_of` selects that state in a keyspace. `name` is the internal command that installs it.
@@ -43,11 +43,11 @@ class Spreading:
 
     def __init__(
         self,
-        state_of: Callable[[Keyspace], Everywhere],
+        state_of: Callable[[Keyspace], VersionedState],
         name: bytes,
         view: ClusterView,
         replicas: dict[int, Replica],
-        calls: LeaderCalls,
+        calls: LeaderRpc,
         now_ms: Callable[[], int],
     ) -> None:
         self._state_of = state_of
@@ -92,7 +92,7 @@ class Spreading:
                 )
 
         replica.submit_write(
-            Asker(0, committed, client.close_unknown),
+            InternalClient(0, committed, client.close_unknown),
             resolve_logged(argv),
             [argv],
             encode_command(argv),
@@ -127,7 +127,7 @@ class Spreading:
 
         replica.begin_input()
         replica.submit_read(
-            Asker(0, answered, lost), self._command().with_handler(read), [[self._name]]
+            InternalClient(0, answered, lost), self._command().with_handler(read), [[self._name]]
         )
 
     def _capture(self, keyspace: Keyspace) -> Callable[[], None]:
@@ -195,7 +195,7 @@ class Spreading:
                 self._known[partition] = max(version, self._known.get(partition, 0))
                 self._propagate()
 
-        internal_client = Asker(0, answered, lambda: self._in_flight.discard(partition))
+        internal_client = InternalClient(0, answered, lambda: self._in_flight.discard(partition))
         self._in_flight.add(partition)
         replica = self._replicas.get(partition)
         if replica is not None and replica.leads:
@@ -224,7 +224,7 @@ NAMES_MAX: Final = 10_000  # limit on the library names remembered besides those
 _LIBRARY_ERROR: Final = b"ERR Library"  # prefix of "already exists" and "not found"
 
 
-class LibrarySpreading(Spreading):
+class LibraryPropagator(Propagator):
     """Propagates function libraries.
 
     In Redis Cluster each node has its own libraries, so clients send a change to all nodes. A node
@@ -236,7 +236,7 @@ class LibrarySpreading(Spreading):
         self,
         view: ClusterView,
         replicas: dict[int, Replica],
-        calls: LeaderCalls,
+        calls: LeaderRpc,
         now_ms: Callable[[], int],
     ) -> None:
         super().__init__(
@@ -265,7 +265,7 @@ class LibrarySpreading(Spreading):
                     reply = names[0]
             client.reply(reply)
 
-        self.submit(argv, Asker(0, answered, client.close_unknown), is_repeat)
+        self.submit(argv, InternalClient(0, answered, client.close_unknown), is_repeat)
 
     def _note(self, names: list[bytes], loads: bool) -> None:
         if len(self._changed_here) > NAMES_MAX:
@@ -278,7 +278,7 @@ class LibrarySpreading(Spreading):
     def _is_applied(self, argv: Argv) -> bool:
         if argv[1].upper() == b"DELETE":
             return argv[2] in self._removed
-        wanted = texts_of(argv)
+        wanted = sources_of(argv)
         return bool(wanted) and wanted.items() <= self._sources.items()
 
     def _capture(self, keyspace: Keyspace) -> Callable[[], None]:

@@ -5,18 +5,18 @@ from collections.abc import Callable
 from respkv.errors import CommandError, Unblocked
 from respkv.keyspace.keyspace import Watched
 from respkv.node.clients.session import Session
-from respkv.replica.client import Client, Wait
+from respkv.replica.client import BlockedCallHandle, Client
 from respkv.wire.reply import OK, OK_RESP, Reply
 from respkv.wire.streamed_reply import Encoded, encode_or_begin
 
 
-class Stream(Client):
+class PartitionClient(Client):
     """Represents one connection to one partition's replica, and buffers that replica's replies."""
 
     def __init__(
         self,
         connection: Session,
-        reply_order: "Lane",
+        reply_order: "ReplyOrder",
         partition: int,
         moved: Callable[[Session, int], CommandError],
     ) -> None:
@@ -45,9 +45,9 @@ class Stream(Client):
         """Count an error inside the reply to a transaction."""
         self.connection.count_error(error)
 
-    def park(self, wait: Wait) -> None:
+    def block(self, wait: BlockedCallHandle) -> None:
         """Block the connection: its last command waits for a key."""
-        self.connection.park(wait)
+        self.connection.block(wait)
 
     def send_replies(self) -> None:
         """Flush the replies that are next in request order."""
@@ -61,27 +61,27 @@ class Stream(Client):
 
 
 # The source of the next replies: a partition client and a count, or None and a ready reply.
-Awaited = tuple[Stream | None, int, Encoded]
+Awaited = tuple[PartitionClient | None, int, Encoded]
 
 
-class Lane:
+class ReplyOrder:
     """The router's state for one client: reply order, slot map, held commands and watched slots."""
 
     def __init__(self, masters: frozenset[int]) -> None:
         self.masters = masters  # masters in the slot map that this client saw last
         self.has_map = False  # False: `masters` is only a guess from when the client connected
-        self.streams: dict[int, Stream] = {}
-        self.order: list[Awaited] = []
-        self.is_gathering = False
+        self.partition_clients: dict[int, PartitionClient] = {}
+        self.awaited: list[Awaited] = []
+        self.in_fan_out = False
         self.held_since_ms = 0  # when a command began to wait for a leader; 0 if none waits
         self.has_waited = False  # the hold has timed out: reply now, with or without a leader
         self.watches: list[Watched] = []  # the WATCH list that `watched_slots` belongs to
         self.watched_slots: set[int] = set()
         self._is_closed = False
 
-    def expect(self, source: Stream) -> None:
+    def expect(self, source: PartitionClient) -> None:
         """Record that the client's next reply comes from `source`."""
-        order = self.order
+        order = self.awaited
         if order and order[-1][0] is source:
             order[-1] = (source, order[-1][1] + 1, b"")
         else:
@@ -91,7 +91,7 @@ class Lane:
         """Pass the connection all replies that are ready, up to the first missing one."""
         if self._is_closed:
             return
-        order = self.order
+        order = self.awaited
         out: list[Encoded] = []
         done = 0
         broken = False
@@ -114,7 +114,7 @@ class Lane:
             order.clear()
         else:
             del order[:done]
-        connection.take_encoded(out)
+        connection.append_encoded(out)
         if broken:
             order.clear()
             connection.close_unknown()
@@ -123,5 +123,5 @@ class Lane:
     def close(self) -> None:
         """Release the partition clients of a closed connection, which breaks a reference cycle."""
         self._is_closed = True
-        self.streams.clear()
-        self.order.clear()
+        self.partition_clients.clear()
+        self.awaited.clear()

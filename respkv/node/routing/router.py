@@ -17,19 +17,19 @@ from respkv.errors import (
     CommandError,
     CrossSlot,
     KeylessInTransaction,
-    MapIsOld,
     Moved,
     SlotNotServed,
+    StaleSlotMap,
 )
 from respkv.keyspace.keyspace import Watched
 from respkv.keyspace.slots import slot_of
 from respkv.node.clients.session import Session
-from respkv.node.routing.fan_out import COMBINED, Gathering
+from respkv.node.routing.fan_out import FAN_OUT_COMMANDS, FanOut
 from respkv.node.routing.keyless_scripts import KeylessScripts
-from respkv.node.routing.keys_fan_out import Listing, copy_keys
-from respkv.node.routing.leader_rpc import LEADER_RPC_SEMANTICS, LeaderCalls
-from respkv.node.routing.reply_order import Lane, Stream
-from respkv.node.routing.stale_slot_maps import ClientKey, ShownMaps
+from respkv.node.routing.keys_fan_out import KeysReplyBuilder, copy_keys
+from respkv.node.routing.leader_rpc import LEADER_RPC_SEMANTICS, LeaderRpc
+from respkv.node.routing.reply_order import PartitionClient, ReplyOrder
+from respkv.node.routing.stale_slot_maps import ClientKey, StaleSlotMaps
 from respkv.node.runtime.loop import Loop
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.replica import Replica
@@ -50,7 +50,7 @@ class ClusterRouter:
         self,
         view: ClusterView,
         replicas: dict[int, Replica],
-        calls: LeaderCalls,
+        calls: LeaderRpc,
         keyless: KeylessScripts,
         runtime: Runtime,
         loop: Loop,
@@ -64,9 +64,9 @@ class ClusterRouter:
         self._config = config
         self.replicas = replicas
         self.calls = calls
-        self._stale_maps = ShownMaps()
+        self._stale_maps = StaleSlotMaps()
         self.redirections = 0  # MOVED replies sent
-        self._reply_orders: dict[int, Lane] = {}
+        self._reply_orders: dict[int, ReplyOrder] = {}
         self._held: list[Session] = []
 
     # --- what connections call ---------------------------------------------------------------
@@ -77,15 +77,15 @@ class ClusterRouter:
     def is_idle(self, connection: Session) -> bool:
         """Return whether every command of the client has been answered."""
         reply_order = self._reply_orders.get(connection.id)
-        return reply_order is None or not (reply_order.order or reply_order.is_gathering)
+        return reply_order is None or not (reply_order.awaited or reply_order.in_fan_out)
 
     def answer(self, connection: Session, reply: Reply) -> None:
         """Queue a ready reply behind the client's outstanding ones."""
         reply_order = self._reply_order(connection)
-        if reply_order.order:
+        if reply_order.awaited:
             if type(reply) is not bytes and isinstance(reply, CommandError):
                 connection.count_error(reply)
-            reply_order.order.append((None, 1, encode_or_begin(reply, connection.resp)))
+            reply_order.awaited.append((None, 1, encode_or_begin(reply, connection.resp)))
         else:
             if not connection.replies:
                 self._runtime.replies_ready(connection)
@@ -174,7 +174,7 @@ class ClusterRouter:
             CommandError: its keys span several slots, another node leads their slot, or the
                 command needs a fan-out.
         """
-        if command.name in COMBINED:
+        if command.name in FAN_OUT_COMMANDS:
             raise KeylessInTransaction
         slot = slot_of_command(command, argv)
         if slot == UNROUTED:
@@ -215,7 +215,7 @@ class ClusterRouter:
             return True
         raise error
 
-    def copies(self, connection: Session) -> tuple[int, bool]:
+    def acknowledging_replicas(self, connection: Session) -> tuple[int, bool]:
         """Return how many peers hold the client's writes on disk, and whether that may still rise.
 
         Once this node stops leading one of the partitions, it sees no further acknowledgements
@@ -223,7 +223,7 @@ class ClusterRouter:
         """
         written = [
             (self.replicas.get(partition), source.written_index)
-            for partition, source in self._reply_order(connection).streams.items()
+            for partition, source in self._reply_order(connection).partition_clients.items()
             if source.written_index
         ]
         if not written:
@@ -235,7 +235,12 @@ class ClusterRouter:
             return min(self.view.replication_factor - 1, sum(others)), True
         majority = self.view.replication_factor // 2  # lower bound if the replica has moved away
         return (
-            min([majority if each is None else each.copies(index) for each, index in written]),
+            min(
+                [
+                    majority if each is None else each.followers_holding(index)
+                    for each, index in written
+                ]
+            ),
             all([each is not None and each.leads for each, _ in written]),
         )
 
@@ -243,7 +248,9 @@ class ClusterRouter:
         """Cancel the client's blocking command if that is not applied yet, and refuse later ones."""
         connection.has_closed = True
         reply_order = self._reply_orders.get(connection.id)
-        for partition, source in () if reply_order is None else reply_order.streams.items():
+        for partition, source in (
+            () if reply_order is None else reply_order.partition_clients.items()
+        ):
             if partition in self.replicas:
                 self.replicas[partition].client_closed(source)
 
@@ -254,7 +261,7 @@ class ClusterRouter:
             reply_order.close()
             lacks_master = not reply_order.masters.issuperset(self.view.preferred)
             if reply_order.has_map and connection.library and lacks_master:
-                self._stale_maps.leave(_client_key(connection), reply_order.masters)
+                self._stale_maps.add(_client_key(connection), reply_order.masters)
         if connection in self._held:
             self._held.remove(connection)
 
@@ -268,7 +275,7 @@ class ClusterRouter:
         raw: bytes,
         logged: bool,
     ) -> None:
-        shares: dict[Stream, list[Argv]] = {}
+        shares: dict[PartitionClient, list[Argv]] = {}
         reply_order = self._reply_order(connection)
         routed = 0
         for position, argv in enumerate(argvs):
@@ -284,7 +291,9 @@ class ClusterRouter:
                     if not scripts.run(connection, command.handler, argv, following):
                         break
                     continue
-                if command.name not in COMBINED:  # such as OBJECT HELP, which needs no keyspace
+                if (
+                    command.name not in FAN_OUT_COMMANDS
+                ):  # such as OBJECT HELP, which needs no keyspace
                     self.answer(
                         connection, execute(command.handler, self._keyless.keyspace(), argv)
                     )
@@ -314,13 +323,13 @@ class ClusterRouter:
         self._submit_shares(command, shares, raw if is_one_partition else b"", logged)
 
     def _submit_shares(
-        self, command: Command, shares: dict[Stream, list[Argv]], raw: bytes, logged: bool
+        self, command: Command, shares: dict[PartitionClient, list[Argv]], raw: bytes, logged: bool
     ) -> None:
         for source, argvs in shares.items():
             self._submit_share(source, command, argvs, raw, logged)
 
     def _submit_share(
-        self, source: Stream, command: Command, argvs: list[Argv], raw: bytes, logged: bool
+        self, source: PartitionClient, command: Command, argvs: list[Argv], raw: bytes, logged: bool
     ) -> None:
         """Submit one partition's commands; `raw` is their RESP form, or empty to encode them."""
         replica = self.replicas[source.partition]
@@ -336,7 +345,7 @@ class ClusterRouter:
     def redirection(self, connection: Session, slot: int, to_itself: bool = False) -> CommandError:
         """Return the error for a command that this node cannot serve; see `redirect`."""
         preferred = self._config["cluster-preferred-endpoint-type"]
-        error = redirect(self.view, slot, connection.entrance, preferred, to_itself)
+        error = redirect(self.view, slot, connection.endpoint, preferred, to_itself)
         self.redirections += isinstance(error, Moved)
         return error
 
@@ -365,22 +374,26 @@ class ClusterRouter:
         replica = self.replicas.get(self._partition_of_slot[slot])
         return replica if replica is not None and replica.follows else None
 
-    def _reply_order(self, connection: Session) -> Lane:
+    def _reply_order(self, connection: Session) -> ReplyOrder:
         reply_order = self._reply_orders.get(connection.id)
         if reply_order is None:
-            reply_order = self._reply_orders[connection.id] = Lane(self.view.telling())
+            reply_order = self._reply_orders[connection.id] = ReplyOrder(self.view.key_reporters())
         return reply_order
 
-    def _partition_client(self, connection: Session, reply_order: Lane, partition: int) -> Stream:
-        source = reply_order.streams.get(partition)
+    def _partition_client(
+        self, connection: Session, reply_order: ReplyOrder, partition: int
+    ) -> PartitionClient:
+        source = reply_order.partition_clients.get(partition)
         if source is None:
-            source = reply_order.streams[partition] = Stream(
+            source = reply_order.partition_clients[partition] = PartitionClient(
                 connection, reply_order, partition, self._moved
             )
-        source.author = connection.author
+        source.principal = connection.principal
         return source
 
-    def _expecting(self, connection: Session, reply_order: Lane, replica: Replica) -> Stream:
+    def _expecting(
+        self, connection: Session, reply_order: ReplyOrder, replica: Replica
+    ) -> PartitionClient:
         """Return the partition client for a replica, and record it as the next reply's source."""
         source = self._partition_client(connection, reply_order, replica.partition)
         reply_order.expect(source)
@@ -409,26 +422,26 @@ class ClusterRouter:
             reply_order = self._reply_orders[connection.id]
             waited_ms = self._runtime.monotonic_ms() - reply_order.held_since_ms
             reply_order.has_waited = waited_ms >= self._config["cluster-hold-ms"]
-            connection.go_on()
+            connection.resume()
             reply_order.has_waited = False
             if connection not in self._held:
                 reply_order.held_since_ms = 0
 
     # --- fan-out -----------------------------------------------------------------------------
 
-    def map_shown(self, connection: Session) -> None:
+    def record_slot_map(self, connection: Session) -> None:
         """Record that the client has fetched the current slot map."""
         reply_order = self._reply_order(connection)
-        reply_order.masters, reply_order.has_map = self.view.telling(), True
+        reply_order.masters, reply_order.has_map = self.view.key_reporters(), True
 
-    def _has_stale_map(self, connection: Session, reply_order: Lane) -> bool:
+    def _has_stale_map(self, connection: Session, reply_order: ReplyOrder) -> bool:
         """Return whether the client's slot map may lack a master; true only once per change."""
         if not reply_order.has_map:
             reply_order.has_map = True
             reply_order.masters &= (
-                self._stale_maps.take(_client_key(connection)) or reply_order.masters
+                self._stale_maps.pop(_client_key(connection)) or reply_order.masters
             )
-        masters = self.view.telling()
+        masters = self.view.key_reporters()
         is_stale = (
             self.view.semantics >= LEADER_RPC_SEMANTICS and not masters <= reply_order.masters
         )
@@ -454,7 +467,7 @@ class ClusterRouter:
         return [
             number
             for number, replica in sorted(self.replicas.items())
-            if self.view.teller(number, replica.raft.voters) == self.view.own_number
+            if self.view.key_reporter(number, replica.raft.voters) == self.view.own_number
         ]
 
     def _fan_out(self, connection: Session, command: Command, argvs: list[Argv]) -> None:
@@ -472,14 +485,14 @@ class ClusterRouter:
             return
         reply_order = self._reply_order(connection)
         if command.name in SHARDED_READS and self._has_stale_map(connection, reply_order):
-            self.answer(connection, MapIsOld())
+            self.answer(connection, StaleSlotMap())
             if argvs[1:]:
                 self._fan_out(connection, command, argvs[1:])
             return
-        reply_order.is_gathering = True
+        reply_order.in_fan_out = True
 
         def done(reply: Reply) -> None:
-            reply_order.is_gathering = False
+            reply_order.in_fan_out = False
             if self._reply_orders.get(connection.id) is not reply_order:
                 return  # the client is gone
             if fan_out.has_unknown and command.flags & WRITE:
@@ -491,20 +504,20 @@ class ClusterRouter:
                         connection, reply_order, number
                     ).written_index = part.written_index
             self.answer(connection, reply)
-            self._loop.call_soon(connection.go_on)
+            self._loop.call_soon(connection.resume)
 
         connection.wait_with(argvs[1:])
         copies_keys = command.name == b"KEYS"
-        fan_out = Gathering(
+        fan_out = FanOut(
             self.replicas,
             wanted,
             self.calls,
             command.with_handler(copy_keys) if copies_keys else command,
             argvs[0],
-            COMBINED[command.name],
+            FAN_OUT_COMMANDS[command.name],
             self._keys_callback(connection, argvs[0], done) if copies_keys else done,
         )
-        fan_out.start(self.view.partitions, self._runtime.chance)
+        fan_out.start(self.view.partitions, self._runtime.rng)
 
     def _keys_callback(
         self,
@@ -516,16 +529,16 @@ class ClusterRouter:
         reply_order = self._reply_order(connection)
 
         def listed(encoded: bytes) -> None:
-            reply_order.is_gathering = False
+            reply_order.in_fan_out = False
             self._runtime.replies_ready(connection)
-            connection.take_encoded([encoded])
-            self._loop.call_soon(connection.go_on)
+            connection.append_encoded([encoded])
+            self._loop.call_soon(connection.resume)
 
         def copied(reply: Any) -> None:
             if isinstance(reply, CommandError):
                 done(reply)
                 return
-            builder = Listing(
+            builder = KeysReplyBuilder(
                 self.replicas,
                 argv[1],
                 self._loop.call_soon,

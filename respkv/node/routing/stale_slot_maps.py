@@ -14,13 +14,13 @@ MAPS_MAX: Final = 8  # per client
 ClientKey = tuple[str, bytes]  # address and library
 
 
-class ShownMaps:
+class StaleSlotMaps:
     """The slot maps that lack a master, and whose clients have not been notified yet."""
 
     def __init__(self) -> None:
         self._maps: dict[ClientKey, list[frozenset[int]]] = {}
 
-    def leave(self, client: ClientKey, masters: frozenset[int]) -> None:
+    def add(self, client: ClientKey, masters: frozenset[int]) -> None:
         """Store the masters that a closed connection was shown; evict the oldest maps if needed."""
         maps = self._maps.setdefault(client, [])
         maps.append(masters)
@@ -28,7 +28,7 @@ class ShownMaps:
         if len(self._maps) > CLIENTS_MAX:
             del self._maps[next(iter(self._maps))]
 
-    def take(self, client: ClientKey) -> frozenset[int] | None:
+    def pop(self, client: ClientKey) -> frozenset[int] | None:
         """Remove and return the masters that a new connection's client may have seen, if known."""
         maps = self._maps.get(client)
         if maps is None:

@@ -7,10 +7,10 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.errors import LogFailed
 from respkv.log.direct import STAGED_BYTES_MAX
-from respkv.log.spares import NO_ROOM
+from respkv.log.spares import DISK_FULL_ERRNOS
 from respkv.log.wal import Wal
 from respkv.node.runtime.fsync import Syncer
 from respkv.replica.client import Client
@@ -25,7 +25,7 @@ SLICE_MS: Final = 5
 # process adds about 100 us. Slower syncs go to that process, and the loop reads requests meanwhile.
 QUICK_SYNC_SECONDS: Final = 0.001
 QUICK_SYNCS_MIN: Final = 16
-NO_ROOM_SECONDS: Final = 0.1  # retry interval for a write that found the disk full
+DISK_FULL_RETRY_SECONDS: Final = 0.1  # retry interval for a write that found the disk full
 SEAL_SECONDS: Final = 0.01  # idle time after which the last batch is sealed
 
 
@@ -33,7 +33,7 @@ class NodeRuntime(Runtime):
     """Implements `Runtime` on an asyncio event loop."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, wal: Wal, syncer: Syncer) -> None:
-        self.chance = SeededChance(int.from_bytes(os.urandom(8), "little"))
+        self.rng = SeededRng(int.from_bytes(os.urandom(8), "little"))
         self.failed: asyncio.Future[None] = loop.create_future()
         self.log_writer: LogWriter
         self.current_client: Client | None = None  # the client whose input is being dispatched
@@ -98,7 +98,7 @@ class NodeRuntime(Runtime):
             self._syncer.sync(self.wal.sync_file, lsn)
             return
         started = time.perf_counter()
-        written, error = self._syncer.sync_here(self.wal.sync_file)
+        written, error = self._syncer.sync_inline(self.wal.sync_file)
         if error:
             self._sync_failed(lsn, written, error)
             return
@@ -114,9 +114,9 @@ class NodeRuntime(Runtime):
             self._quick_syncs = max(self._quick_syncs - 8, 0)
 
     def _sync_failed(self, lsn: int, written: bool, error: int) -> None:
-        if not written and error in NO_ROOM:
-            self.wal.promise_broken()
-            self._loop.call_later(NO_ROOM_SECONDS, self._sync_again, lsn)
+        if not written and error in DISK_FULL_ERRNOS:
+            self.wal.handle_overwrite_enospc()
+            self._loop.call_later(DISK_FULL_RETRY_SECONDS, self._sync_again, lsn)
             return
         self.fail(
             LogFailed(

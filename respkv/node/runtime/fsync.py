@@ -36,7 +36,7 @@ class Syncer:
         # Duplicate the descriptor, because the WAL may close its own during the sync.
         self._thread.submit(self._sync_and_close, os.dup(file.fd), lsn)
 
-    def sync_here(self, file: File) -> tuple[bool, int]:
+    def sync_inline(self, file: File) -> tuple[bool, int]:
         """Write and sync inline. Return whether the write succeeded, and errno (0: durable)."""
         written = False
         try:

@@ -31,7 +31,7 @@ def _warn(fs: FileSystem, directory: str, name: str, advice: str) -> None:
     found = read_mark(fs, directory, name)
     if found is None:
         return
-    text = repr(found.text)[2:-1]
+    text = repr(found.source)[2:-1]
     logger.warning(
         "%s exited while running a script from the log: partition %d, entry %d.%d, '%s'. %s, kill "
         "the server if it is still running, and check what dropping the script would lose with: "

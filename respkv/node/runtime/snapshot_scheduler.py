@@ -17,15 +17,15 @@ from respkv.node.runtime.asyncio_runtime import NodeRuntime
 from respkv.node.runtime.legacy_script_warning import warn_of_snapshot
 from respkv.node.runtime.snapshot_fallback import SnapshotFallback
 from respkv.own_modules import run_module
-from respkv.replica.snapshots.consistency_check import Comparing
+from respkv.replica.snapshots.consistency_check import ConsistencyChecker
 from respkv.replica.snapshots.manager import (
     SnapshotJob,
-    SnapshotKeeper,
+    SnapshotManager,
     begin_snapshots,
     due_snapshots,
 )
 from respkv.system import system
-from respkv.system.portable import ONLY_WHEN_IDLE
+from respkv.system.portable import IDLE_NICENESS
 
 logger = logging.getLogger("respkv")
 
@@ -47,17 +47,17 @@ def niceness_of(log_bytes: int, is_awaited: bool, is_cramped: bool) -> int:
     """
     if is_cramped or is_awaited:
         return 0
-    return ONLY_WHEN_IDLE if log_bytes >= LONG_LOG_BYTES else NICENESS
+    return IDLE_NICENESS if log_bytes >= LONG_LOG_BYTES else NICENESS
 
 
-class Snapshots:
+class SnapshotScheduler:
     """Runs one snapshot pass at a time, over all or the due partitions, and records the result."""
 
     def __init__(
         self,
         config: Config,
         runtime: NodeRuntime,
-        managers: Callable[[], list[SnapshotKeeper]],
+        managers: Callable[[], list[SnapshotManager]],
         spawn: Callable[[Coroutine[object, object, None]], None],
         fs: FileSystem,
         child: str,
@@ -71,7 +71,9 @@ class Snapshots:
         self.last_time = time.time()
         self.last_ok = True
         self.last_seconds = -1
-        self.comparing: Comparing | None = None  # checks digests against those of peers
+        self.consistency_check: ConsistencyChecker | None = (
+            None  # checks digests against those of peers
+        )
         self._config = config
         self._runtime = runtime
         self._managers = managers
@@ -106,14 +108,14 @@ class Snapshots:
             self._start(due, None, any([manager.is_wanted for manager in due]))
 
     def _start(
-        self, managers: list[SnapshotKeeper], then: Callable[[bool], None] | None, is_awaited: bool
+        self, managers: list[SnapshotManager], then: Callable[[bool], None] | None, is_awaited: bool
     ) -> None:
         if not self.running:
             self.running = True
             self._spawn(self._run(managers, then, is_awaited))
 
     async def _run(
-        self, managers: list[SnapshotKeeper], then: Callable[[bool], None] | None, is_awaited: bool
+        self, managers: list[SnapshotManager], then: Callable[[bool], None] | None, is_awaited: bool
     ) -> None:
         ok = False
         began = self.began = time.time()
@@ -135,7 +137,7 @@ class Snapshots:
         for start in queued:
             start()
 
-    async def _build(self, managers: list[SnapshotKeeper], is_awaited: bool) -> bool:
+    async def _build(self, managers: list[SnapshotManager], is_awaited: bool) -> bool:
         """Bring the partitions' snapshots up to date. Return whether all are durable."""
         runtime, loop = self._runtime, asyncio.get_running_loop()
         begun: asyncio.Future[list[SnapshotJob] | None] = loop.create_future()
@@ -146,8 +148,8 @@ class Snapshots:
             return False
         if not jobs:  # no new entries: the existing snapshots are current
             return True
-        if self.comparing is not None:
-            self.comparing.begun(jobs)
+        if self.consistency_check is not None:
+            self.consistency_check.begun(jobs)
         try:
             status, output = await self._run_process(jobs, is_awaited)
         except OSError as error:
@@ -178,15 +180,15 @@ class Snapshots:
                     job.index,
                     digest,
                 )
-                if self.comparing is not None and manager.snapshot_index == job.index:
-                    self.comparing.durable(job.partition, job.index, digest)
+                if self.consistency_check is not None and manager.snapshot_index == job.index:
+                    self.consistency_check.durable(job.partition, job.index, digest)
         if status != 0:
             logger.error("the snapshot process exited with status %d", status)
             warn_of_snapshot(self._fs, self._directory)
         self._fallback.process_ended(status, time.monotonic(), self._data_bytes())
         return not has_failed
 
-    def _lacks_memory(self, managers: list[SnapshotKeeper]) -> bool:
+    def _lacks_memory(self, managers: list[SnapshotManager]) -> bool:
         copy_bytes = max([manager.copy_bytes() for manager in managers], default=0)
         return self._fallback.is_needed(
             time.monotonic(), self._data_bytes(), copy_bytes, system.memory_headroom()
@@ -195,7 +197,7 @@ class Snapshots:
     def _data_bytes(self) -> int:
         return sum([manager.data_bytes() for manager in self._managers()])
 
-    async def _build_in_server(self, managers: list[SnapshotKeeper]) -> bool:
+    async def _build_in_server(self, managers: list[SnapshotManager]) -> bool:
         """Write snapshots from the live keyspaces, one at a time, without a copy of the data."""
         runtime, loop = self._runtime, asyncio.get_running_loop()
         rolled: asyncio.Future[bool] = loop.create_future()
@@ -205,7 +207,7 @@ class Snapshots:
             return False
         all_ok = True
         for manager in managers:
-            if manager.has_news():
+            if manager.has_new_entries():
                 began = time.monotonic()
                 ok = await self._write_live(manager)
                 recorded: asyncio.Future[None] = loop.create_future()
@@ -224,7 +226,7 @@ class Snapshots:
             self._fallback.server_saved(self._data_bytes())
         return all_ok
 
-    async def _write_live(self, manager: SnapshotKeeper) -> bool:
+    async def _write_live(self, manager: SnapshotManager) -> bool:
         steps = manager.writing_live()
         problem = "its state is being replaced, or a script's writes are not committed"
         try:
@@ -247,7 +249,7 @@ class Snapshots:
         instead.
         """
         wal = self._runtime.wal
-        niceness = niceness_of(wal.bytes_used(), is_awaited, wal.is_cramped())
+        niceness = niceness_of(wal.bytes_used(), is_awaited, wal.is_low_on_space())
         while True:
             process = self._start_process(jobs, niceness)
             ended = asyncio.ensure_future(asyncio.to_thread(process.communicate))
@@ -294,7 +296,7 @@ class Snapshots:
         return (
             self.is_requested
             or any([manager.is_wanted for manager in self._managers()])
-            or wal.is_cramped()
+            or wal.is_low_on_space()
             or wal.bytes_held() > self._config["log-bytes-max"] // 2
         )
 

@@ -42,19 +42,21 @@ class Monitors:
             client.monitors = False
             self._changed()
 
-    def tell(self, client: Session, command: Command, argv: Argv) -> None:
+    def report(self, client: Session, command: Command, argv: Argv) -> None:
         """Report a client's command, unless it is flagged ADMIN or SKIP_MONITOR."""
         if command.flags & SCRIPT or not command.flags & (ADMIN | SKIP_MONITOR):
             self._show(client.db, client.peer.encode(), argv)
 
-    def tell_script_call(self, db: int, argv: Argv) -> None:
+    def report_script_call(self, db: int, argv: Argv) -> None:
         """Report a command that a script has called."""
         self._show(db, b"lua", argv)
 
     def _show(self, db: int, origin: bytes, argv: Argv) -> None:
         argv, now = redacted(argv), time.time()
         for client in self._clients.values():
-            words = b" ".join([_quoted(argument) for argument in shown_to(client.rights, argv)])
+            words = b" ".join(
+                [_quoted(argument) for argument in shown_to(client.permissions, argv)]
+            )
             client.push(b"+%.6f [%d %b] %b\r\n" % (now, db, origin, words))
 
 

@@ -9,9 +9,9 @@ from respkv.acl.user import User
 from respkv.acl.visibility import REDACTED, shown_to
 from respkv.commands.table import FAST, INTERNAL, SKIP_SLOWLOG, lookup
 from respkv.config import Config
-from respkv.keyspace.command_stats import SLOW_NEVER, Usage
+from respkv.keyspace.command_stats import SLOW_NEVER, CommandStats
 from respkv.node.clients.session import Session
-from respkv.node.routing.reply_order import Stream
+from respkv.node.routing.reply_order import PartitionClient
 from respkv.node.stats.latency import Latency
 from respkv.wire.run import Argv
 
@@ -118,16 +118,16 @@ def _hide(argv: Argv, indexes: "range | list[int]") -> Argv:
 # --- recording -------------------------------------------------------------------------------
 
 
-class SlowCalls:
+class SlowCommandRecorder:
     """Feeds the slow log and the latency monitor with the timings that `CommandStats` reports."""
 
-    def __init__(self, config: Config, now_ms: Callable[[], int], stats: Usage) -> None:
+    def __init__(self, config: Config, now_ms: Callable[[], int], stats: CommandStats) -> None:
         self.log = SlowLog()
         self.latency = Latency()
         self._config = config
         self._now_ms = now_ms
         self._stats = stats
-        stats.tell_slow = self._record_slow
+        stats.on_slow_call = self._record_slow
 
     def config_changed(self) -> None:
         """Apply the thresholds of the slow log and the latency monitor."""
@@ -142,7 +142,7 @@ class SlowCalls:
         command = lookup(argv[0])
         if command is None or command.flags & (INTERNAL | SKIP_SLOWLOG):
             return
-        if isinstance(client, Stream):
+        if isinstance(client, PartitionClient):
             client = client.connection
         peer, name = b"?:0", b""  # a client of another node
         if isinstance(client, Session):

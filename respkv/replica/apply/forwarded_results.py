@@ -8,14 +8,14 @@ has failed by then.
 import struct
 from typing import Final
 
-from respkv.commands.common.blocking import Parked
+from respkv.commands.common.blocking import BlockedReply
 from respkv.commands.table import SCRIPT, Argv, lookup
 from respkv.errors import CommandError, InvariantViolation
 from respkv.replica.apply.effects_log import encode_watched, read_watched
 from respkv.replica.apply.speculative_run import Outcome
-from respkv.replica.apply.transaction import LaterReply, Transaction
+from respkv.replica.apply.transaction import DeferredReply, Transaction
 from respkv.replica.batch import LOCAL, Handler, Item, select_in_transaction
-from respkv.replica.principal import NODE, read_author
+from respkv.replica.principal import NODE, read_principal
 from respkv.scripts.as_user import AsUser
 from respkv.wire.reply import EncodedReply, Reply, encode
 from respkv.wire.request import RequestParser
@@ -29,7 +29,7 @@ TOO_LONG: Final = (
     b"connect to the leader for replies of this size"
 )
 
-PARKED: Final = 0  # kinds of results
+BLOCKED: Final = 0  # kinds of results
 REPLIES: Final = 1
 QUEUED: Final = 2  # replies to a transaction's commands, except its connection-local ones
 _RESULT: Final = struct.Struct("<BIQi")  # kind, number of replies or position, timeout, database
@@ -65,7 +65,7 @@ def read_items(payload: bytes) -> tuple[list[Item], list[int]]:
             name = argv[0]
             if name in (_ITEM, _TRANSACTION):
                 db, kind, resp = map(int, argv[1:4])
-                principal = read_author(argv[4:])
+                principal = read_principal(argv[4:])
                 versions.append(resp)
                 transaction = Transaction() if name == _TRANSACTION else None
                 handler: Handler | None = transaction
@@ -102,11 +102,11 @@ def encode_results(outcomes: list[Outcome], versions: list[int]) -> bytes:
     for outcome, resp in zip(outcomes, versions, strict=False):
         handler = outcome.item[1]
         replies = outcome.replies
-        if outcome.parked is not None:
-            position, blocked = outcome.parked
-            parts.append(_RESULT.pack(PARKED, position, blocked.timeout_ms, 0))
+        if outcome.blocked is not None:
+            position, blocked = outcome.blocked
+            parts.append(_RESULT.pack(BLOCKED, position, blocked.timeout_ms, 0))
             continue
-        if isinstance(handler, Transaction) and type(replies[0]) is LaterReply:
+        if isinstance(handler, Transaction) and type(replies[0]) is DeferredReply:
             replies = handler.replies
             parts.append(_RESULT.pack(QUEUED, len(replies), 0, handler.last_db))
         else:
@@ -133,13 +133,13 @@ class Results:
     def __bool__(self) -> bool:
         return self._at < len(self._payload)
 
-    def take(self, item: Item) -> tuple[list[Reply], tuple[int, Parked] | None]:
+    def pop(self, item: Item) -> tuple[list[Reply], tuple[int, BlockedReply] | None]:
         """Return the next item's replies, and the position of its last call if that blocked."""
         handler = item[1]
         kind, count, timeout_ms, db = _RESULT.unpack_from(self._payload, self._at)
         self._at += _RESULT.size
-        if kind == PARKED:
-            return [], (count, Parked(timeout_ms))
+        if kind == BLOCKED:
+            return [], (count, BlockedReply(timeout_ms))
         replies = [self._reply() for _ in range(count)]
         if kind == QUEUED and isinstance(handler, Transaction):
             return [handler.finish_with(replies, db)], None

@@ -11,37 +11,37 @@ from typing import Final
 
 from respkv.consensus.raft import LEADER, Raft
 from respkv.entry import VOID, VOID_SEMANTICS, Entry
-from respkv.log.apply_marks import DEATHS, FATAL, no_marks
+from respkv.log.apply_marks import CRASHES, POISON_INDEX, no_marks
 
 logger = logging.getLogger("respkv")
 
-DEATHS_MAX: Final = 2  # a single crash may have another cause, such as a kill
+CRASHES_MAX: Final = 2  # a single crash may have another cause, such as a kill
 REPORT_TICKS: Final = 5
-HAND_OVER_TICKS: Final = 20
+TRANSFER_TICKS: Final = 20
 
 
-class FatalEntries:
+class PoisonEntries:
     """Halts one replica before a poison entry, and skips the entry once it is voided."""
 
     def __init__(self, partition: int, raft: Raft) -> None:
         self.marks = no_marks()
-        self.stands_before = 0  # the entry that this replica refuses to apply; 0: none
+        self.halted_before = 0  # the entry that this replica refuses to apply; 0: none
         self._partition = partition
         self._raft = raft
-        self.left_out: set[int] = set()
+        self.skipped: set[int] = set()
         self._ticks = 0
 
-    def take_marks(self, marks: memoryview, applied_index: int) -> None:
+    def restore_marks(self, marks: memoryview, applied_index: int) -> None:
         """Load the previous process's apply marks, and halt if they identify a poison entry."""
         self.marks = marks
-        if marks[DEATHS] >= DEATHS_MAX and marks[FATAL] > applied_index:
-            self.stand_before(marks[FATAL])
+        if marks[CRASHES] >= CRASHES_MAX and marks[POISON_INDEX] > applied_index:
+            self.halt_before(marks[POISON_INDEX])
             logger.error(
                 "partition %d: the process crashed %d times while applying entry %d; this replica "
                 "halts before that entry until another voter applies it or all agree to skip it",
                 self._partition,
-                marks[DEATHS],
-                marks[FATAL],
+                marks[CRASHES],
+                marks[POISON_INDEX],
             )
 
     def allowed(self, entry: Entry) -> Entry | None:
@@ -51,53 +51,53 @@ class FatalEntries:
         if voided_by:
             if voided_by > raft.commit_index:
                 return None
-            self.left_out.add(index)
-            if self.stands_before == index:  # a halt before a later entry stays in effect
-                self.stand_before(0)
+            self.skipped.add(index)
+            if self.halted_before == index:  # a halt before a later entry stays in effect
+                self.halt_before(0)
             logger.warning(
                 "partition %d: entry %d is skipped because it crashed every voter",
                 self._partition,
                 index,
             )
             return entry.without_payload()
-        if index == self.stands_before:
+        if index == self.halted_before:
             return None
-        if entry.kind == VOID and int(entry.payload) not in self.left_out:
+        if entry.kind == VOID and int(entry.payload) not in self.skipped:
             # This replica has already applied the voided entry, so it needs the leader's snapshot.
-            self.stand_before(index)
+            self.halt_before(index)
             return None
         return entry
 
     def moved_to(self, index: int) -> None:
         """Resume applying if the snapshot installed at `index` covers the poison entry."""
-        if index >= self.stands_before:
-            self.stand_before(0)
+        if index >= self.halted_before:
+            self.halt_before(0)
 
     def tick(self) -> bool:
         """Report a halt to the leader; on the leader, void the entry or transfer leadership.
 
         Return whether Raft may have new output.
         """
-        raft, index = self._raft, self.stands_before
+        raft, index = self._raft, self.halted_before
         if not index:
             return False
         self._ticks += 1
         if raft.role != LEADER:
             if self._ticks % REPORT_TICKS == 0:
-                raft.report()
-        elif not self.void_if_all_stand() and self._ticks % HAND_OVER_TICKS == 0:
+                raft.report_halt()
+        elif not self.void_if_all_halted() and self._ticks % TRANSFER_TICKS == 0:
             # The next leader has applied the entry, or will try to
             targets = self._unhalted_voters()
             if targets:
-                raft.transfer(targets[self._ticks // HAND_OVER_TICKS % len(targets)])
+                raft.transfer(targets[self._ticks // TRANSFER_TICKS % len(targets)])
         return True
 
-    def void_if_all_stand(self) -> bool:
+    def void_if_all_halted(self) -> bool:
         """Void the entry if all voters have halted before it; return whether this call did so."""
-        raft, index = self._raft, self.stands_before
+        raft, index = self._raft, self.halted_before
         if not index or raft.role != LEADER or index in raft.voids or self._unhalted_voters():
             return False
-        if raft.semantics < VOID_SEMANTICS or raft.is_handing_over:
+        if raft.semantics < VOID_SEMANTICS or raft.is_transferring:
             return False
         raft.void(index)
         return True
@@ -105,13 +105,13 @@ class FatalEntries:
     def _unhalted_voters(self) -> list[int]:
         """Return the other voters that are not known to have halted before the same entry."""
         raft = self._raft
-        halted = raft.standing()
+        halted = raft.halted_peers()
         return [
             voter
             for voter in raft.voters
-            if voter != raft.node_id and halted.get(voter) != self.stands_before
+            if voter != raft.node_id and halted.get(voter) != self.halted_before
         ]
 
-    def stand_before(self, index: int) -> None:
+    def halt_before(self, index: int) -> None:
         """Halt the state machine before entry `index`; 0 resumes it."""
-        self.stands_before = self._raft.stands_before = index
+        self.halted_before = self._raft.halted_before = index

@@ -13,11 +13,11 @@ from respkv.entry import COMMANDS, FORWARDED, SEMANTICS, Entry
 from respkv.errors import InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.apply.effects_log import read_watched
-from respkv.replica.apply.transaction import Transaction, answer_to, checked
+from respkv.replica.apply.transaction import Transaction, checked, error_reply
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import Handler, select_in_transaction
 from respkv.replica.legacy.script_marks import ScriptMarks
-from respkv.replica.principal import AUTHOR, NODE, read_author
+from respkv.replica.principal import NODE, PRINCIPAL_COMMAND, read_principal
 from respkv.replica.protocol.forward import commands_of
 from respkv.scripts import commands as _scripts  # noqa: F401 - declares EVAL
 from respkv.wire.request import RequestParser
@@ -51,20 +51,20 @@ def _replay(keyspace: Keyspace, entry: Entry, payload: bytes, marks: ScriptMarks
         raise InvariantViolation(f"an entry's payload is not RESP: {payload[:64]!r}")
     runs = iter(all_runs)
     db, principal = 0, NODE
-    ready = keyspace.waiters.ready
+    ready = keyspace.blocked.ready
     keyspace.applying = True
     for argvs, _ in runs:
         name = argvs[0][0]
         handler = _handlers.get(name)
         if handler is None:
-            if name == AUTHOR:
-                principal = read_author(argvs[-1][1:])
+            if name == PRINCIPAL_COMMAND:
+                principal = read_principal(argvs[-1][1:])
                 continue
             if name.upper() == b"SELECT":
                 db = int(argvs[-1][1])
                 # This log does not record the number of databases
                 if db >= len(keyspace.databases):
-                    keyspace.keep_databases(db + 1)
+                    keyspace.resize_databases(db + 1)
                 continue
             if name.upper() == b"MULTI":
                 handler = _read_transaction(runs, entry, all_runs, marks)
@@ -77,7 +77,7 @@ def _replay(keyspace: Keyspace, entry: Entry, payload: bytes, marks: ScriptMarks
             try:  # `execute`, inlined: the call alone would cost 60 of about 900 ns
                 handler(keyspace, argv)
             except Exception as error:
-                answer_to(error, argv)
+                error_reply(error, argv)
             if ready:
                 serve_ready(keyspace)
             keyspace.position += 1

@@ -9,11 +9,11 @@ rebuilt.
 
 from collections.abc import Callable
 
-from respkv.commands.common.blocking import Parked, caller
+from respkv.commands.common.blocking import BlockedReply, caller
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Change, Keyspace
 from respkv.replica.apply.effects_log import EntryEffects
-from respkv.replica.apply.transaction import answer_to, checked
+from respkv.replica.apply.transaction import checked, error_reply
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Batch, Item
 from respkv.scripts.preemption import Run
@@ -28,12 +28,12 @@ class Outcome:
     def __init__(self, item: Item) -> None:
         self.item = item
         self.replies: list[Reply] = []
-        self.parked: tuple[int, Parked] | None = None  # the position of a call that blocked
+        self.blocked: tuple[int, BlockedReply] | None = None  # the position of a call that blocked
         self.messages: list[Message] = []
         self.changed: list[Change] | None = None  # None unless changes are recorded
 
 
-class BatchRun:
+class SpeculativeRun:
     """The speculative execution of one batch; a long script is preempted and resumed later."""
 
     def __init__(
@@ -64,7 +64,7 @@ class BatchRun:
         """Whether the preempted script has called a write command."""
         return self.effects.has_called
 
-    def take_rest(self) -> list[Item]:
+    def pop_rest(self) -> list[Item]:
         """Remove and return the items that did not run because the entry is full."""
         items = self.batch.items
         rest = items[len(self.outcomes) :]
@@ -103,8 +103,8 @@ class BatchRun:
         if keyspace.db_index != db:
             keyspace.select(db)
         effects.is_logged = kind in (LOGGED, COMPOSED)
-        ends = keyspace.usage.ends_of(handler, argvs)
-        began = keyspace.usage.clock()
+        ends = keyspace.command_stats.ends_of(handler, argvs)
+        began = keyspace.command_stats.clock()
         run = handler if kind == LOGGED else checked(handler, principal, keyspace)
         for argv in argvs:
             refusal = principal.refusal(keyspace, argv) if kind == LOGGED else None
@@ -120,21 +120,21 @@ class BatchRun:
             try:
                 reply = run(keyspace, argv)
             except Exception as error:
-                reply = answer_to(error, argv)
+                reply = error_reply(error, argv)
             if isinstance(reply, CommandError):  # a script may return one as well
-                keyspace.usage.fail(handler, argv)
-            if type(reply) is Parked:
-                outcome.parked = keyspace.position, reply
+                keyspace.command_stats.fail(handler, argv)
+            if type(reply) is BlockedReply:
+                outcome.blocked = keyspace.position, reply
             else:
                 outcome.replies.append(frozen(reply))
             if kind == LOGGED or (kind == COMPOSED and effects.end(db)):
                 keyspace.applying = True
-                if keyspace.waiters.ready:
+                if keyspace.blocked.ready:
                     serve_ready(keyspace)
                 keyspace.position += 1
             if ends is not None:
-                ends.append(keyspace.usage.clock())
-        keyspace.usage.took(handler, argvs, len(argvs), began, client, ends)
+                ends.append(keyspace.command_stats.clock())
+        keyspace.command_stats.record(handler, argvs, len(argvs), began, client, ends)
         if keyspace.changed:
             outcome.changed, keyspace.changed = keyspace.changed, []
 

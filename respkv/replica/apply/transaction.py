@@ -4,13 +4,13 @@ import logging
 from collections.abc import Callable
 from typing import Any, Final
 
-from respkv.commands.table import PUBSUB, RUNS_FIRST, Handler, lookup, resolve
-from respkv.errors import CommandError, InvariantViolation, LogTimeBehind, TakesLong
-from respkv.keyspace.command_stats import Usage
+from respkv.commands.table import PUBSUB, SPECULATIVE, Handler, lookup, resolve
+from respkv.errors import CommandError, InvariantViolation, LogTimeBehind, ScriptTooSlow
+from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.client import Client
-from respkv.replica.principal import NODE, Author
+from respkv.replica.principal import NODE, Principal
 from respkv.wire.reply import NULL_ARRAY, Reply, frozen
 from respkv.wire.streamed_reply import joined
 
@@ -18,13 +18,13 @@ logger = logging.getLogger(__name__)
 
 _RERAISED: Final = (
     *(MemoryError, RecursionError, OSError, InvariantViolation),
-    *(LogTimeBehind, TakesLong),
+    *(LogTimeBehind, ScriptTooSlow),
 )
 
 internal_errors = 0  # unexpected exceptions in handlers, which are bugs; CI fails if not 0
 
 
-def answer_to(error: Exception, argv: list[bytes]) -> CommandError:
+def error_reply(error: Exception, argv: list[bytes]) -> CommandError:
     """Return the error reply for a handler's exception, whether a client error or a bug.
 
     Raises:
@@ -52,13 +52,13 @@ def execute(
     try:
         return handler(subject, argv)
     except Exception as error:
-        reply = answer_to(error, argv)
+        reply = error_reply(error, argv)
         if isinstance(subject, Keyspace):
-            subject.usage.fail(handler, argv)
+            subject.command_stats.fail(handler, argv)
         return reply
 
 
-class LaterReply:
+class DeferredReply:
     """A deferred reply: `finish` computes it when it is next in the client's reply order."""
 
     def __init__(self, finish: Callable[[], Reply]) -> None:
@@ -74,14 +74,14 @@ class Transaction:
 
     def __init__(self, client: Client | None = None) -> None:
         self.client = client
-        self.author = NODE  # see `checked`
+        self.principal = NODE  # see `checked`
         self.commands: list[tuple[Handler, list[bytes], bool]] = []
         self.watches: list[Watched] = []
         self.last_db = -1  # the database selected at the end; -1: not executed yet
         self.writes = False  # whether any of the commands may change the keyspace
         self.has_scripts = False
         # It has commands that only the leader may run, before they are logged
-        self.runs_first = False
+        self.is_speculative = False
         self.may_grow = False  # whether any command may increase memory use
         self.slots: set[int] | None = None  # of its keys and the watched ones; cluster mode
         self.ran = False  # it was neither aborted by WATCH nor refused
@@ -95,8 +95,8 @@ class Transaction:
         if self._watch_broken(keyspace):
             return NULL_ARRAY
         self.ran = True
-        began = keyspace.usage.clock()
-        keyspace.may_park = False
+        began = keyspace.command_stats.clock()
+        keyspace.may_block = False
         replies: list[Reply] = []
         for handler, command_argv, local in self.commands:
             if local:
@@ -106,11 +106,11 @@ class Transaction:
                 # A read-only transaction is not logged, so it must not advance the position.
                 if keyspace.applying:
                     keyspace.position += 1
-            began = keyspace.usage.took(handler, [command_argv], 1, began, self.client)
+            began = keyspace.command_stats.record(handler, [command_argv], 1, began, self.client)
             replies.append(reply)
             if isinstance(reply, CommandError) and self.client is not None:
                 self.client.count_error(reply)
-        keyspace.may_park = True
+        keyspace.may_block = True
         self.last_db = keyspace.db_index
         return joined(replies)
 
@@ -127,8 +127,8 @@ class Transaction:
         if self._watch_broken(keyspace):
             return NULL_ARRAY
         self.ran = True
-        began = keyspace.usage.clock()
-        keyspace.may_park = False
+        began = keyspace.command_stats.clock()
+        keyspace.may_block = False
         for handler, command_argv, local in self.commands:
             command = lookup(command_argv[0])
             flags = 0 if command is None else command.flags
@@ -136,25 +136,25 @@ class Transaction:
             if local:
                 if not flags & PUBSUB:
                     reply = execute(handler, self.client, command_argv)
-            elif flags & RUNS_FIRST or not effects.is_logged:
+            elif flags & SPECULATIVE or not effects.is_logged:
                 keyspace.applying = False
                 reply = self._run(keyspace, handler, command_argv)
             else:
                 reply = self._run_logged(keyspace, effects, handler, command_argv)
-            began = keyspace.usage.took(handler, [command_argv], 1, began, self.client)
+            began = keyspace.command_stats.record(handler, [command_argv], 1, began, self.client)
             self.replies.append(reply)
         keyspace.applying = False
-        keyspace.may_park = True
+        keyspace.may_block = True
         self.last_db = keyspace.db_index
-        return LaterReply(self._finish)
+        return DeferredReply(self._finish)
 
     def _run(self, keyspace: Keyspace, handler: Handler, argv: list[bytes]) -> Reply:
-        return frozen(execute(checked(handler, self.author, keyspace), keyspace, argv))
+        return frozen(execute(checked(handler, self.principal, keyspace), keyspace, argv))
 
     def _run_logged(
         self, keyspace: Keyspace, effects: EntryEffects, handler: Handler, argv: list[bytes]
     ) -> Reply:
-        refusal = self.author.refusal(keyspace, argv)
+        refusal = self.principal.refusal(keyspace, argv)
         if refusal is not None:
             return refusal
         try:
@@ -190,7 +190,7 @@ class Transaction:
                 self.client.count_error(reply)
         return joined(self.replies)
 
-    def uncount(self, usage: Usage) -> None:
+    def uncount(self, usage: CommandStats) -> None:
         """Subtract the queued commands from the command statistics, as they will not run."""
         for _, argv, _ in self.commands:
             usage.call(resolve(argv).display_name, -1)
@@ -200,16 +200,16 @@ class Transaction:
         broken = any([keyspace.has_changed(watched) for watched in self.watches])
         keyspace.select(db)
         if broken and self.client is not None:
-            self.uncount(keyspace.usage)
+            self.uncount(keyspace.command_stats)
         return broken
 
 
-def checked(handler: Handler, principal: Author, keyspace: Keyspace) -> Handler:
+def checked(handler: Handler, principal: Principal, keyspace: Keyspace) -> Handler:
     """Return the handler, wrapped to recheck permissions if the ACL has changed since admission."""
     if principal.version >= keyspace.users.version:
         return handler
     if isinstance(handler, Transaction):
-        handler.author = principal
+        handler.principal = principal
         return handler
     return principal.checking(handler)
 

@@ -2,11 +2,11 @@
 
 from typing import Final
 
-from respkv.commands.common.blocking import NOT_SERVED, SERVERS
+from respkv.commands.common.blocking import NOT_SERVED, SERVE_FUNCTIONS
 from respkv.errors import Unblocked
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.values import type_name
-from respkv.replica.apply.transaction import answer_to
+from respkv.replica.apply.transaction import error_reply
 from respkv.wire.reply import NULL_ARRAY, Reply
 
 # Blocked calls fetched per key at a time; most pushes serve only the first
@@ -15,7 +15,7 @@ FETCHED_AT_ONCE: Final = 32
 
 def serve_ready(keyspace: Keyspace) -> None:
     """Serve the blocked calls on all ready keys in log order; that may make more keys ready."""
-    ready = keyspace.waiters.ready
+    ready = keyspace.blocked.ready
     selected_db = keyspace.db_index
     while ready:
         db_key = next(iter(ready))
@@ -26,7 +26,7 @@ def serve_ready(keyspace: Keyspace) -> None:
 
 
 def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> None:
-    blocked_calls = keyspace.waiters
+    blocked_calls = keyspace.blocked
     _fail_bound_calls(keyspace, db_key)
     skip = 0
     while True:
@@ -41,13 +41,13 @@ def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> None:
             if 0 < call.deadline_ms < keyspace.now_ms:
                 blocked_calls.answer(call, NULL_ARRAY)
                 continue
-            wanted_type, server = SERVERS[call.argv[0].upper()]
+            wanted_type, server = SERVE_FUNCTIONS[call.argv[0].upper()]
             reply: Reply = NOT_SERVED
             if type_name(value) == wanted_type:
                 try:
                     reply = server(keyspace, call.argv, db_key[1])
                 except Exception as error:
-                    reply = answer_to(error, call.argv)
+                    reply = error_reply(error, call.argv)
             if reply is NOT_SERVED:
                 skip += 1
             else:
@@ -56,8 +56,8 @@ def _serve_key(keyspace: Keyspace, db_key: tuple[int, bytes]) -> None:
 
 def _fail_bound_calls(keyspace: Keyspace, db_key: tuple[int, bytes]) -> None:
     """Fail the calls that require this key to exist, if it was deleted or changed type."""
-    for call in keyspace.waiters.bound_to(db_key):
+    for call in keyspace.blocked.bound_to(db_key):
         value = keyspace.lookup(db_key[1])
-        if value is None or type_name(value) != SERVERS[call.argv[0].upper()][0]:
+        if value is None or type_name(value) != SERVE_FUNCTIONS[call.argv[0].upper()][0]:
             error = Unblocked(b"UNBLOCKED the stream key no longer exists")
-            keyspace.waiters.answer(call, error)
+            keyspace.blocked.answer(call, error)

@@ -13,7 +13,7 @@ from respkv.consensus.raft import Raft
 from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.admission import Refusals
-from respkv.replica.apply.speculative_run import BatchRun
+from respkv.replica.apply.speculative_run import SpeculativeRun
 from respkv.replica.batch import (
     AWAITED_READ,
     COMPOSED,
@@ -28,7 +28,7 @@ from respkv.replica.client import Client
 from respkv.replica.core.log_clock import LogClock
 from respkv.replica.core.proposal_queue import ProposalQueue
 from respkv.replica.core.read_index_queue import ReadIndexQueue
-from respkv.replica.log_writer import LogWriter, Writer
+from respkv.replica.log_writer import LogClient, LogWriter
 from respkv.replica.runtime import Peers, Runtime
 from respkv.wire.reply import Reply
 from respkv.wire.run import encode_command
@@ -36,7 +36,7 @@ from respkv.wire.run import encode_command
 PRINCIPAL_SEMANTICS: Final = 4  # payloads name their principal with RESPKV.AUTHOR
 
 
-class ReplicaBase(Writer):
+class ReplicaBase(LogClient):
     """The state and the operations that the read path, the write path and the components share."""
 
     def __init__(
@@ -64,7 +64,7 @@ class ReplicaBase(Writer):
         self.forwards_writes = False  # replicated mode: a follower forwards writes to the leader
         self.redirects = True  # clients are redirected to the leader
         # The speculative run that is executing or uncommitted: the keyspace is ahead of the log.
-        self.speculative_run: BatchRun | None = None
+        self.speculative_run: SpeculativeRun | None = None
         self.lost_state = False  # the keyspace is wrong, and must be rebuilt or replaced
         self.read_queue = ReadIndexQueue()
         self._evict_serial = 0
@@ -111,13 +111,13 @@ class ReplicaBase(Writer):
         """Return whether a long script is in mid-run, paused so that other clients are served."""
         return self.speculative_run is not None and not self.speculative_run.is_logged
 
-    def copies(self, index: int) -> int:
+    def followers_holding(self, index: int) -> int:
         """Return how many followers are known to have persisted the log up to an applied `index`.
 
         A majority holds every applied entry, and this replica may be part of that majority. A
         follower learns of no further replicas until all of them hold the entry.
         """
-        if self.leading_term == 0 and index <= self.raft.held_by_all:
+        if self.leading_term == 0 and index <= self.raft.durable_on_all:
             return len(self.raft.voters) - 1
         majority = max([len(voters) // 2 for voters in self.raft.electorates])
         return max(majority, self.raft.matching(index))
@@ -158,7 +158,7 @@ class ReplicaBase(Writer):
         changed = self.keyspace.changed
         if changed:
             self.keyspace.changed = []
-            self.runtime.audience.keys_changed(client, changed)
+            self.runtime.notifier.keys_changed(client, changed)
 
     def release_barrier(self, client: Client) -> None:
         """Remove one of the client's `barriers`; after the last, submit its held commands."""
@@ -184,20 +184,20 @@ class ReplicaBase(Writer):
         batch = self.proposals.current
         if kind in (READ, AWAITED_READ) and argvs[0]:
             is_speculative = is_script(argvs)
-            if self.leading_term == 0 and is_speculative != batch.runs_first and batch.items:
+            if self.leading_term == 0 and is_speculative != batch.is_speculative and batch.items:
                 batch = self._seal_batch()
-            batch.runs_first |= is_speculative
+            batch.is_speculative |= is_speculative
         if client is not None:
-            is_replayed = kind in (LOGGED, COMPOSED) and not batch.runs_first
-            principal = batch.author if is_replayed else client.author
+            is_replayed = kind in (LOGGED, COMPOSED) and not batch.is_speculative
+            principal = batch.principal if is_replayed else client.principal
             batch.items.append(
                 (client, handler, argvs, client.db if db < 0 else db, kind, principal)
             )
             client.batch_serial = batch.serial
         else:
-            batch.items.append((None, handler, argvs, 0, kind, batch.author))
+            batch.items.append((None, handler, argvs, 0, kind, batch.principal))
         if len(batch.items) == 1:
-            batch.since = self.keyspace.usage.clock()
+            batch.since = self.keyspace.command_stats.clock()
         self.log_writer.touch(self)
 
     def log_client_context(self, client: Client) -> None:
@@ -205,8 +205,8 @@ class ReplicaBase(Writer):
         batch = self.proposals.current
         if client.db != batch.payload_db:
             batch.select(client.db)
-        if client.author is not batch.author and self.raft.semantics >= PRINCIPAL_SEMANTICS:
-            batch.log_principal(client.author)
+        if client.principal is not batch.principal and self.raft.semantics >= PRINCIPAL_SEMANTICS:
+            batch.log_principal(client.principal)
 
     def log_internal(self, command: Command, *arguments: bytes) -> None:
         """Add an internal command (RESPKV.*) to the current batch."""
@@ -244,11 +244,11 @@ class ReplicaBase(Writer):
             self.log_internal(self._evict_command, b"%d" % db, *pairs)
             self._evict_serial = self.proposals.current.serial
 
-    def keep_databases(self, count: int) -> None:
+    def log_database_count(self, count: int) -> None:
         """Log the number of databases, which holds from this entry on."""
         self.log_internal(self._databases_command, b"%d" % count)
 
-    def keep_register(self, version: int, document: str) -> None:
+    def log_topology(self, version: int, document: str) -> None:
         """Log a new version of the cluster topology; only the metadata group stores one."""
         self.log_internal(self._topology_command, b"%d" % version, document.encode())
 

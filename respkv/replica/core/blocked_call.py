@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from respkv.commands.table import Argv
 from respkv.errors import CommandError, Unblocked
-from respkv.keyspace.blocked import WaiterId
+from respkv.keyspace.blocked import BlockedCallId
 from respkv.replica.client import Client
 from respkv.wire.reply import NULL_ARRAY, Reply
 
@@ -24,7 +24,7 @@ class BlockedClientCall:
     def __init__(
         self,
         client: Client,
-        call_id: WaiterId,
+        call_id: BlockedCallId,
         timeout_ms: int,
         request_end: Callable[["BlockedClientCall"], None],
         argv: Argv,
@@ -35,11 +35,11 @@ class BlockedClientCall:
         self.argv = argv
         self.is_over = self.was_served = False
         self.deadline_ms = now_ms + timeout_ms if timeout_ms else 0  # by the monotonic clock
-        self.call_id: WaiterId | None = call_id  # None while it is being blocked again
+        self.call_id: BlockedCallId | None = call_id  # None while it is being blocked again
         self.reason = b""  # why it is to end; a new leader may drop it before that is applied
         self._request_end = request_end
 
-    def reblocked(self, call_id: WaiterId) -> None:
+    def reblocked(self, call_id: BlockedCallId) -> None:
         """Record that the call is blocked again, and log an end that was requested meanwhile."""
         self.call_id = call_id
         if self.reason:

@@ -7,10 +7,10 @@ entry that is not applied yet (RESPKV.CANCEL), or in a batch without an entry (i
 
 from functools import partial
 
-from respkv.commands.common.blocking import Parked, reply_for
+from respkv.commands.common.blocking import BlockedReply, unblock_reply
 from respkv.commands.table import Command, lookup
 from respkv.errors import InvariantViolation
-from respkv.keyspace.blocked import CALLER_SEMANTICS, WaiterId
+from respkv.keyspace.blocked import CALLER_SEMANTICS, BlockedCallId
 from respkv.replica.batch import LOGGED, PROPOSED, Argv, Batch
 from respkv.replica.client import Client, SubmittedCall
 from respkv.replica.core.base import ReplicaBase, internal_command
@@ -34,9 +34,9 @@ class BlockedClients:
     def __init__(self, proposals: ProposalQueue) -> None:
         self.node_starts = 0  # in replicated mode: makes tokens unique across restarts
         self._proposals = proposals
-        self._calls: dict[WaiterId, BlockedClientCall] = {}
+        self._calls: dict[BlockedCallId, BlockedClientCall] = {}
         self._reblocking: dict[Client, BlockedClientCall] = {}
-        self._closed_calls: list[WaiterId] = []  # stay in `_calls` until the next tick
+        self._closed_calls: list[BlockedCallId] = []  # stay in `_calls` until the next tick
         self._unlogged_unblocks: list[tuple[Command, Argv]] = []  # their batch got no entry
         self._token_count = 0
         self._unreachable: set[int] = set()  # node ids
@@ -88,7 +88,7 @@ class BlockedClients:
 
     def record_forwarded(self, replica: ReplicaBase, index: int, node: int) -> None:
         """Record the node of the calls that a just applied, forwarded entry has blocked."""
-        replica.keyspace.waiters.note_node(index, node)
+        replica.keyspace.blocked.set_node(index, node)
         if node in self._unreachable or node in self._unresponsive:
             self._drop_calls_of(replica, node)
 
@@ -98,7 +98,7 @@ class BlockedClients:
         If the node is alive, it blocks its calls again.
         """
         if replica.leading_term:
-            for (index, position), blocked_call in replica.keyspace.waiters.by_id.items():
+            for (index, position), blocked_call in replica.keyspace.blocked.by_id.items():
                 if blocked_call.node == node:
                     self._log_unblock(replica, index, position, b"LOST")
             for batch in self._proposals.sealed:  # which of their calls will block is not known yet
@@ -156,7 +156,7 @@ class BlockedClients:
     def _withdraw(
         self, replica: ReplicaBase, batch: Batch, client: Client, call: SubmittedCall
     ) -> None:
-        reply = reply_for(call.cancelled_for)
+        reply = unblock_reply(call.cancelled_for)
         run = replica.speculative_run
         is_running = run is not None and run.batch is batch
         if not is_running and batch.withdraw(client, call, reply):
@@ -175,7 +175,7 @@ class BlockedClients:
             self._log_unblock(replica, index, position, call.reason)
 
     def block(
-        self, replica: ReplicaBase, client: Client | None, position: int, blocked: Parked
+        self, replica: ReplicaBase, client: Client | None, position: int, blocked: BlockedReply
     ) -> None:
         """Register the client whose call blocked at a position of the entry being applied."""
         call_id = (replica.keyspace.index, position)
@@ -185,9 +185,9 @@ class BlockedClients:
         if call is not None:
             self._calls[call_id] = call
             call.reblocked(call_id)
-            client.park(call)
+            client.block(call)
             return
-        blocked_call = replica.keyspace.waiters.by_id.get(call_id)
+        blocked_call = replica.keyspace.blocked.by_id.get(call_id)
         argv = [] if blocked_call is None else blocked_call.argv
         now_ms = replica.runtime.monotonic_ms()
         call = BlockedClientCall(
@@ -195,11 +195,11 @@ class BlockedClients:
         )
         self._calls[call_id] = call
         client.is_blocked = True
-        client.park(call)
+        client.block(call)
 
     def answer_unblocked(self, replica: ReplicaBase) -> None:
         """Answer the calls that the keyspace has unblocked, and resubmit those it has dropped."""
-        for call_id, reply in replica.keyspace.waiters.answered:
+        for call_id, reply in replica.keyspace.blocked.answered:
             call = self._calls.pop(call_id, None)
             if call is None:
                 continue
@@ -210,10 +210,10 @@ class BlockedClients:
                 if not call.reason and (left_ms > 0 or not call.timeout_ms):
                     self._reblock(replica, call, left_ms)
                     continue
-                reply = reply_for(call.reason or b"TIMEOUT")
+                reply = unblock_reply(call.reason or b"TIMEOUT")
             self._finish_call(call, reply)
             replica.reply_all(call.client, [reply])
-        replica.keyspace.waiters.answered.clear()
+        replica.keyspace.blocked.answered.clear()
 
     def _finish_call(self, call: BlockedClientCall, reply: Reply) -> None:
         call.answered(reply)

@@ -2,14 +2,14 @@
 
 from typing import Final
 
-from respkv.commands.common.blocking import Parked
+from respkv.commands.common.blocking import BlockedReply
 from respkv.entry import COMMANDS, FORWARDED
 from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.cluster_wide.functions import Libraries
-from respkv.replica.admission import PENDING_BYTES_MAX, busy_text
+from respkv.replica.admission import PENDING_BYTES_MAX, busy_error_line
 from respkv.replica.apply.forwarded_results import Results, encode_results
-from respkv.replica.apply.speculative_run import BatchRun
-from respkv.replica.apply.transaction import LaterReply, answer_to, checked, execute
+from respkv.replica.apply.speculative_run import SpeculativeRun
+from respkv.replica.apply.transaction import DeferredReply, checked, error_reply, execute
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import (
     ANNOUNCED,
@@ -56,8 +56,8 @@ class Executor:
     def run_items(self, replica: ReplicaBase, items: list[Item]) -> None:
         """Run items as part of the entry being applied, and answer their clients."""
         keyspace = replica.keyspace
-        ready = keyspace.waiters.ready
-        keyspace.publish = self._runtime.audience.publish
+        ready = keyspace.blocked.ready
+        keyspace.publish = self._runtime.notifier.publish
         for client, handler, argvs, db, kind, principal in items:
             if kind == LOCAL:
                 if client is not None:
@@ -71,23 +71,23 @@ class Executor:
             if logged and client is not None:
                 client.written_index = replica.applied_index + 1
             replies: list[Reply] = []
-            ends = keyspace.usage.ends_of(handler, argvs)
-            began = keyspace.usage.clock()
+            ends = keyspace.command_stats.ends_of(handler, argvs)
+            began = keyspace.command_stats.clock()
             run = checked(handler, principal, keyspace)
             for argv in argvs:
                 try:
                     replies.append(run(keyspace, argv))
                 except Exception as error:
-                    replies.append(answer_to(error, argv))
-                    keyspace.usage.fail(handler, argv)
+                    replies.append(error_reply(error, argv))
+                    keyspace.command_stats.fail(handler, argv)
                 if logged:
                     if ready:
                         serve_ready(keyspace)
                     keyspace.position += 1
                 if ends is not None:
-                    ends.append(keyspace.usage.clock())
-            keyspace.usage.took(handler, argvs, len(replies), began, client, ends)
-            if type(replies[-1]) is Parked:
+                    ends.append(keyspace.command_stats.clock())
+            keyspace.command_stats.record(handler, argvs, len(replies), began, client, ends)
+            if type(replies[-1]) is BlockedReply:
                 self._blocked.block(replica, client, keyspace.position - 1, replies.pop())
             if client is not None:
                 if client.is_blocked and replies:
@@ -96,7 +96,7 @@ class Executor:
                 if kind == AWAITED_READ:
                     replica.release_barrier(client)
             if keyspace.changed:
-                if keyspace.waiters.answered:
+                if keyspace.blocked.answered:
                     self._blocked.answer_unblocked(replica)
                 replica.notify_changes(client)
         keyspace.applying = False
@@ -113,7 +113,7 @@ class Executor:
             self.libraries_before_run = replica.keyspace.libraries.copy()
         raft.is_held = True
         batch.state = RUNNING
-        run = replica.speculative_run = BatchRun(
+        run = replica.speculative_run = SpeculativeRun(
             batch,
             replica.keyspace,
             raft.term,
@@ -127,26 +127,26 @@ class Executor:
     def _is_time_up(self) -> bool:
         return self._runtime.is_time_up(self._resumed_ms)
 
-    def _resume_run(self, replica: ReplicaBase, run: BatchRun) -> bool:
+    def _resume_run(self, replica: ReplicaBase, run: SpeculativeRun) -> bool:
         self._resumed_ms = self._runtime.monotonic_ms()
-        if run.run.go_on():
+        if run.run.resume():
             return self._log_run(replica, run)
         self._runtime.run_steps(self._run_incrementally(replica, run))
         return False
 
-    def _run_incrementally(self, replica: ReplicaBase, run: BatchRun) -> Steps[None]:
+    def _run_incrementally(self, replica: ReplicaBase, run: SpeculativeRun) -> Steps[None]:
         """Run the rest of a batch that has a long script, a few milliseconds per step."""
         while True:
             yield 0
             if replica.speculative_run is not run:
                 return
             self._resumed_ms = self._runtime.monotonic_ms()
-            if run.run.go_on():
+            if run.run.resume():
                 self._log_run(replica, run)
                 replica.log_writer.touch(replica)
                 return
 
-    def _log_run(self, replica: ReplicaBase, run: BatchRun) -> bool:
+    def _log_run(self, replica: ReplicaBase, run: SpeculativeRun) -> bool:
         """Propose the effects of a speculative run; return whether the whole batch has run."""
         batch, effects = run.batch, run.effects
         replica.raft.is_held = False
@@ -166,11 +166,11 @@ class Executor:
             raise InvariantViolation(f"a batch that ran as {run.term}.{run.index} became {entry}")
         batch.mark_proposed(entry.term, entry.index)
         replica.proposals.resize(batch, effects.bytes)
-        items = run.take_rest()
+        items = run.pop_rest()
         if not items:
             return True
         rest = Batch(batch.serial, QUEUED)
-        rest.items, rest.runs_first = items, True
+        rest.items, rest.is_speculative = items, True
         if origin is not None:
             rest.origin, rest.versions = origin, batch.versions[len(run.outcomes) :]
         replica.proposals.insert_rest(batch, rest)
@@ -203,7 +203,7 @@ class Executor:
             return
         run = replica.speculative_run
         program = None if run is None else run.run.program
-        replica.refusals.refuse_all(busy_text(program))
+        replica.refusals.refuse_all(busy_error_line(program))
         # A client with a command in the running batch gets its other replies after that one.
         behind = {id(item[0]) for batch in replica.proposals.sealed for item in batch.items}
         for item in replica.read_queue.pop_all():
@@ -214,7 +214,11 @@ class Executor:
                 self._refuse_as_busy(replica, client, argvs)
                 replica.release_barrier(client)
         batch = replica.proposals.current
-        items, batch.items, batch.runs_first = batch.items, [], True  # the payload still has them
+        items, batch.items, batch.is_speculative = (
+            batch.items,
+            [],
+            True,
+        )  # the payload still has them
         for item in items:
             client, handler, argvs, _, kind, _ = item
             if client is None or id(client) in behind:
@@ -231,9 +235,9 @@ class Executor:
     def _refuse_as_busy(self, replica: ReplicaBase, client: Client, argvs: list[Argv]) -> None:
         replica.reply_all(client, [CommandError(replica.refusals.busy) for _ in argvs])
 
-    def deliver(self, replica: ReplicaBase, run: BatchRun) -> None:
+    def deliver(self, replica: ReplicaBase, run: SpeculativeRun) -> None:
         """Send the replies and Pub/Sub messages of a speculative run that is now committed."""
-        notifier = self._runtime.audience
+        notifier = self._runtime.notifier
         for outcome in run.outcomes:
             client, *_, kind, _ = outcome.item
             for channel, message, to_shard in outcome.messages:
@@ -246,13 +250,13 @@ class Executor:
             if kind in (LOGGED, COMPOSED):
                 client.written_index = run.index
             replies = outcome.replies
-            if replies and type(replies[0]) is LaterReply:  # a transaction has one reply
+            if replies and type(replies[0]) is DeferredReply:  # a transaction has one reply
                 replies = [replies[0].finish()]
             if replies:
                 self._blocked.finish_reblocking(client, replies[0])
                 replica.reply_all(client, replies)
-            if outcome.parked is not None:
-                self._blocked.block(replica, client, *outcome.parked)
+            if outcome.blocked is not None:
+                self._blocked.block(replica, client, *outcome.blocked)
             if kind == AWAITED_READ:
                 replica.release_barrier(client)
 
@@ -268,7 +272,7 @@ class Executor:
             if kind == LOCAL:
                 self.run_items(replica, [item])
             elif results:
-                replies, blocked = results.take(item)
+                replies, blocked = results.pop(item)
                 if client is not None:
                     client.written_index = index
                     if blocked is not None:

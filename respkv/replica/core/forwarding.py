@@ -16,7 +16,7 @@ from respkv.replica.protocol.forward import (
     REFUSED,
     Forward,
     ForwardAnswer,
-    Forwarding,
+    ForwardingState,
     Origin,
 )
 
@@ -29,7 +29,7 @@ class Forwarder:
     """
 
     def __init__(self, proposals: ProposalQueue, node: int, start: int) -> None:
-        self.window = Forwarding(node, start)
+        self.window = ForwardingState(node, start)
         self.arrived: list[Forward] = []  # followers' batches that are accepted but not queued yet
         self._proposals = proposals
 
@@ -62,7 +62,7 @@ class Forwarder:
                     self._send(replica, batch)
 
     def _send(self, replica: ReplicaBase, batch: Batch) -> None:
-        payload = encode_items(batch.items) if batch.runs_first else b"".join(batch.payload)
+        payload = encode_items(batch.items) if batch.is_speculative else b"".join(batch.payload)
         replica.peers.send(
             Forward(
                 replica.raft.node_id,
@@ -70,7 +70,7 @@ class Forwarder:
                 batch.term,
                 self.window.start,
                 batch.number,
-                batch.runs_first,
+                batch.is_speculative,
                 payload,
             )
         )
@@ -81,9 +81,9 @@ class Forwarder:
             return
         for batch in self._proposals.sealed:
             if (batch.term, batch.number) == (answer.term, answer.number):
-                batch.may_have_crashed_leader = answer.said == BEGUN
-                if answer.said == REFUSED:
-                    self.refuse(batch, answer.text)
+                batch.may_have_crashed_leader = answer.status == BEGUN
+                if answer.status == REFUSED:
+                    self.refuse(batch, answer.error)
                     replica.log_writer.touch(replica)
 
     def refuse(self, batch: Batch, error_line: bytes) -> None:
@@ -115,7 +115,7 @@ class Forwarder:
         """Accept or refuse a batch that a follower has forwarded; duplicates are ignored."""
         if message.term != replica.leading_term:
             return
-        if self.window.takes(message):
+        if self.window.accept(message):
             if replica.refusals.flags & WRITE and message.payload:
                 self.window.refuse(message, replica.refusals.error_line_for(WRITE, b""))
             else:
@@ -134,8 +134,8 @@ class Forwarder:
             batch = Batch(self._proposals.current.serial - 1, QUEUED)
             batch.origin = message
             batch.payload_bytes = len(message.payload)
-            if message.runs_first:
-                batch.runs_first = True
+            if message.is_speculative:
+                batch.is_speculative = True
                 batch.items, batch.versions = read_items(message.payload)
             else:
                 batch.payload.append(message.payload)

@@ -107,7 +107,7 @@ class LogClock:
             and self._has_offsets()
             and self.cluster_time.is_agreed
             and raft.role == LEADER
-            and not raft.is_handing_over
+            and not raft.is_transferring
         ):
             self._offset_ms += jump_ms
             command = encode_command([b"RESPKV.CLOCK", b"%d" % self._offset_ms])

@@ -78,7 +78,7 @@ class ProposalQueue:
         mixed = [
             batch
             for batch in self.sealed
-            if batch.runs_first
+            if batch.is_speculative
             and not batch.is_in_flight
             and batch.origin is None
             and batch.has_reads()

@@ -7,7 +7,7 @@ from typing import Final
 from respkv.commands.table import Command
 from respkv.consensus.election_timer import PROMISE_TICKS, TICK_MS
 from respkv.consensus.raft import Raft
-from respkv.errors import CommandError, LogTimeBehind, NotLeader, NotReady, TakesLong, TryAgain
+from respkv.errors import CommandError, LogTimeBehind, NotLeader, NotReady, ScriptTooSlow, TryAgain
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.replica.apply.transaction import Watch, checked, execute
 from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, count_commands
@@ -67,21 +67,21 @@ class ReadPath(ReplicaBase):
             keyspace.select(client.db)
         replies: list[Reply] = []
         remaining: list[Argv] = []
-        ends = keyspace.usage.ends_of(handler, argvs)
-        began = keyspace.usage.clock()
+        ends = keyspace.command_stats.ends_of(handler, argvs)
+        began = keyspace.command_stats.clock()
         try:
             for argv in argvs:
                 try:
                     replies.append(handler(keyspace, argv))
                 except CommandError as error:
                     replies.append(error.with_traceback(None))
-                    keyspace.usage.fail(handler, argv)
+                    keyspace.command_stats.fail(handler, argv)
                 if ends is not None:
-                    ends.append(keyspace.usage.clock())
+                    ends.append(keyspace.command_stats.clock())
         except Exception:  # log time is behind, or a bug: `_submit_read` distinguishes them
             remaining = argvs[len(replies) :]
         if replies:
-            keyspace.usage.took(handler, argvs, len(replies), began, client, ends)
+            keyspace.command_stats.record(handler, argvs, len(replies), began, client, ends)
             self.reply_all(client, replies)
         if keyspace.changed:
             self.notify_changes(client)
@@ -93,7 +93,7 @@ class ReadPath(ReplicaBase):
         if client.barriers:
             client.hold(lambda: self.submit_stale_read(client, handler, argvs))
             return
-        db, principal = client.db, client.author
+        db, principal = client.db, client.principal
 
         def read(_: object, argv: Argv) -> Reply:
             if self.is_ahead:
@@ -103,7 +103,7 @@ class ReadPath(ReplicaBase):
             self.keyspace.select(db)
             try:
                 return execute(checked(handler, principal, self.keyspace), self.keyspace, argv)
-            except TakesLong:
+            except ScriptTooSlow:
                 return CommandError(LONG_ON_FOLLOWER)
 
         # The client's writes from when this replica was the leader come first.
@@ -132,7 +132,7 @@ class ReadPath(ReplicaBase):
         if self.proposals.current.items:
             client.batch_serial = self.proposals.current.serial
 
-    def ask_for_copies(self) -> None:
+    def request_replication_progress(self) -> None:
         """Ask the leader which entries all replicas hold, for clients in WAIT on a follower."""
         if self.leading_term == 0:
             with suppress(NotLeader):
@@ -183,21 +183,21 @@ class ReadPath(ReplicaBase):
             keyspace.select(db)
         replies: list[Reply] = []
         remaining: list[Argv] = []
-        ends = keyspace.usage.ends_of(handler, argvs)
-        began = keyspace.usage.clock()
-        run = checked(handler, client.author, keyspace)
+        ends = keyspace.command_stats.ends_of(handler, argvs)
+        began = keyspace.command_stats.clock()
+        run = checked(handler, client.principal, keyspace)
         try:
             for argv in argvs:
                 replies.append(execute(run, keyspace, argv))
                 if ends is not None:
-                    ends.append(keyspace.usage.clock())
+                    ends.append(keyspace.command_stats.clock())
         except LogTimeBehind:
             # A key has expired by this clock but not by log time, which only an entry can move.
             remaining = argvs[len(replies) :]
-        except TakesLong:
+        except ScriptTooSlow:
             remaining = argvs[len(replies) :]  # in a batch, the script can be paused
         if replies:
-            keyspace.usage.took(handler, argvs, len(replies), began, client, ends)
+            keyspace.command_stats.record(handler, argvs, len(replies), began, client, ends)
             self.reply_all(client, replies)
         if keyspace.changed:
             self.notify_changes(client)
@@ -221,10 +221,10 @@ class ReadPath(ReplicaBase):
         keyspace.applying = False
         keyspace.leader_ms = self.log_clock.now_ms()
         keyspace.select(client.db)
-        began = keyspace.usage.clock()
+        began = keyspace.command_stats.clock()
         try:
             replies = [execute(handler, keyspace, argv) for argv in argvs]
-        except (LogTimeBehind, TakesLong):
+        except (LogTimeBehind, ScriptTooSlow):
             return False
         now_ms = self.runtime.monotonic_ms()
         if now_ms >= from_ms + LEASE_MS:
@@ -233,7 +233,7 @@ class ReadPath(ReplicaBase):
             self._renews_lease = True
             self.log_writer.touch(self)
         self.lease_reads += 1
-        keyspace.usage.took(handler, argvs, len(replies), began, client)
+        keyspace.command_stats.record(handler, argvs, len(replies), began, client)
         self.reply_all(client, replies)
         if keyspace.changed:
             self.notify_changes(client)
@@ -244,9 +244,9 @@ class ReadPath(ReplicaBase):
     ) -> None:
         kind = AWAITED_READ if awaited else READ
         if not self.read_queue.has_unassigned():
-            self.read_queue.since = self.keyspace.usage.clock()
+            self.read_queue.since = self.keyspace.command_stats.clock()
         self.read_queue.add(
-            (client, handler, argvs, client.db, kind, client.author), client.batch_serial
+            (client, handler, argvs, client.db, kind, client.principal), client.batch_serial
         )
         client.barriers += 1
         self.log_writer.touch(self)
@@ -273,7 +273,9 @@ class ReadPath(ReplicaBase):
             round_ = self.read_queue.pop_servable(self.applied_index, self.proposals.done_serial)
             if round_ is None:
                 return
-            self.keyspace.usage.waited("read", count_commands(round_.items), round_.since)
+            self.keyspace.command_stats.record_wait(
+                "read", count_commands(round_.items), round_.since
+            )
             for client, handler, argvs, db, kind, _ in round_.items:
                 if client is None:
                     continue

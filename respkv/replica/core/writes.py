@@ -6,21 +6,21 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from respkv.commands.common.blocking import is_blocking, reply_for
-from respkv.commands.cost import elements_of
-from respkv.commands.table import BLOCKING, RUNS_FIRST, WEIGHED, WRITE, Command, resolve_logged
+from respkv.commands.common.blocking import is_blocking, unblock_reply
+from respkv.commands.cost import estimate_elements
+from respkv.commands.table import BLOCKING, EXPANDS, SPECULATIVE, WRITE, Command, resolve_logged
 from respkv.consensus.raft import Raft
-from respkv.errors import CommandError, Discarded, Huge
+from respkv.errors import CommandError, Discarded, HugeCommand
 from respkv.keyspace.keyspace import Keyspace
 from respkv.replica.admission import (
     BATCH_BYTES_MAX,
+    COST_MAX,
     OUT_OF_MEMORY,
     PENDING_BYTES_MAX,
     RECORDED_WRITE_BYTES,
     TOO_LARGE,
     TOO_LARGE_TO_LOG,
     UNPACKED_FACTOR,
-    WEIGHT_MAX,
     CostEstimator,
 )
 from respkv.replica.apply.effects_log import encode_watched
@@ -65,7 +65,7 @@ class WritePath(ReadPath):
             return
         may_block = command.flags & BLOCKING != 0 and is_blocking(command, argvs[0])
         if may_block and client.has_closed:
-            self.answer(client, reply_for(b"GONE"))
+            self.answer(client, unblock_reply(b"GONE"))
             return
         if (
             command.flags & self.refusals.flags and not self.refusals.exempts(command.flags)
@@ -74,7 +74,7 @@ class WritePath(ReadPath):
             return
         if self.keyspace.limits.refuses_huge and self._refuses_huge(client, command, argvs):
             return
-        if command.flags & WEIGHED:
+        if command.flags & EXPANDS:
             if not self._admit_cost(client, command, argvs, raw):
                 return
         elif len(raw) > RECORDED_WRITE_BYTES and len(argvs[0]) > 1:
@@ -82,19 +82,21 @@ class WritePath(ReadPath):
         batch = self.proposals.current
         if batch.payload_bytes + len(raw) > ENTRY_BYTES_MAX and batch.payload:
             batch = self._seal_batch()
-        if command.flags & RUNS_FIRST:
+        if command.flags & SPECULATIVE:
             if self.leading_term == 0 and batch.has_reads():
                 batch = self._seal_batch()
-            batch.runs_first = True
-            batch.items.append((client, command.handler, argvs, client.db, COMPOSED, client.author))
+            batch.is_speculative = True
+            batch.items.append(
+                (client, command.handler, argvs, client.db, COMPOSED, client.principal)
+            )
         else:
             self.log_client_context(client)
-            batch.items.append((client, command.handler, argvs, client.db, LOGGED, batch.author))
+            batch.items.append((client, command.handler, argvs, client.db, LOGGED, batch.principal))
             batch.payload.append(raw)
         batch.payload_bytes += len(raw)
         client.batch_serial = batch.serial
         if len(batch.items) == 1:
-            batch.since = self.keyspace.usage.clock()
+            batch.since = self.keyspace.command_stats.clock()
             self.log_writer.touch(self)
         if may_block:
             self._blocked.record_submitted(self, client, argvs, raw, 0)
@@ -111,7 +113,7 @@ class WritePath(ReadPath):
 
         With empty `raws` and no scripts, the transaction writes nothing and runs as one read.
         """
-        if not raws and not transaction.runs_first:
+        if not raws and not transaction.is_speculative:
             self._submit_read(client, transaction, [argv])
             return
         if client.barriers:
@@ -126,7 +128,7 @@ class WritePath(ReadPath):
             self.answer(client, Discarded(OUT_OF_MEMORY))
             return
         if self.keyspace.limits.refuses_huge and self._is_huge(transaction, client.db):
-            self.answer(client, Discarded(Huge.default_text))
+            self.answer(client, Discarded(HugeCommand.default_text))
             return
         size = sum(map(len, raws))
         if self.refusals.flags & WRITE or self._is_full(size):
@@ -142,11 +144,13 @@ class WritePath(ReadPath):
             self.proposals.current.payload_bytes + size > ENTRY_BYTES_MAX
             and self.proposals.current.payload
         ) or (
-            self.leading_term == 0 and transaction.runs_first and self.proposals.current.has_reads()
+            self.leading_term == 0
+            and transaction.is_speculative
+            and self.proposals.current.has_reads()
         ):
             self._seal_batch()
         batch = self.proposals.current
-        batch.runs_first |= transaction.runs_first
+        batch.is_speculative |= transaction.is_speculative
         self.log_client_context(client)
         batch.log(b"*1\r\n$5\r\nMULTI\r\n")
         for watched in transaction.watches:
@@ -161,12 +165,12 @@ class WritePath(ReadPath):
     def _refuses_huge(self, client: Client, command: Command, argvs: list[Argv]) -> bool:
         """Return whether a run contains a huge command; if so, the whole run has been handled."""
         keyspace, db = self.keyspace, client.db
-        if max([elements_of(keyspace, db, command, argv) for argv in argvs]) <= LONG_ITEMS:
+        if max([estimate_elements(keyspace, db, command, argv) for argv in argvs]) <= LONG_ITEMS:
             return False
         if len(argvs) > 1:
             self._submit_each(client, command, argvs)
         else:
-            self.answer(client, Huge())
+            self.answer(client, HugeCommand())
         return True
 
     def _is_huge(self, transaction: Transaction, db: int) -> bool:
@@ -175,7 +179,7 @@ class WritePath(ReadPath):
             if handler is select_in_transaction:
                 with suppress(CommandError):
                     db = database_number(argv, len(self.keyspace.databases))
-            count += elements_of(self.keyspace, db, resolve_logged(argv), argv)
+            count += estimate_elements(self.keyspace, db, resolve_logged(argv), argv)
         return count > LONG_ITEMS
 
     def _is_full(self, size: int) -> bool:
@@ -223,7 +227,7 @@ class WritePath(ReadPath):
     def _has_cost_budget(self, cost: int) -> bool:
         """Return whether a command of this cost may join those in flight; alone it always may."""
         in_flight = self.proposals.pending_cost()
-        return not in_flight or in_flight + cost <= WEIGHT_MAX
+        return not in_flight or in_flight + cost <= COST_MAX
 
     def _submit_each(self, client: Client, command: Command, argvs: list[Argv]) -> None:
         for argv in argvs:

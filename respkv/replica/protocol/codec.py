@@ -7,7 +7,7 @@ use another field without a change here. Its 82 bytes are comparable to the TCP/
 import struct
 from typing import Final
 
-from respkv.cluster.rpc import CALL_KINDS, LeaderCall, decode_call, encode_call
+from respkv.cluster.rpc import CALL_KINDS, RpcMessage, decode_call, encode_call
 from respkv.consensus.messages import KIND_NAMES, NO_ENTRIES, Message
 from respkv.consensus.pair_heartbeat import PAIR_KIND_NAMES, PairMessage
 from respkv.entry import Entry
@@ -46,7 +46,7 @@ _PAIR: Final = struct.Struct("<BQQQQQI")  # kind, sender, recipient, number, dig
 _ROW: Final = struct.Struct("<IQQ")  # partition, term, index
 
 PeerMessage = (
-    Message | SnapshotChunk | SnapshotAck | PairMessage | LeaderCall | Forward | ForwardAnswer
+    Message | SnapshotChunk | SnapshotAck | PairMessage | RpcMessage | Forward | ForwardAnswer
 )
 
 
@@ -70,7 +70,7 @@ def encode_message(partition: int, message: PeerMessage) -> list[bytes]:
         return [head, message.configuration, message.data]
     if isinstance(message, PairMessage):
         return _encode_pair(message)
-    if isinstance(message, LeaderCall):
+    if isinstance(message, RpcMessage):
         return encode_call(partition, message)
     if isinstance(message, (Forward, ForwardAnswer)):
         return encode_forward(partition, message)
@@ -130,9 +130,9 @@ def _encode_pair(message: PairMessage) -> list[bytes]:
         message.number,
         message.digest,
         message.acked,
-        len(message.resting),
+        len(message.quiescent),
     )
-    return [head, *[_ROW.pack(*row) for row in message.resting]]
+    return [head, *[_ROW.pack(*row) for row in message.quiescent]]
 
 
 def decode_message(data: bytes, start: int, end: int) -> tuple[int, PeerMessage]:

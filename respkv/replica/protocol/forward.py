@@ -38,7 +38,7 @@ _ORIGIN: Final = struct.Struct("<QQQBI")
 class Forward:
     """A batch forwarded to the leader of `term`; `is_speculative`: see `speculative_run.py`."""
 
-    __slots__ = ("number", "payload", "recipient", "runs_first", "sender", "start", "term")
+    __slots__ = ("is_speculative", "number", "payload", "recipient", "sender", "start", "term")
 
     def __init__(
         self,
@@ -55,14 +55,14 @@ class Forward:
         self.term = term
         self.start = start
         self.number = number
-        self.runs_first = is_speculative
+        self.is_speculative = is_speculative
         self.payload = payload
 
 
 class ForwardAnswer:
     """The leader's status report for a forwarded batch that is not committed yet."""
 
-    __slots__ = ("number", "recipient", "said", "sender", "start", "term", "text")
+    __slots__ = ("error", "number", "recipient", "sender", "start", "status", "term")
 
     def __init__(
         self,
@@ -79,16 +79,16 @@ class ForwardAnswer:
         self.term = term
         self.start = start
         self.number = number
-        self.said = status
-        self.text = error
+        self.status = status
+        self.error = error
 
 
 def encode_forward(partition: int, message: Forward | ForwardAnswer) -> list[bytes]:
     """Encode a message as a list of buffers."""
     if isinstance(message, Forward):
-        kind, last, body = FORWARD, int(message.runs_first), message.payload
+        kind, last, body = FORWARD, int(message.is_speculative), message.payload
     else:
-        kind, last, body = FORWARD_ANSWER, message.said, message.text
+        kind, last, body = FORWARD_ANSWER, message.status, message.error
     head: bytes = _HEAD.pack(
         kind,
         partition,
@@ -146,7 +146,7 @@ def commands_of(entry: Entry) -> bytes:
     return entry.payload[_ORIGIN.size + size :]
 
 
-class Forwarding:
+class ForwardingState:
     """Sequence numbers for write forwarding: batches sent as follower, and accepted as leader.
 
     `start` is the number of times this node has been started.
@@ -160,7 +160,7 @@ class Forwarding:
         # Abandoned batch numbers that the leader may still be waiting for
         self.given_up: list[int] = []
         self.ticks = 0  # since the last answer or retransmission
-        self.patience = RESENT_AFTER_TICKS
+        self.timeout_ticks = RESENT_AFTER_TICKS
         # Node → (its start count, last accepted number)
         self._accepted: dict[int, tuple[int, int]] = {}
         self._refused: dict[tuple[int, int, int], bytes] = {}  # (node, start, number) → error line
@@ -174,7 +174,7 @@ class Forwarding:
         """Restart the numbering at 1 for a new term."""
         self.sent = self.unanswered = self.ticks = 0
         self.given_up = []
-        self.patience = RESENT_AFTER_TICKS
+        self.timeout_ticks = RESENT_AFTER_TICKS
 
     def begin_leading(self) -> None:
         """Clear the accepted and refused batches when this node becomes leader."""
@@ -201,20 +201,20 @@ class Forwarding:
     def _finish_one(self) -> None:
         self.unanswered -= 1
         self.ticks = 0
-        self.patience = RESENT_AFTER_TICKS
+        self.timeout_ticks = RESENT_AFTER_TICKS
 
     def is_late(self) -> bool:
         """Advance one tick; return whether the batches in flight must be retransmitted."""
         if not self.unanswered:
             return False
         self.ticks += 1
-        if self.ticks < self.patience:
+        if self.ticks < self.timeout_ticks:
             return False
         self.ticks = 0
-        self.patience *= 2
+        self.timeout_ticks *= 2
         return True
 
-    def takes(self, message: Forward) -> bool:
+    def accept(self, message: Forward) -> bool:
         """Accept a batch if it is the next in its sender's sequence; return whether it was."""
         start, last = self._accepted.get(message.sender, (0, 0))
         if message.start > start:

@@ -67,7 +67,7 @@ class SnapshotAck:
         self.done = done
 
 
-class Pace:
+class RateLimiter:
     """A token bucket that limits a node's snapshot traffic to learners, across all partitions."""
 
     def __init__(self) -> None:
@@ -79,7 +79,7 @@ class Pace:
         limit = self.bytes_per_second
         self._tokens = min(self._tokens + limit // 10, limit)
 
-    def takes(self, size: int) -> bool:
+    def try_acquire(self, size: int) -> bool:
         """Return whether `size` bytes may be sent now, and if so, deduct them."""
         if not self.bytes_per_second:
             return True

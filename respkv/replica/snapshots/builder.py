@@ -29,7 +29,7 @@ def load_latest(
     if not usable:
         return Keyspace(databases), 0, 0
     newest = usable[-1]
-    keyspace = yield from Keyspace.loading(read_snapshot(fs, directory, newest.name))
+    keyspace = yield from Keyspace.load_incrementally(read_snapshot(fs, directory, newest.name))
     return keyspace, newest.index, newest.term
 
 

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable
 
 from respkv.replica.replica import Replica
-from respkv.replica.snapshots.manager import SnapshotJob, SnapshotKeeper
+from respkv.replica.snapshots.manager import SnapshotJob, SnapshotManager
 
 logger = logging.getLogger("respkv")
 
@@ -25,14 +25,14 @@ class SnapshotReport:
         self.digest = digest
 
 
-class Comparing:
+class ConsistencyChecker:
     """Exchanges and compares snapshot digests for all partitions of one node."""
 
     def __init__(
         self,
         own_number: int,
         replicas: dict[int, Replica],
-        managers: dict[int, SnapshotKeeper],
+        managers: dict[int, SnapshotManager],
         broadcast: Callable[[], None],
     ) -> None:
         """`broadcast` sends the result of `report` to the peers."""
@@ -42,7 +42,7 @@ class Comparing:
         self._broadcast = broadcast
         self._reports: dict[int, dict[int, SnapshotReport]] = {}  # by partition and node
 
-    def told(self) -> dict[str, list[int | str]]:
+    def report(self) -> dict[str, list[int | str]]:
         """Return this node's report: [begun index, durable index, digest] by partition."""
         own = {
             partition: reports.get(self._own_number) for partition, reports in self._reports.items()
@@ -64,7 +64,7 @@ class Comparing:
         self._broadcast()
         self._compare(partition)
 
-    def take(self, number: int, peer_report: dict[str, list[int | str]]) -> None:
+    def handle_report(self, number: int, peer_report: dict[str, list[int | str]]) -> None:
         """Handle the `report` of the peer with node number `number`."""
         for partition, (begun, index, digest) in peer_report.items():
             at = int(partition)
@@ -111,4 +111,4 @@ class Comparing:
                 newest,
             )
             reports[self._own_number] = SnapshotReport()
-            replica.distrust()
+            replica.mark_diverged()

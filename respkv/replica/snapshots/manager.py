@@ -19,7 +19,7 @@ from respkv.log.wal import Wal
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.protocol.snapshot_transfer import (
     CHUNK_BYTES,
-    Pace,
+    RateLimiter,
     SnapshotAck,
     SnapshotChunk,
     SnapshotSender,
@@ -42,15 +42,19 @@ class SnapshotJob:
 
 
 def due_snapshots(
-    managers: Iterable["SnapshotKeeper"], wal: Wal, log_bytes_between: int, oldest_only: bool
+    managers: Iterable["SnapshotManager"], wal: Wal, log_bytes_between: int, oldest_only: bool
 ) -> list["SnapshotKeeper"]:
     """Return the managers whose partitions are due for a snapshot.
 
     When the log is large enough or disk space is low, every partition with new entries is due; with
     `oldest_only`, only those that pin the oldest segment. A requested snapshot is due regardless.
     """
-    is_long = wal.bytes_held() >= log_bytes_between or wal.is_cramped()
-    due = [manager for manager in managers if (is_long or manager.is_wanted) and manager.has_news()]
+    is_long = wal.bytes_held() >= log_bytes_between or wal.is_low_on_space()
+    due = [
+        manager
+        for manager in managers
+        if (is_long or manager.is_wanted) and manager.has_new_entries()
+    ]
     if due and oldest_only:
         pinning = wal.pinning()
         return [manager for manager in due if manager.is_wanted or manager.partition in pinning]
@@ -58,7 +62,7 @@ def due_snapshots(
 
 
 def begin_snapshots(
-    managers: "list[SnapshotKeeper]",
+    managers: "list[SnapshotManager]",
     wal: Wal,
     log_writer: LogWriter,
     start: Callable[[list[SnapshotJob] | None], None],
@@ -69,7 +73,7 @@ def begin_snapshots(
     """
 
     def close_segment() -> None:
-        due = [manager for manager in managers if manager.has_news()]
+        due = [manager for manager in managers if manager.has_new_entries()]
         if due and not wal.roll():
             start(None)
             return
@@ -79,7 +83,7 @@ def begin_snapshots(
     log_writer.call_when_written(close_segment)
 
 
-class SnapshotKeeper:
+class SnapshotManager:
     """Manages one replica's snapshots; the node runs the build jobs that it returns."""
 
     def __init__(
@@ -111,7 +115,9 @@ class SnapshotKeeper:
         # Snapshot as soon as possible, for a follower or the consistency check
         self.is_wanted = False
         self.leader_begun = 0  # index of the leader's newest snapshot
-        self.pace = Pace()  # shared by the node's partitions; limits transfers to learners
+        self.rate_limiter = (
+            RateLimiter()
+        )  # shared by the node's partitions; limits transfers to learners
         self._is_closed = False
         # Called when a build ends after `close`
         self._when_built: Callable[[], None] = lambda: None
@@ -137,12 +143,12 @@ class SnapshotKeeper:
 
     # --- building ----------------------------------------------------------------------------
 
-    def has_news(self) -> bool:
+    def has_new_entries(self) -> bool:
         """Return whether a new snapshot can start now and would cover more than the last one."""
         applied = self._replica.applied_index
         # The builder finds VOID entries in the log, so the snapshot must include all of them.
         voids_applied = all([by <= applied for by in self._replica.raft.voids.values()])
-        is_consistent = not self._replica.is_distrusted
+        is_consistent = not self._replica.is_diverged
         return (
             self.job is None and applied > self.snapshot_index and voids_applied and is_consistent
         )
@@ -182,7 +188,7 @@ class SnapshotKeeper:
         """
         replica = self._replica
         is_ready = yield from live.pausing(replica)
-        if not is_ready or self._is_closed or not self.has_news():
+        if not is_ready or self._is_closed or not self.has_new_entries():
             return False
         self.leader_begun = 0
         self.start([])
@@ -210,7 +216,7 @@ class SnapshotKeeper:
             self._when_built()
         elif job is not None and not ok:
             remove_unfinished(self._fs, self._directory, job.partition, job.index, job.term)
-        if job is None or not (ok and self.needs(job)) or self._replica.is_distrusted:
+        if job is None or not (ok and self.needs(job)) or self._replica.is_diverged:
             then()
             return
         if self._replica.applied_index < job.index:  # a rebuild still reads the entries before it
@@ -263,15 +269,15 @@ class SnapshotKeeper:
         """Advance one tick: start any needed rebuild or transfer, and resend lost chunks."""
         raft = self._replica.raft
         replica = self._replica
-        if replica.lost_state and not self._is_rebuilding and not replica.is_distrusted:
+        if replica.lost_state and not self._is_rebuilding and not replica.is_diverged:
             self._is_rebuilding = True
             self._runtime.run_steps(self._rebuilding())
-        for peer, index in raft.standing().items() if raft.role == LEADER else ():
+        for peer, index in raft.halted_peers().items() if raft.role == LEADER else ():
             if self.snapshot_index >= index and peer not in self._senders:
                 self._start_sending(peer)
             elif self._replica.applied_index >= index > self.snapshot_index:
                 self.is_wanted = True
-        for peer in self._replica.take_snapshot_peers():
+        for peer in self._replica.pop_snapshot_peers():
             if peer not in self._senders:
                 self._start_sending(peer)
         for peer, sender in list(self._senders.items()):
@@ -303,7 +309,7 @@ class SnapshotKeeper:
         self._replica.raft.snapshot_sent(peer, sender.source.index, ok)
         self._log_writer.touch(self._replica)
 
-    def take_ack(self, ack: SnapshotAck) -> None:
+    def handle_ack(self, ack: SnapshotAck) -> None:
         """Handle a follower's acknowledgement: finish the transfer, or send the next chunk."""
         sender = self._senders.get(ack.sender)
         raft = self._replica.raft
@@ -316,18 +322,20 @@ class SnapshotKeeper:
 
     def _send_next(self, sender: SnapshotSender) -> None:
         raft = self._replica.raft
-        sender.is_held = sender.peer in raft.learners and not self.pace.takes(CHUNK_BYTES)
+        sender.is_held = sender.peer in raft.learners and not self.rate_limiter.try_acquire(
+            CHUNK_BYTES
+        )
         if not sender.is_held:
             self._replica.peers.send(sender.chunk(raft.node_id, raft.term))
 
     # --- receiving ---------------------------------------------------------------------------
 
-    def take_chunk(self, chunk: SnapshotChunk) -> None:
+    def handle_chunk(self, chunk: SnapshotChunk) -> None:
         """Handle a chunk from the leader, and install the snapshot once it is complete."""
         replica = self._replica
         if chunk.term != replica.raft.term or chunk.sender != replica.raft.leader_id:
             return
-        if chunk.index <= replica.true_index:
+        if chunk.index <= replica.last_valid_index:
             self._acknowledge(chunk, chunk.size, done=True)
             return
         if self._is_installing:
@@ -352,14 +360,16 @@ class SnapshotKeeper:
     def _installing(self, chunk: SnapshotChunk, name: str) -> Steps[None]:
         """Load a received snapshot, one chunk per step, then install it."""
         replica = self._replica
-        keyspace = yield from Keyspace.loading(read_snapshot(self._fs, self._directory, name))
+        keyspace = yield from Keyspace.load_incrementally(
+            read_snapshot(self._fs, self._directory, name)
+        )
         self._is_installing = False
         if self._is_closed:
             return
         configuration = decode_configuration(chunk.configuration) if chunk.configuration else None
         # A halted replica needs only the state: its log already reaches the snapshot's index.
         if replica.raft.role == LEADER or not (
-            (replica.raft.stands_before and chunk.index <= replica.raft.commit_index)
+            (replica.raft.halted_before and chunk.index <= replica.raft.commit_index)
             or replica.raft.install_snapshot(
                 chunk.index, chunk.log_term, keyspace.now_ms, configuration
             )

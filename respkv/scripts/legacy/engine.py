@@ -66,16 +66,16 @@ class Engine:
             Exception: a command raised something other than an error reply, which aborted the
                 script.
         """
-        db, may_park, limits = keyspace.db_index, keyspace.may_park, keyspace.limits
-        keyspace.may_park = False
+        db, may_park, limits = keyspace.db_index, keyspace.may_block, keyspace.limits
+        keyspace.may_block = False
         keyspace.limits = DEFAULT_LIMITS
-        calls = Calls(caller, keyspace.chance().below(1 << 31))
+        calls = Calls(caller, keyspace.rng().below(1 << 31))
         try:
             words, resp = self._run(script, keys, arguments, calls)
         except CommandError as error:
             return CommandError(b"%b script: %b" % (error.text, script.sha))
         finally:
-            keyspace.may_park = may_park
+            keyspace.may_block = may_park
             keyspace.limits = limits
             if keyspace.db_index != db:
                 keyspace.select(db)

@@ -166,14 +166,14 @@ def test_a_follower_restored_from_a_snapshot_serves_the_same_blocked_calls(tmp_p
         wait_until(leads)
         assert trio.at_leader(b"LRANGE", b"k", b"0", b"-1") == [b"c"]
         assert trio.at_leader(b"LRANGE", b"{k}:to", b"0", b"-1") == [b"b"]
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 @pytest.fixture
 def trio(tmp_path: Path) -> Iterator[Trio]:
     with Trio(tmp_path, default_timeout=True) as three:  # a paused leader has to be replaced
         yield three
-        assert three.faults_logged() == []
+        assert three.errors_logged() == []
 
 
 @pytest.mark.system
@@ -182,15 +182,15 @@ async def test_queues_neither_lose_nor_duplicate_elements_under_faults(trio: Tri
     workers.start()
     try:
         for node in trio.nodes:
-            await workers.taken_more(200)
+            await workers.wait_for_elements(200)
             await asyncio.to_thread(node.kill)
-            await workers.taken_more(200)
+            await workers.wait_for_elements(200)
             await asyncio.to_thread(node.start)
             await asyncio.to_thread(trio.wait_ready)
             await asyncio.to_thread(node.call, b"CLUSTER", b"FAILOVER")
-            await workers.taken_more(200)
+            await workers.wait_for_elements(200)
             node.pause()
-            await workers.taken_more(200)
+            await workers.wait_for_elements(200)
             node.resume()
             await asyncio.to_thread(trio.wait_ready)
     finally:

@@ -6,13 +6,13 @@ from pathlib import Path
 import pytest
 
 from respkv.wire.run import encode_command
-from tests.harness.local_cluster import Trio, TrioProcess, replies_of
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.local_cluster import LocalNode, Trio, replies_of
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
 
-def wait_for_save(node: TrioProcess) -> None:
+def wait_for_save(node: LocalNode) -> None:
     wait_until(lambda: b"rdb_bgsave_in_progress:0" in node.call("INFO", "persistence"))
 
 
@@ -21,7 +21,7 @@ def write(trio: Trio, commands: list[list[bytes]]) -> None:
 
     def all_succeed() -> bool:
         address = ("127.0.0.1", trio.leader_of(b"{tag}").port)
-        with socket.create_connection(address, PATIENCE_SECONDS) as connection:
+        with socket.create_connection(address, WAIT_TIMEOUT_SECONDS) as connection:
             connection.sendall(b"".join(map(encode_command, commands)))
             return replies_of(connection, len(commands)) == [b"OK"] * len(commands)
 
@@ -53,4 +53,4 @@ def test_a_lagging_node_installs_a_snapshot_and_has_every_key(tmp_path: Path) ->
         assert trio.at_leader(b"GET", b"{tag}:more") == b"v"
         leader = trio.leader_of(b"{tag}")
         wait_until(lambda: leader.call("CLUSTER", "COUNTKEYSINSLOT", str(slot)) == 2001)
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []

@@ -13,8 +13,8 @@ import pytest
 import redis
 import redis.asyncio
 
-from tests.harness.local_cluster import Trio, TrioProcess
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 KEYS = [f"key:{number}" for number in range(60)]  # each node leads some
 
@@ -29,7 +29,7 @@ def move_leaders(trio: Trio) -> None:
 
 
 @contextlib.contextmanager
-def killed(trio: Trio) -> Iterator[TrioProcess]:
+def killed(trio: Trio) -> Iterator[LocalNode]:
     """Kill a leader for the duration of the block, then restart it."""
     node = next(node for node in trio.nodes if node.port in trio.leaders())
     node.kill()
@@ -41,7 +41,7 @@ def killed(trio: Trio) -> Iterator[TrioProcess]:
 
 async def write_with_retries(write: Callable[[str, str], Awaitable[object]], value: str) -> None:
     """Write all keys, retrying each until its slot has a leader."""
-    until = time.monotonic() + PATIENCE_SECONDS
+    until = time.monotonic() + WAIT_TIMEOUT_SECONDS
     for key in KEYS:
         while True:
             try:
@@ -144,7 +144,7 @@ async def test_redis_cli(trio: Trio) -> None:
         assert await ask("GET", key) == "before\n"
     with killed(trio) as node:
         port = next(other.port for other in trio.nodes if other is not node)
-        until = time.monotonic() + PATIENCE_SECONDS
+        until = time.monotonic() + WAIT_TIMEOUT_SECONDS
         for key in keys:
             while await ask("SET", key, "after") != "OK\n":
                 assert time.monotonic() < until

@@ -10,7 +10,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.snapshot import SnapshotName, SnapshotWriter, read_snapshot
 from respkv.wire.run import encode_command
-from tests.harness.local_cluster import Trio, TrioProcess, replies_of
+from tests.harness.local_cluster import LocalNode, Trio, replies_of
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -43,7 +43,7 @@ def test_a_diverged_replica_installs_the_leaders_state(tmp_path: Path) -> None:
         assert trio.at_leader(b"GET", key) == b"right"
 
 
-def read_at_follower(node: TrioProcess, key: bytes) -> object:
+def read_at_follower(node: LocalNode, key: bytes) -> object:
     """Return the node's local value of a key, whether the node leads or follows."""
     with socket.create_connection(("127.0.0.1", node.port)) as connection:
         connection.sendall(encode_command([b"READONLY"]) + encode_command([b"GET", key]))

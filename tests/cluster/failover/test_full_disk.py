@@ -8,8 +8,8 @@ import hiredis
 import pytest
 
 from tests.harness.cluster import NOT_RUN
-from tests.harness.local_cluster import Trio, TrioProcess
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.injection.full_disk import full_flag, make_full
 
 pytestmark = pytest.mark.system
@@ -26,7 +26,7 @@ def trio(tmp_path: Path) -> Iterator[Trio]:
         yield nodes
 
 
-def fill(node: TrioProcess, key: bytes, seconds: float = PATIENCE_SECONDS) -> str:
+def fill(node: LocalNode, key: bytes, seconds: float = WAIT_TIMEOUT_SECONDS) -> str:
     """Write one key until the node refuses, and return the error."""
     for _ in range(FILLING_WRITES_MAX):
         reply = node.call(b"SET", key, MEGABYTE, seconds=seconds)

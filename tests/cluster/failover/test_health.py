@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from respkv.admin.health import SECTIONS, cluster_problems, failures_tolerated
-from respkv.cluster.info_parser import nodes_told
+from respkv.cluster.info_parser import parse_cluster_nodes
 from respkv.consensus.progress import IN_FLIGHT_BYTES_MAX
 from tests.harness.client import RawClient
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
@@ -25,7 +25,7 @@ def nodes(request: pytest.FixtureRequest) -> Iterator[SimulatedCluster]:
 
 
 def unreachable_from(node: SimulatedNode) -> list[int]:
-    listed = nodes_told(node.call("RESPKV.CLUSTER", "NODES").decode())
+    listed = parse_cluster_nodes(node.call("RESPKV.CLUSTER", "NODES").decode())
     return [each["port"] for each in listed if not each["up"]]
 
 
@@ -44,7 +44,7 @@ def verdict(answering: list[SimulatedNode]) -> tuple[list[str], int | None]:
     """Return the problems and the failure tolerance that the CLI derives from these nodes."""
     ids = {
         each["port"]: each["id"]
-        for each in nodes_told(answering[0].call("RESPKV.CLUSTER", "NODES").decode())
+        for each in parse_cluster_nodes(answering[0].call("RESPKV.CLUSTER", "NODES").decode())
     }
     infos = {ids[node.port]: node.info(*SECTIONS) for node in answering}
     found = cluster_problems(infos, {node_id: str(port) for port, node_id in ids.items()})

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from respkv.wire.run import encode_command
-from tests.harness.local_cluster import Trio, TrioProcess, replies_of
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.local_cluster import LocalNode, Trio, replies_of
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -20,7 +20,9 @@ def test_a_survivor_holds_commands_instead_of_sending_them_to_a_dead_node(tmp_pa
     with Trio(tmp_path, "--cluster-hold-ms", "60000") as trio:
         dead, survivor = trio.nodes[:2]
         key = trio.key_led_by(dead)
-        with socket.create_connection(("127.0.0.1", survivor.port), PATIENCE_SECONDS) as connection:
+        with socket.create_connection(
+            ("127.0.0.1", survivor.port), WAIT_TIMEOUT_SECONDS
+        ) as connection:
             dead.kill()
             replies = []
             while not replies or f":{dead.port}" in replies[-1]:
@@ -41,7 +43,7 @@ def test_a_starting_node_omits_an_unreachable_node_from_its_slot_map(tmp_path: P
         assert dead.port not in {node[1] for _, _, *nodes in shown for node in nodes}
 
 
-def connected_nodes(node: TrioProcess) -> str:
+def connected_nodes(node: LocalNode) -> str:
     lines = node.call("CLUSTER", "NODES").decode().splitlines()
     return "\n".join(line for line in lines if " connected" in line)
 
@@ -52,7 +54,9 @@ def test_a_stopping_node_redirects_clients_and_leaves_the_slot_map(
     with Trio(tmp_path) as trio:
         stopping, other = trio.nodes[:2]
         keys = trio.keys_led_by(stopping, 20)
-        with socket.create_connection(("127.0.0.1", stopping.port), PATIENCE_SECONDS) as connection:
+        with socket.create_connection(
+            ("127.0.0.1", stopping.port), WAIT_TIMEOUT_SECONDS
+        ) as connection:
             stopping.process.terminate()
             moved = []
             while len(moved) < 20:
@@ -62,8 +66,8 @@ def test_a_stopping_node_redirects_clients_and_leaves_the_slot_map(
                 if reply.startswith("MOVED "):
                     moved.append(reply)
         assert not any(reply.endswith(f":{stopping.port}") for reply in moved)
-        assert stopping.process.wait(PATIENCE_SECONDS) == 0
+        assert stopping.process.wait(WAIT_TIMEOUT_SECONDS) == 0
         wait_until(lambda: f":{stopping.port}@" not in connected_nodes(other))
         ports = {leader[1] for _, _, leader, *_ in other.call("CLUSTER", "SLOTS")}
         assert stopping.port not in ports
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []

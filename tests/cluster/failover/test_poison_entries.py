@@ -54,4 +54,4 @@ def test_a_cluster_skips_an_entry_that_crashes_every_node(tmp_path: Path) -> Non
 
         wait_until(is_served_again, trio._logs)
         assert trio.at_leader(b"APPEND", key, b",after") == 12
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.harness.local_cluster import Trio, TrioProcess
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
 
-def wait_for_log(node: TrioProcess, text: str) -> None:
+def wait_for_log(node: LocalNode, text: str) -> None:
     """Wait until the node's log contains `text`."""
     wait_until(lambda: text in node.log_text(), lambda: f"{text!r} is not in:\n{node.log_text()}")
 
@@ -27,11 +27,11 @@ def identities(trio: Trio) -> list[bytes]:
     return [node.call("CLUSTER", "MYID") for node in trio.nodes]
 
 
-def is_loading(node: TrioProcess) -> bool:
+def is_loading(node: LocalNode) -> bool:
     return str(node.call("GET", "key")).startswith("LOADING ")
 
 
-def served_by(trio: Trio, node: TrioProcess) -> bool:
+def served_by(trio: Trio, node: LocalNode) -> bool:
     """Return whether writes succeed when they follow this node's slot map."""
     keys = [b"%d" % number for number in range(50)]
     return all(trio.at_leader(b"SET", key, b"v", asked=node) == b"OK" for key in keys)
@@ -52,7 +52,7 @@ def test_conflicting_peer_lists_prevent_bootstrap_and_both_sides_log_it(tmp_path
         trio.start(three)
     finally:
         trio.__exit__()
-    assert trio.faults_logged() == []
+    assert trio.errors_logged() == []
 
 
 def test_every_peer_with_a_different_list_is_logged(tmp_path: Path) -> None:
@@ -68,7 +68,7 @@ def test_every_peer_with_a_different_list_is_logged(tmp_path: Path) -> None:
         assert all(is_loading(node) for node in trio.nodes)
     finally:
         trio.__exit__()
-    assert trio.faults_logged() == []
+    assert trio.errors_logged() == []
 
 
 def test_a_node_missing_from_its_own_peer_list_logs_it(tmp_path: Path) -> None:
@@ -88,7 +88,7 @@ def test_a_node_missing_from_its_own_peer_list_logs_it(tmp_path: Path) -> None:
             assert not is_loading(node)
     finally:
         trio.__exit__()
-    assert trio.faults_logged() == []
+    assert trio.errors_logged() == []
 
 
 def test_a_duplicate_peer_is_logged(tmp_path: Path) -> None:
@@ -103,7 +103,7 @@ def test_a_duplicate_peer_is_logged(tmp_path: Path) -> None:
         assert all(is_loading(node) for node in trio.nodes)
     finally:
         trio.__exit__()
-    assert trio.faults_logged() == []
+    assert trio.errors_logged() == []
 
 
 @pytest.mark.parametrize(
@@ -152,7 +152,7 @@ def test_a_wrong_secret_is_refused(tmp_path: Path) -> None:
         assert "wrong" not in three.log_text()
     finally:
         trio.__exit__()
-    assert trio.faults_logged() == []
+    assert trio.errors_logged() == []
 
 
 def test_a_secret_that_is_changed_later_is_refused_by_the_peers(tmp_path: Path) -> None:
@@ -165,7 +165,7 @@ def test_a_secret_that_is_changed_later_is_refused_by_the_peers(tmp_path: Path) 
         wait_for_log(trio.nodes[0], "wrong cluster secret")
         key = trio.key_led_by(trio.nodes[0])
         assert trio.at_leader(b"SET", key, b"v") == b"OK"
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 @pytest.mark.parametrize("number", [0, 1])
@@ -181,7 +181,7 @@ def test_a_wiped_node_is_refused_and_logs_how_to_replace_it(tmp_path: Path, numb
         wait_for_log(node, "respkv cluster replace")
         assert is_loading(node)
         assert served_by(trio, others[0])
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def test_a_directory_of_another_cluster_is_refused(tmp_path: Path) -> None:
@@ -195,7 +195,7 @@ def test_a_directory_of_another_cluster_is_refused(tmp_path: Path) -> None:
         shutil.rmtree(node.directory)
         shutil.copytree(directory, node.directory)
         node.launch()
-        assert node.process.wait(PATIENCE_SECONDS) == 1
+        assert node.process.wait(WAIT_TIMEOUT_SECONDS) == 1
         assert "the options name only" in node.log_text()
         node.peers = old_peers
         node.launch()
@@ -206,7 +206,7 @@ def test_a_directory_of_another_cluster_is_refused(tmp_path: Path) -> None:
         assert node.log_text().count("wrong cluster id") == 1
         other = second.nodes[1]
         assert served_by(second, other)
-        assert second.faults_logged() == []
+        assert second.errors_logged() == []
 
 
 def test_nodes_restarted_at_once_are_the_same_cluster(tmp_path: Path) -> None:

@@ -75,7 +75,7 @@ def test_ignored_redis_directives_are_accepted_with_a_warning() -> None:
     for name, text in (("cluster-require-full-coverage", "no"), ("cluster-migration-barrier", "1")):
         config.set(name, text, "here")
     assert (
-        config.take_warnings()
+        config.pop_warnings()
         == [
             "these options have no meaning here: cluster-require-full-coverage"  # the other is the default
         ]
@@ -88,6 +88,6 @@ def test_cluster_node_timeout_is_stored_and_logged_once_as_ignored() -> None:
     for text in ("15000", "5000"):
         config.set("cluster-node-timeout", text, "here")
     assert config.text("cluster-node-timeout") == "5000"
-    assert config.take_warnings() == ["these options have no meaning here: cluster-node-timeout"]
+    assert config.pop_warnings() == ["these options have no meaning here: cluster-node-timeout"]
     config.set("cluster-node-timeout", "6000", "here")
-    assert config.take_warnings() == []
+    assert config.pop_warnings() == []

@@ -11,8 +11,8 @@ import pytest
 
 from tests.cluster.membership.test_bootstrap import wait_for_log
 from tests.cluster.membership.test_scaling import address, cluster_cli
-from tests.harness.local_cluster import Trio, TrioProcess, replies_of
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.local_cluster import LocalNode, Trio, replies_of
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 VALUE = bytes(range(256)) * 4096
 
@@ -22,23 +22,23 @@ def four(tmp_path: Path) -> Iterator[Trio]:
     """Four nodes and one partition with three replicas, so one node holds none."""
     with Trio(tmp_path, "--cluster-partitions", "1", count=4) as nodes:
         yield nodes
-        assert nodes.faults_logged() == []
+        assert nodes.errors_logged() == []
 
 
-def members(asked: TrioProcess) -> dict[str, int]:
+def members(asked: LocalNode) -> dict[str, int]:
     """Return each member's replica count; empty until the topology is stored and nothing moves."""
     reply = json.loads(asked.call("RESPKV.MEMBERS"))
     is_settled = reply["version"] and not reply["moving"]
     return {each["address"]: each["copies"] for each in reply["members"] if is_settled}
 
 
-def run_ok(asked: TrioProcess, *words: str) -> str:
+def run_ok(asked: LocalNode, *words: str) -> str:
     result = cluster_cli(asked, *words)
     assert result.returncode == 0, result.stderr
     return result.stdout
 
 
-def has_open_snapshot(node: TrioProcess) -> bool:
+def has_open_snapshot(node: LocalNode) -> bool:
     for descriptor in Path(f"/proc/{node.process.pid}/fd").iterdir():
         with contextlib.suppress(FileNotFoundError):  # closed meanwhile
             if descriptor.readlink().name.startswith("snapshot-"):
@@ -106,7 +106,7 @@ def test_admin_requests_are_refused_in_transactions_and_scripts(four: Trio) -> N
         ("CLUSTER", "FORGET", address(other)),
         ("CLUSTER", "MEET", "127.0.0.1", str(other.port)),
     ):
-        with socket.create_connection(("127.0.0.1", first.port), PATIENCE_SECONDS) as client:
+        with socket.create_connection(("127.0.0.1", first.port), WAIT_TIMEOUT_SECONDS) as client:
             client.sendall(f"MULTI\r\n{' '.join(words)}\r\nEXEC\r\n".encode())
             assert str(replies_of(client, 3)[1]) == "ERR Command not allowed inside a transaction"
         called = first.call("EVAL", "return redis.call(unpack(ARGV))", "0", *words)
@@ -127,18 +127,18 @@ def test_redis_cli_adds_and_removes_a_node_and_moves_no_slot(tmp_path: Path) -> 
             f"rebalance {address(first)} --cluster-weight {ids[0]}=9",
         ):
             command = ["redis-cli", "--cluster", *words.split()]
-            tried = subprocess.run(command, capture_output=True, timeout=PATIENCE_SECONDS)
+            tried = subprocess.run(command, capture_output=True, timeout=WAIT_TIMEOUT_SECONDS)
             assert tried.returncode != 0
             assert b"respkv cluster rebalance" in tried.stdout + tried.stderr
         assert first.led_slots() == slots
 
-        new_node = TrioProcess(tmp_path / "new", "--cluster-join", address(first))
+        new_node = LocalNode(tmp_path / "new", "--cluster-join", address(first))
         trio.nodes.append(new_node)
         new_node.launch()
         wait_for_log(new_node, "respkv cluster add")
         wait_until(lambda: first.call("CLUSTER", "MEET", "127.0.0.1", str(new_node.port)) == b"OK")
         wait_until(lambda: len(members(first)) == 4)
         wait_until(lambda: first.call("CLUSTER", "FORGET", ids[1]) == b"OK")
-        assert second.process.wait(PATIENCE_SECONDS) == 0
+        assert second.process.wait(WAIT_TIMEOUT_SECONDS) == 0
         assert trio.at_leader(b"GET", b"key") == b"kept"
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []

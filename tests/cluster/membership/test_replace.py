@@ -12,7 +12,7 @@ import redis
 
 from respkv.cluster.view import BUS_PORT_OFFSET
 from tests.cluster.membership.test_bootstrap import is_loading, wait_for_log
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 from tests.harness.ports import listening_port
 from tests.harness.wait import wait_until
 
@@ -21,13 +21,13 @@ pytestmark = pytest.mark.system
 REPLACED_BY_SECONDS = 120
 
 
-def node_id(node: TrioProcess) -> str:
+def node_id(node: LocalNode) -> str:
     found = node.call("CLUSTER", "MYID")
     assert isinstance(found, bytes)
     return found.decode()
 
 
-def replace(asked: TrioProcess, old_id: str, *options: str) -> subprocess.CompletedProcess[str]:
+def replace(asked: LocalNode, old_id: str, *options: str) -> subprocess.CompletedProcess[str]:
     """Run `respkv cluster replace` against a running node."""
     command = [sys.executable, "-m", "respkv", "cluster", "replace", old_id]
     command += ["--port", str(asked.port), "--timeout", str(REPLACED_BY_SECONDS), *options]
@@ -49,7 +49,7 @@ def assert_keys_exist(trio: Trio, keys: list[bytes]) -> None:
         assert trio.at_leader(b"GET", key) == key
 
 
-def wipe(node: TrioProcess) -> None:
+def wipe(node: LocalNode) -> None:
     node.kill()
     shutil.rmtree(node.directory)
 
@@ -87,7 +87,7 @@ def test_a_wiped_node_comes_back_under_a_new_id_and_counts_again(tmp_path: Path)
         assert_keys_exist(trio, keys)
         again = replace(third, old_id)
         assert again.returncode == 0
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def test_a_damaged_log_is_refused_with_recovery_instructions(tmp_path: Path) -> None:
@@ -125,7 +125,7 @@ def test_a_damaged_log_is_refused_with_recovery_instructions(tmp_path: Path) -> 
         second.kill()
         trio.wait_ready()
         assert_keys_exist(trio, keys)
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def test_a_replaced_node_that_comes_back_is_refused_for_ever(tmp_path: Path) -> None:
@@ -148,7 +148,7 @@ def test_a_replaced_node_that_comes_back_is_refused_for_ever(tmp_path: Path) -> 
         trio.wait_ready()
         assert_keys_exist(trio, keys)
         trio.nodes = [lost, second, third]
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def test_an_impossible_replacement_is_refused_with_the_reason(tmp_path: Path) -> None:
@@ -171,7 +171,7 @@ def test_an_impossible_replacement_is_refused_with_the_reason(tmp_path: Path) ->
         assert "waits to join" in alone.stderr
         two.launch()
         two.wait_ready()
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 @pytest.mark.parametrize("moved", ["port", "bus port"])
@@ -180,7 +180,7 @@ def test_a_node_that_restarts_elsewhere_is_found_again(tmp_path: Path, moved: st
         node, *others = trio.nodes
         keys = write_keys(trio, "before")
         node.kill()
-        fresh = TrioProcess(tmp_path / "unused")
+        fresh = LocalNode(tmp_path / "unused")
         if moved == "port":
             node.port = fresh.port
         else:
@@ -192,7 +192,7 @@ def test_a_node_that_restarts_elsewhere_is_found_again(tmp_path: Path, moved: st
             wait_for_log(other, f"node {node_id(node)} is connected")
             wait_until(lambda other=other: shown in other.call("CLUSTER", "NODES").decode())
         assert_keys_exist(trio, keys)
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def test_two_nodes_that_change_address_find_each_other_through_the_third(tmp_path: Path) -> None:
@@ -202,7 +202,7 @@ def test_two_nodes_that_change_address_find_each_other_through_the_third(tmp_pat
         for node in moving:
             node.kill()
         for node in moving:
-            fresh = TrioProcess(tmp_path / "unused")
+            fresh = LocalNode(tmp_path / "unused")
             node.port, node.bus_port = fresh.port, fresh.bus_port
             node.launch()
         for node in moving:
@@ -211,7 +211,7 @@ def test_two_nodes_that_change_address_find_each_other_through_the_third(tmp_pat
         third.kill()
         trio.wait_ready()  # the two form a quorum only if they reach each other
         assert_keys_exist(trio, keys)
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def test_a_changed_announced_address_reaches_all_nodes(tmp_path: Path) -> None:
@@ -220,7 +220,7 @@ def test_a_changed_announced_address_reaches_all_nodes(tmp_path: Path) -> None:
         node, other, _ = trio.nodes
         keys = write_keys(trio, "before")
 
-        def shown(by: TrioProcess) -> str:
+        def shown(by: LocalNode) -> str:
             lines = by.call("CLUSTER", "NODES").decode().splitlines()
             return next(line.split()[1] for line in lines if line.startswith(node_id(node)))
 
@@ -240,7 +240,7 @@ def test_a_changed_announced_address_reaches_all_nodes(tmp_path: Path) -> None:
             wait_until(lambda each=each: shown(each) == before)
         trio.wait_ready()
         assert_keys_exist(trio, keys)
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def test_a_node_that_moves_to_another_port_is_found_there(tmp_path: Path) -> None:
@@ -264,7 +264,7 @@ def test_a_node_that_moves_to_another_port_is_found_there(tmp_path: Path) -> Non
         trio.wait_ready()  # the two form a quorum only if they reach each other
         trio.start(third)
         assert_keys_exist(trio, keys)
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def test_a_copied_directory_is_refused_by_peers_of_the_original(tmp_path: Path) -> None:
@@ -272,7 +272,7 @@ def test_a_copied_directory_is_refused_by_peers_of_the_original(tmp_path: Path) 
         original, second, third = trio.nodes
         keys = write_keys(trio, "before")
         original.kill()
-        copy = TrioProcess(tmp_path / "copy")
+        copy = LocalNode(tmp_path / "copy")
         copy.peers = original.peers
         shutil.copytree(original.directory, copy.directory, dirs_exist_ok=True)
         trio.start(original)
@@ -286,7 +286,7 @@ def test_a_copied_directory_is_refused_by_peers_of_the_original(tmp_path: Path) 
             assert_keys_exist(trio, keys)
         finally:
             copy.kill()
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def test_a_node_at_a_new_address_replaces_one_of_five(tmp_path: Path) -> None:
@@ -296,7 +296,7 @@ def test_a_node_at_a_new_address_replaces_one_of_five(tmp_path: Path) -> None:
         *survivors, lost = five.nodes
         old_id = node_id(lost)
         lost.kill()
-        new_node = TrioProcess(tmp_path / "newcomer")
+        new_node = LocalNode(tmp_path / "newcomer")
         new_node.peers = lost.peers.replace(f":{lost.port}", f":{new_node.port}")
         five.nodes = [*survivors, new_node]
         new_node.launch()
@@ -312,4 +312,4 @@ def test_a_node_at_a_new_address_replaces_one_of_five(tmp_path: Path) -> None:
             lines = node.call("CLUSTER", "NODES").decode().splitlines()
             assert {line.split()[0] for line in lines} == {node_id(each) for each in five.nodes}
         assert_keys_exist(five, keys)
-        assert five.faults_logged() == []
+        assert five.errors_logged() == []

@@ -2,13 +2,13 @@
 
 import pytest
 
-from respkv.cluster.initial_cluster import Genesis, Member
+from respkv.cluster.initial_cluster import InitialCluster, Member
 from respkv.cluster.replacements import (
+    MemberList,
     Replacement,
-    Roster,
     decode_replacements,
     encode_replacements,
-    newcomer_number,
+    joined_node_number,
 )
 
 
@@ -16,15 +16,15 @@ def member(digit: str, port: int) -> Member:
     return Member(digit * 40, "", port, port + 10_000, "", "host")
 
 
-INITIAL_CLUSTER = Genesis(
+INITIAL_CLUSTER = InitialCluster(
     "c", 16, 3, [member(digit, port) for port, digit in enumerate("123", 7001)]
 )
 NEW, NEWER = member("a", 7003), member("b", 7003)
 
 
 def test_a_replacement_takes_the_ring_position_of_the_old_node() -> None:
-    member_list = Roster(INITIAL_CLUSTER, [Replacement("3" * 40, NEW)])
-    number = newcomer_number(NEW.node_id)
+    member_list = MemberList(INITIAL_CLUSTER, [Replacement("3" * 40, NEW)])
+    number = joined_node_number(NEW.node_id)
     assert [member_list.successor(old) for old in (1, 2, 3)] == [1, 2, number]
     assert sorted(member_list.members()) == [1, 2, number]
     assert member_list.number_of("3" * 40) == 0
@@ -33,12 +33,12 @@ def test_a_replacement_takes_the_ring_position_of_the_old_node() -> None:
 
 
 def test_a_replacement_can_be_replaced() -> None:
-    member_list = Roster(INITIAL_CLUSTER, [Replacement("3" * 40, NEW)])
+    member_list = MemberList(INITIAL_CLUSTER, [Replacement("3" * 40, NEW)])
     assert member_list.merge([Replacement(NEW.node_id, NEWER)])
-    assert member_list.successor(3) == newcomer_number(NEWER.node_id)
+    assert member_list.successor(3) == joined_node_number(NEWER.node_id)
     assert member_list.successor_of("3" * 40) is NEW
-    assert sorted(member_list.members()) == [1, 2, newcomer_number(NEWER.node_id)]
-    again = Roster(
+    assert sorted(member_list.members()) == [1, 2, joined_node_number(NEWER.node_id)]
+    again = MemberList(
         INITIAL_CLUSTER, decode_replacements(encode_replacements(member_list.replacements))
     )
     assert again.members().keys() == member_list.members().keys()
@@ -46,7 +46,7 @@ def test_a_replacement_can_be_replaced() -> None:
 
 
 def test_only_a_current_member_can_be_replaced() -> None:
-    member_list = Roster(INITIAL_CLUSTER, [Replacement("3" * 40, NEW)])
+    member_list = MemberList(INITIAL_CLUSTER, [Replacement("3" * 40, NEW)])
     with pytest.raises(ValueError, match="cannot stand in"):
         member_list.merge([Replacement("3" * 40, NEWER)])
     with pytest.raises(ValueError, match="cannot stand in"):

@@ -15,7 +15,7 @@ from tests.cluster.membership.test_bootstrap import wait_for_log
 from tests.cluster.membership.test_scaling import cluster_cli
 from tests.harness.local_cluster import Trio
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 OLDER_COPY = "is an older copy of the directory"
 REPORTED = 1.5  # seconds after which peers know a node's log position
@@ -215,7 +215,7 @@ def test_peers_refuse_a_restored_process_until_it_is_replaced(tmp_path: Path) ->
         shutil.copytree(tmp_path / "backup", node.directory)
         for _ in range(3):
             node.launch()
-            assert node.process.wait(PATIENCE_SECONDS) == 1
+            assert node.process.wait(WAIT_TIMEOUT_SECONDS) == 1
             assert OLDER_COPY in node.log_text().splitlines()[-1]
         shutil.rmtree(node.directory)
         node.directory.mkdir()
@@ -223,4 +223,4 @@ def test_peers_refuse_a_restored_process_until_it_is_replaced(tmp_path: Path) ->
         wait_for_log(node, f"respkv cluster replace {node_id}")
         wait_until(lambda: cluster_cli(witness, "replace", node_id).returncode == 0)
         assert trio.at_leader(b"GET", b"key") == b"kept"
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []

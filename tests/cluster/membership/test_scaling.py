@@ -13,9 +13,9 @@ import redis
 
 from tests.cluster.membership.test_bootstrap import wait_for_log
 from tests.conftest import ServerProcess
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 from tests.harness.simulated import SimulatedCluster
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 
 def cluster_cli(asked: ServerProcess, *words: str) -> "subprocess.CompletedProcess[str]":
@@ -53,7 +53,7 @@ def writing(port: int) -> Iterator[list[int]]:
 def test_a_node_joins_and_another_one_leaves_under_load(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         first, second, _ = trio.nodes
-        new_node = TrioProcess(tmp_path / "new", "--cluster-join", address(first))
+        new_node = LocalNode(tmp_path / "new", "--cluster-join", address(first))
         trio.nodes.append(new_node)
         new_node.launch()
         wait_for_log(new_node, "respkv cluster add")
@@ -72,14 +72,14 @@ def test_a_node_joins_and_another_one_leaves_under_load(tmp_path: Path) -> None:
         first.launch()
         assert first.process.wait(30) != 0
         assert "was replaced or removed" in first.log_text()
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 @pytest.mark.system
 def test_a_stalled_join_names_the_node_that_is_down(tmp_path: Path) -> None:
     with Trio(tmp_path) as trio:
         first = trio.nodes[0]
-        new_node = TrioProcess(tmp_path / "new", "--cluster-join", address(first))
+        new_node = LocalNode(tmp_path / "new", "--cluster-join", address(first))
         trio.nodes.append(new_node)
         new_node.launch()
         wait_for_log(new_node, "respkv cluster add")
@@ -94,16 +94,16 @@ def test_a_stalled_join_names_the_node_that_is_down(tmp_path: Path) -> None:
 @pytest.mark.system
 def test_a_server_with_clients_becomes_the_first_of_three(tmp_path: Path) -> None:
     holding = ("--cluster-hold-ms", "60000")  # commands outlast a slow election
-    options = (*holding, "--cluster-port", str(TrioProcess(tmp_path / "unused").bus_port))
+    options = (*holding, "--cluster-port", str(LocalNode(tmp_path / "unused").bus_port))
     with ServerProcess(tmp_path / "one", *options) as one:
-        client = redis.Redis(port=one.port, db=3, socket_timeout=PATIENCE_SECONDS)
+        client = redis.Redis(port=one.port, db=3, socket_timeout=WAIT_TIMEOUT_SECONDS)
         client.set("before", "kept")
         number = client.client_id()
         assert cluster_cli(one, "grow").returncode == 0
         others = []
         try:
             for name in ("two", "three"):
-                port = str(TrioProcess(tmp_path / "unused").bus_port)
+                port = str(LocalNode(tmp_path / "unused").bus_port)
                 joining = ("--cluster-join", address(one), "--cluster-port", port)
                 other = ServerProcess(tmp_path / name, *holding, *joining)
                 others.append(other)
@@ -116,7 +116,7 @@ def test_a_server_with_clients_becomes_the_first_of_three(tmp_path: Path) -> Non
             client.set("after", "kept")
             one.kill()
             with redis.Redis(
-                port=others[0].port, db=3, socket_timeout=PATIENCE_SECONDS
+                port=others[0].port, db=3, socket_timeout=WAIT_TIMEOUT_SECONDS
             ) as other_client:
                 assert other_client.mget("before", "after") == [b"kept"] * 2
             one.launch()
@@ -132,7 +132,7 @@ def test_a_server_with_clients_becomes_the_first_of_three(tmp_path: Path) -> Non
 def test_a_refused_joining_node_logs_the_reason(tmp_path: Path) -> None:
     with Trio(tmp_path, "--cluster-secret", "right") as trio:
         first = trio.nodes[0]
-        stranger = TrioProcess(tmp_path / "s", "--cluster-join", address(first))
+        stranger = LocalNode(tmp_path / "s", "--cluster-join", address(first))
         stranger.options = (*stranger.options, "--cluster-secret", "wrong")
         alone = ServerProcess(tmp_path / "a", "--cluster-join", address(first))
         alone.options = (*alone.options, "--cluster-secret", "right", "--cluster-port", "0")
@@ -149,7 +149,7 @@ def test_a_refused_joining_node_logs_the_reason(tmp_path: Path) -> None:
         assert "no node 127.0.0.1:1 waits to join" in unknown.stderr
         too_few = cluster_cli(first, "remove", address(first))
         assert "there would be 2 nodes for 3 copies" in too_few.stderr
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 @pytest.mark.system
@@ -167,7 +167,7 @@ def test_a_permanently_lost_node_can_be_removed(tmp_path: Path) -> None:
         for number in range(40):
             assert trio.at_leader(b"SET", b"key:%d" % number, b"v") == b"OK"
         assert "there are 2 nodes for 3 copies" in cluster_cli(second, "check").stdout
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def test_an_invalid_admin_request_changes_nothing(cluster: SimulatedCluster) -> None:

@@ -7,10 +7,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.cluster.initial_cluster import Genesis, Member
-from respkv.cluster.replacements import Replacement, Roster, newcomer_number
+from respkv.cluster.initial_cluster import InitialCluster, Member
+from respkv.cluster.replacements import MemberList, Replacement, joined_node_number
 from respkv.cluster.ring import RingNode, partitions_for, place
-from respkv.cluster.topology import METADATA, Place, Register, first_register, stamp_of
+from respkv.cluster.topology import (
+    METADATA,
+    PartitionPlacement,
+    Topology,
+    config_epoch_of,
+    first_topology,
+)
 from respkv.errors import CommandError
 
 PARTITIONS = 16
@@ -22,46 +28,46 @@ def member(number: int, zone: str = "") -> Member:
 
 def topology_of(
     nodes: int, zones: int = 0, replicas: int = 3, partitions: int = PARTITIONS
-) -> Register:
+) -> Topology:
     members = [member(number, f"z{number % zones}" if zones else "") for number in range(nodes)]
-    initial = Genesis("c", partitions, replicas, members)
-    return first_register(initial, Roster(initial, []), list(range(1, min(nodes, 3) + 1)))
+    initial = InitialCluster("c", partitions, replicas, members)
+    return first_topology(initial, MemberList(initial, []), list(range(1, min(nodes, 3) + 1)))
 
 
-def move_all(topology: Register) -> None:
+def move_all(topology: Topology) -> None:
     """Complete all moves: leaders report the target voters, and released replicas are deleted."""
-    for each in topology.places.values():
-        each.take_told(each.stamp + 10, each.target(), list(topology.members))
+    for each in topology.placements.values():
+        each.apply_report(each.config_epoch + 10, each.target(), list(topology.members))
         for number, released in list(each.others.items()):
-            each.take_deleted(number, released)
-    topology.settle()
+            each.apply_deletion(number, released)
+    topology.finish_removals()
 
 
 def test_a_topology_round_trips_through_its_encoding() -> None:
     topology = topology_of(3)
     topology.add(member(9))
-    assert Register.decode(topology.encode()).encode() == topology.encode()
+    assert Topology.decode(topology.encode()).encode() == topology.encode()
     for text in ("[]", "{}", '{"version":1}'):
         with pytest.raises(ValueError):
-            Register.decode(text)
+            Topology.decode(text)
 
 
 def test_the_first_topology_has_the_initial_placement() -> None:
     topology = topology_of(5)
-    initial = Genesis("c", PARTITIONS, 3, [member(number) for number in range(5)])
+    initial = InitialCluster("c", PARTITIONS, 3, [member(number) for number in range(5)])
     assert topology.placement() == initial.placement()
     assert topology.moving() == {}
 
 
 def test_the_first_topology_keeps_earlier_replacements() -> None:
-    initial = Genesis("c", PARTITIONS, 3, [member(number) for number in range(3)])
+    initial = InitialCluster("c", PARTITIONS, 3, [member(number) for number in range(3)])
     new = member(8)
-    member_list = Roster(initial, [Replacement(member(1).node_id, new)])
-    topology = first_register(initial, member_list, [1])
-    number = newcomer_number(new.node_id)
+    member_list = MemberList(initial, [Replacement(member(1).node_id, new)])
+    topology = first_topology(initial, member_list, [1])
+    number = joined_node_number(new.node_id)
     assert set(topology.members) == {1, 3, number}
-    assert all(set(each.target()) == {1, 3, number} for at, each in topology.places.items() if at != METADATA)  # fmt: skip
-    assert topology.gone == {member(1).node_id: new.node_id}
+    assert all(set(each.target()) == {1, 3, number} for at, each in topology.placements.items() if at != METADATA)  # fmt: skip
+    assert topology.removed == {member(1).node_id: new.node_id}
 
 
 def test_a_joining_node_gets_its_share_and_a_removed_node_holds_nothing() -> None:
@@ -69,7 +75,7 @@ def test_a_joining_node_gets_its_share_and_a_removed_node_holds_nothing() -> Non
     topology.add(member(9))
     nodes = [RingNode(each.ring_id) for each in topology.members.values()]
     placed = place(nodes, PARTITIONS, 3).voters
-    wanted = [topology.places[partition].target() for partition in range(PARTITIONS)]
+    wanted = [topology.placements[partition].target() for partition in range(PARTITIONS)]
     ids = {number: each.ring_id for number, each in topology.members.items()}
     assert [{ids[number] for number in by} for by in wanted] == [set(by) for by in placed]
     move_all(topology)
@@ -77,7 +83,7 @@ def test_a_joining_node_gets_its_share_and_a_removed_node_holds_nothing() -> Non
     assert 1 in topology.members  # until its replicas have moved
     move_all(topology)
     assert 1 not in topology.members
-    assert not any(1 in each.voters for each in topology.places.values())
+    assert not any(1 in each.voters for each in topology.placements.values())
     with pytest.raises(CommandError, match="was removed"):
         topology.add(member(0))
 
@@ -88,8 +94,8 @@ def test_a_join_moves_little_more_than_the_new_nodes_share() -> None:
     for _ in range(100):
         count = rng.randint(3, 60)
         members = [member(rng.getrandbits(160)) for _ in range(count + 1)]
-        initial = Genesis("c", partitions_for(count), 3, members[:-1])
-        topology = first_register(initial, Roster(initial, []), [1, 2, 3])
+        initial = InitialCluster("c", partitions_for(count), 3, members[:-1])
+        topology = first_topology(initial, MemberList(initial, []), [1, 2, 3])
         topology.add(members[-1])
         moved = sum(map(len, topology.plan()["moves"].values()))
         ratios.append(moved / (initial.partitions * 3 / len(members)))
@@ -108,9 +114,9 @@ def test_a_joining_node_leads_its_share_and_other_leaders_stay() -> None:
     led = Counter(after)
     assert led[number] >= 256 // 21 - 1
     assert max(led.values()) - min(led.values()) <= 3
-    assert all(leader in topology.places[at].target() for at, leader in enumerate(after))
+    assert all(leader in topology.placements[at].target() for at, leader in enumerate(after))
     changed = [at for at in range(256) if before[at] != after[at]]
-    others = [at for at in changed if number not in topology.places[at].target()]
+    others = [at for at in changed if number not in topology.placements[at].target()]
     assert others == []
 
 
@@ -119,7 +125,7 @@ def test_replicas_stay_in_distinct_zones_after_scaling_out() -> None:
     for number in range(3, 7):
         topology.add(member(number, f"z{number % 3}"))
         move_all(topology)
-    assert topology.crowded() == 0
+    assert topology.count_zone_violations() == 0
 
 
 def test_fewer_nodes_than_the_replication_factor_are_refused() -> None:
@@ -128,8 +134,8 @@ def test_fewer_nodes_than_the_replication_factor_are_refused() -> None:
         with pytest.raises(CommandError, match="there would be 2 nodes for 3 copies"):
             leave()
     with pytest.raises(CommandError, match="do not fit on 3 nodes"):
-        topology.set_copies(4)
-    topology.set_copies(2)
+        topology.set_replication_factor(4)
+    topology.set_replication_factor(2)
     topology.remove(1, is_lost=False)
 
 
@@ -139,22 +145,22 @@ def test_cancelled_moves_leave_replicas_in_place() -> None:
     assert topology.moving()
     topology.cancel()
     assert topology.moving() == {}
-    assert topology.members[2].duty == "holding"
+    assert topology.members[2].state == "holding"
 
 
 def test_a_cancelled_move_is_pending_until_the_leader_reports() -> None:
     topology = topology_of(4)
-    place = topology.places[0]
+    place = topology.placements[0]
     topology.move(0, next(number for number in topology.members if number not in place.voters))
     topology.cancel()
     assert place.may_move
-    place.take_told(place.stamp + 1, place.voters, list(topology.members))
+    place.apply_report(place.config_epoch + 1, place.voters, list(topology.members))
     assert not place.may_move
 
 
 def test_a_replica_moves_within_its_zone() -> None:
     topology = topology_of(6, zones=3)
-    target = topology.places[0].target()
+    target = topology.placements[0].target()
     to = next(number for number in topology.members if number not in target)
     left = topology.move(0, to)
     assert topology.members[left].member.zone == topology.members[to].member.zone
@@ -165,8 +171,8 @@ def test_a_replica_moves_within_its_zone() -> None:
 
 
 def test_a_stale_report_is_ignored() -> None:
-    placement = Place([1, 2, 3], 50, [1, 2, 4], {4: 0})
-    placement.take_told(40, [1, 2, 5], [1, 2, 3, 4, 5])
+    placement = PartitionPlacement([1, 2, 3], 50, [1, 2, 4], {4: 0})
+    placement.apply_report(40, [1, 2, 5], [1, 2, 3, 4, 5])
     assert (placement.voters, placement.wanted) == ([1, 2, 3], [1, 2, 4])
 
 
@@ -174,10 +180,12 @@ def test_a_node_removed_while_joining_leaves_although_it_already_votes() -> None
     topology = topology_of(3)
     topology.add(member(9))
     (new_number,) = set(topology.members) - {1, 2, 3}
-    new_voters = [each.target() for each in topology.places.values()]
+    new_voters = [each.target() for each in topology.placements.values()]
     topology.remove(new_number, is_lost=False)
-    for each, voters in zip(topology.places.values(), new_voters, strict=True):
-        each.take_told(each.stamp + 10, voters, list(topology.members))  # sent before the removal
+    for each, voters in zip(topology.placements.values(), new_voters, strict=True):
+        each.apply_report(
+            each.config_epoch + 10, voters, list(topology.members)
+        )  # sent before the removal
     for _ in range(2):
         move_all(topology)
     assert sorted(topology.members) == [1, 2, 3]
@@ -185,39 +193,43 @@ def test_a_node_removed_while_joining_leaves_although_it_already_votes() -> None
 
 
 def test_a_replica_is_deleted_only_after_the_leader_releases_it() -> None:
-    placement = Place([1, 2, 3], 10)
-    placement.want([1, 2, 4])
-    placement.want([1, 2, 3])  # 4 may be a learner by now, or even a voter
+    placement = PartitionPlacement([1, 2, 3], 10)
+    placement.set_target([1, 2, 4])
+    placement.set_target([1, 2, 3])  # 4 may be a learner by now, or even a voter
     assert placement.others == {4: 0}
-    placement.take_told(30, [1, 2, 3], [1, 2, 3, 4])
+    placement.apply_report(30, [1, 2, 3], [1, 2, 3, 4])
     assert placement.others == {4: 30}
-    placement.want([1, 2, 4])  # node 4 is wanted again, but must first delete its released replica
+    placement.set_target(
+        [1, 2, 4]
+    )  # node 4 is wanted again, but must first delete its released replica
     assert not placement.holds(4)
-    placement.take_deleted(4, 20)  # a stale report
+    placement.apply_deletion(4, 20)  # a stale report
     assert not placement.holds(4)
-    placement.take_deleted(4, 30)
+    placement.apply_deletion(4, 30)
     assert placement.holds(4)
 
 
 def test_a_released_replica_that_is_wanted_again_counts_only_after_its_deletion() -> None:
-    partition = topology_of(3).places[0]
-    partition.others[4] = released = stamp_of(1, 7)
-    partition.want([1, 2, 4])
+    partition = topology_of(3).placements[0]
+    partition.others[4] = released = config_epoch_of(1, 7)
+    partition.set_target([1, 2, 4])
     assert not partition.holds(4)
-    partition.take_deleted(4, released)
+    partition.apply_deletion(4, released)
     assert partition.holds(4)
 
 
 def test_a_learner_is_not_released_and_a_former_learner_is_released_again() -> None:
     members = [1, 2, 3, 4]
-    placement = Place([1, 2, 3], stamp_of(1, 10), others={4: 0})
-    placement.take_told(stamp_of(1, 20), [1, 2, 3], members, learners=[4])
+    placement = PartitionPlacement([1, 2, 3], config_epoch_of(1, 10), others={4: 0})
+    placement.apply_report(config_epoch_of(1, 20), [1, 2, 3], members, learners=[4])
     assert placement.others == {4: 0}
-    placement.take_told(stamp_of(1, 21), [1, 2, 3], members)
-    placement.take_told(stamp_of(2, 30), [1, 2, 3], members, learners=[4])  # from an older topology
-    assert placement.others == {4: stamp_of(1, 21)}
-    placement.take_told(stamp_of(2, 31), [1, 2, 3], members)
-    assert placement.others == {4: stamp_of(2, 31)}
+    placement.apply_report(config_epoch_of(1, 21), [1, 2, 3], members)
+    placement.apply_report(
+        config_epoch_of(2, 30), [1, 2, 3], members, learners=[4]
+    )  # from an older topology
+    assert placement.others == {4: config_epoch_of(1, 21)}
+    placement.apply_report(config_epoch_of(2, 31), [1, 2, 3], members)
+    assert placement.others == {4: config_epoch_of(2, 31)}
 
 
 @settings(max_examples=40, deadline=None)
@@ -244,11 +256,11 @@ def test_any_admin_requests_preserve_the_replication_factor(
             move_all(topology)
         topology.choose_leaders()
         leaders = topology.placement()[1]
-        assert all(leader in topology.places[at].target() for at, leader in enumerate(leaders))
+        assert all(leader in topology.placements[at].target() for at, leader in enumerate(leaders))
     topology.cancel()
     topology.rebalance()
     move_all(topology)
     for partition in range(PARTITIONS):
-        voters = topology.places[partition].voters
+        voters = topology.placements[partition].voters
         assert len(set(voters)) == min(3, len(topology.members))
         assert set(voters) <= set(topology.members)

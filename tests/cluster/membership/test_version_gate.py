@@ -10,20 +10,20 @@ from typing import Any
 
 import pytest
 
-from respkv.entry import SEMANTICS, UNTOLD_SEMANTICS
+from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
 from tests.harness.dev_cluster import respkv
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 
 
-def status_of(node: TrioProcess) -> Any:
+def status_of(node: LocalNode) -> Any:
     """Return the output of `respkv cluster status --json`."""
     return json.loads(respkv("cluster", "status", "--json", "--port", str(node.port)).stdout)
 
 
-def forget_semantics(node: TrioProcess) -> None:
+def forget_semantics(node: LocalNode) -> None:
     """Rewrite a node's cluster file as the previous release wrote it, without semantics."""
     path = node.directory / "cluster"
     fields = json.loads(path.read_text())
@@ -43,7 +43,7 @@ def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trio]:
             forget_semantics(node)
         trio.start(*trio.nodes)
         yield trio
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 def fill(trio: Trio) -> None:
@@ -60,7 +60,7 @@ def test_before_the_upgrade_each_node_answers_only_for_the_partitions_it_leads(t
     for node in trio.nodes:
         found = status_of(node)
         assert (found["semantics"], found["upgrade"]) == (
-            UNTOLD_SEMANTICS,
+            DEFAULT_SEMANTICS,
             "respkv cluster upgrade",
         )
     fill(trio)
@@ -88,7 +88,7 @@ def test_the_upgrade_needs_every_node_and_is_permanent(trio: Trio) -> None:
 
 
 def test_a_directory_that_uses_newer_semantics_is_refused(tmp_path: Path) -> None:
-    node = TrioProcess(tmp_path / "node")
+    node = LocalNode(tmp_path / "node")
     with node:
         pass
     path = node.directory / "cluster"

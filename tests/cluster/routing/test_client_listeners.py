@@ -14,7 +14,7 @@ from respkv.wire.run import encode_command
 from tests.harness.dev_cluster import respkv
 from tests.harness.local_cluster import Trio, replies_of
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -37,12 +37,12 @@ class ListenerCluster(Trio):
 def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ListenerCluster]:
     with ListenerCluster(tmp_path_factory.mktemp("trio")) as three:
         yield three
-        assert three.faults_logged() == []
+        assert three.errors_logged() == []
 
 
 def ask(at: Address, *lines: str) -> list[Any]:
     """Return the replies to some commands at one address."""
-    with socket.create_connection(at, PATIENCE_SECONDS) as connection:
+    with socket.create_connection(at, WAIT_TIMEOUT_SECONDS) as connection:
         connection.sendall(b"".join([encode_command(line.encode().split()) for line in lines]))
         return replies_of(connection, len(lines))
 

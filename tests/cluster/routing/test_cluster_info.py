@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.harness.local_cluster import Trio, TrioProcess
+from tests.harness.local_cluster import LocalNode, Trio
 from tests.harness.simulated import SimulatedCluster, SimulatedNode
 from tests.harness.wait import wait_until
 
@@ -98,7 +98,7 @@ def test_leadership_transfers_are_counted(cluster: SimulatedCluster) -> None:
 # --- real processes -------------------------------------------------------------------------------
 
 
-def lag_of(node: TrioProcess, follower: TrioProcess) -> tuple[int, int]:
+def lag_of(node: LocalNode, follower: LocalNode) -> tuple[int, int]:
     """Return the follower's lag in entries and in seconds, as `node` reports it."""
     shown = node.info("replication")
     slave = next(
@@ -109,7 +109,7 @@ def lag_of(node: TrioProcess, follower: TrioProcess) -> tuple[int, int]:
     return int(shown["master_repl_offset"]) - int(slave["offset"]), int(slave["lag"])
 
 
-def lag_entries(node: TrioProcess) -> list[int]:
+def lag_entries(node: LocalNode) -> list[int]:
     """Return each follower's lag in entries, as `node` reports it."""
     shown = node.info("respkv").items()
     return [int(fields(text)["lag_entries"]) for name, text in shown if "follower_" in name]
@@ -131,10 +131,10 @@ def test_a_paused_follower_is_reported_as_lagging(tmp_path: Path) -> None:
         finally:
             trio.resume(stopped)
         wait_until(lambda: lag_of(node, stopped) == (0, 0))
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
-def pongs(node: TrioProcess) -> list[int]:
+def pongs(node: LocalNode) -> list[int]:
     """Return the sorted pong times of the three nodes in CLUSTER NODES."""
     return sorted(int(line.split()[5]) for line in node.call("CLUSTER", "NODES").splitlines())
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.harness.dev_cluster import environment
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -80,7 +80,11 @@ def test_a_client_in_each_network_reaches_every_node(nodes_host: Host, tmp_path:
         def ask(host: Host, network: str, port: int) -> subprocess.CompletedProcess[str]:
             line = host.command(sys.executable, "-c", CLIENT, f"{network}.1", str(port))
             return subprocess.run(
-                line, capture_output=True, text=True, env=environment(), timeout=PATIENCE_SECONDS
+                line,
+                capture_output=True,
+                text=True,
+                env=environment(),
+                timeout=WAIT_TIMEOUT_SECONDS,
             )
 
         logs = [tmp_path / f"{number}.log" for number in NODES]
@@ -97,7 +101,7 @@ def test_a_client_in_each_network_reaches_every_node(nodes_host: Host, tmp_path:
             line = nodes_host.command(sys.executable, "-m", "respkv", "server", *words)
             with log.open("wb") as file:
                 node = subprocess.Popen(line, stdout=file, stderr=file, env=environment())
-            stack.callback(node.wait, PATIENCE_SECONDS)
+            stack.callback(node.wait, WAIT_TIMEOUT_SECONDS)
             stack.callback(node.terminate)
         wait_until(lambda: all("ready on" in log.read_text() for log in logs))
         for host, network, port in ((inside, INSIDE, 6379), (outside, OUTSIDE, 7001)):

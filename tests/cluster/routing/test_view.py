@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.cluster.redirect import Entrance, address_of, redirect
+from respkv.cluster.redirect import ClientEndpoint, address_of, redirect
 from respkv.cluster.view import (
     ClusterView,
     NodeInfo,
@@ -87,12 +87,12 @@ def test_the_node_that_reports_keys_does_not_depend_on_the_leader() -> None:
     view.voters[:] = [(2, 3, 1)]
     view.preferred[:] = [3]
     view.set_leader(0, 1, 1)
-    assert view.telling() == {3}
+    assert view.key_reporters() == {3}
     view.nodes[3].up = False
-    assert view.telling() == {2}
+    assert view.key_reporters() == {2}
     assert view.shown_ranges(followers=False) == [(16383, 16383, (2,)), (0, 16382, (1,))]
     view.set_leader(0, 2, 2)
-    assert view.telling() == {2}
+    assert view.key_reporters() == {2}
     assert view.shown_ranges(followers=False) == [(0, 16383, (2, 1))]
 
 
@@ -101,7 +101,7 @@ def test_a_joining_node_without_a_replica_reports_no_keys() -> None:
     view.voters[:] = [(1, 2)]
     view.preferred[:] = [3]
     view.set_leader(0, 1, 1)
-    assert view.telling() == {1}
+    assert view.key_reporters() == {1}
     assert view.shown_ranges(followers=False) == [(0, 16383, (1, 2))]
 
 
@@ -204,38 +204,55 @@ def test_followed_lists_partitions_the_node_votes_in_and_does_not_lead() -> None
 
 def test_redirect_gives_moved_or_clusterdown() -> None:
     view = three_nodes()
-    assert redirect(view, 0, Entrance("127.0.0.1")).text == b"CLUSTERDOWN Hash slot not served"
+    assert (
+        redirect(view, 0, ClientEndpoint("127.0.0.1")).text == b"CLUSTERDOWN Hash slot not served"
+    )
     view.set_leader(0, 2, 1)
-    assert redirect(view, 2047, Entrance("127.0.0.1")).text == b"MOVED 2047 10.0.0.2:6379"
+    assert redirect(view, 2047, ClientEndpoint("127.0.0.1")).text == b"MOVED 2047 10.0.0.2:6379"
     view.nodes[2].up = False
-    assert redirect(view, 0, Entrance("127.0.0.1")).text == b"CLUSTERDOWN Hash slot not served"
+    assert (
+        redirect(view, 0, ClientEndpoint("127.0.0.1")).text == b"CLUSTERDOWN Hash slot not served"
+    )
     view.set_leader(0, 1, 2)
-    assert redirect(view, 0, Entrance("127.0.0.1")).text == b"CLUSTERDOWN Hash slot not served"
+    assert (
+        redirect(view, 0, ClientEndpoint("127.0.0.1")).text == b"CLUSTERDOWN Hash slot not served"
+    )
 
 
 def test_the_endpoint_has_the_preferred_type_and_is_always_usable() -> None:
     view = three_nodes()
     view.set_leader(0, 2, 1)
     view.nodes[2].host = ""
-    assert redirect(view, 0, Entrance("192.0.2.9")).text == b"MOVED 0 192.0.2.9:6379"
-    assert redirect(view, 0, Entrance("192.0.2.9"), "hostname").text == b"MOVED 0 192.0.2.9:6379"
+    assert redirect(view, 0, ClientEndpoint("192.0.2.9")).text == b"MOVED 0 192.0.2.9:6379"
+    assert (
+        redirect(view, 0, ClientEndpoint("192.0.2.9"), "hostname").text == b"MOVED 0 192.0.2.9:6379"
+    )
     view.nodes[2].hostname = "two.example"
-    assert redirect(view, 0, Entrance("192.0.2.9")).text == b"MOVED 0 192.0.2.9:6379"
-    assert redirect(view, 0, Entrance("192.0.2.9"), "hostname").text == b"MOVED 0 two.example:6379"
-    assert redirect(view, 0, Entrance("192.0.2.9"), "unknown-endpoint").text == b"MOVED 0 :6379"
+    assert redirect(view, 0, ClientEndpoint("192.0.2.9")).text == b"MOVED 0 192.0.2.9:6379"
+    assert (
+        redirect(view, 0, ClientEndpoint("192.0.2.9"), "hostname").text
+        == b"MOVED 0 two.example:6379"
+    )
+    assert (
+        redirect(view, 0, ClientEndpoint("192.0.2.9"), "unknown-endpoint").text == b"MOVED 0 :6379"
+    )
 
 
 def test_redirects_use_the_listener_at_the_same_position_or_the_main_address() -> None:
     view = three_nodes()
     view.set_leader(0, 2, 1)
-    first, second = Entrance("192.0.2.9", 1), Entrance("192.0.2.9", 2)
+    first, second = ClientEndpoint("192.0.2.9", 1), ClientEndpoint("192.0.2.9", 2)
     view.nodes[2].hostname = "two.example"
     assert redirect(view, 0, first, "hostname").text == b"MOVED 0 two.example:6379"
     view.nodes[2].listeners = [("localhost", 7002)]
     assert redirect(view, 0, first, "hostname").text == b"MOVED 0 localhost:7002"
     assert redirect(view, 0, first, "unknown-endpoint").text == b"MOVED 0 :7002"
     assert redirect(view, 0, second, "ip").text == b"MOVED 0 10.0.0.2:6379"
-    assert address_of(view.nodes[2], Entrance("192.0.2.9")) == ("10.0.0.2", 6379, "two.example")
+    assert address_of(view.nodes[2], ClientEndpoint("192.0.2.9")) == (
+        "10.0.0.2",
+        6379,
+        "two.example",
+    )
 
 
 def test_a_node_announces_its_options() -> None:
@@ -259,7 +276,10 @@ def test_before_bootstrap_a_node_knows_only_itself_and_serves_nothing() -> None:
     view = ClusterView(1, 1, 1)
     view.nodes[1] = NodeInfo("a" * 40, "", 7000)
     assert (view.own.port, view.ranges(), view.is_ok(), view.followed()) == (7000, [], False, [])
-    assert redirect(view, 16383, Entrance("127.0.0.1")).text == b"CLUSTERDOWN Hash slot not served"
+    assert (
+        redirect(view, 16383, ClientEndpoint("127.0.0.1")).text
+        == b"CLUSTERDOWN Hash slot not served"
+    )
     assert (view.epoch(), view.leading_nodes(), view.slots_led()) == (0, 0, 0)
 
 

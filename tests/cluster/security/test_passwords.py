@@ -11,8 +11,8 @@ from respkv.simulation.faulty_disk import FaultyDisk
 from tests.cluster.membership.test_scaling import address, cluster_cli
 from tests.conftest import ServerProcess
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
-from tests.harness.text_client import Talk
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.text_client import InlineClient
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 KINDS = [SimulatedCluster, SimulatedReplicatedCluster]
 
@@ -20,7 +20,7 @@ KINDS = [SimulatedCluster, SimulatedReplicatedCluster]
 def restart(node: SimulatedNode, password: str, *, empty: bool = False) -> None:
     node.kill()
     if empty:
-        node.machine.disk = FaultyDisk(node.machine.chance)
+        node.machine.disk = FaultyDisk(node.machine.rng)
     node.machine.options["requirepass"] = password
     node.launch()
 
@@ -51,7 +51,7 @@ def test_a_node_cannot_ask_to_join_until_it_has_a_password(
         new.machine.options[option] = new.machine.options.pop("cluster-peers")
         restart(new, "", empty=True)
         cluster.advance(2)
-        assert "Start it with --requirepass" in new.machine.complaint
+        assert "Start it with --requirepass" in new.machine.bootstrap_error
         assert not waiting(members[0], "secret")
         restart(new, "one of its own")
         wait_until(lambda: waiting(members[0], "secret"))
@@ -64,7 +64,7 @@ def test_bootstrap_fails_if_only_one_node_has_no_password(open_node: int) -> Non
             restart(node, "" if number == open_node else "secret", empty=True)
         cluster.advance(2)
         for node in cluster.nodes:
-            assert "Set requirepass on all nodes" in node.machine.complaint
+            assert "Set requirepass on all nodes" in node.machine.bootstrap_error
         restart(cluster.nodes[open_node], "secret")
         wait_until(lambda: all(node.machine.booted for node in cluster.nodes))
 
@@ -126,13 +126,13 @@ def test_a_grown_server_keeps_its_password_until_it_is_removed_on_purpose(tmp_pa
             relaunch("--requirepass", "secret")
             wait_until(lambda: cluster_cli(first, "add", address(second), *login).returncode == 0)
             relaunch()
-            assert second.process.wait(PATIENCE_SECONDS) == 1
+            assert second.process.wait(WAIT_TIMEOUT_SECONDS) == 1
             assert "CONFIG SET requirepass ''" in second.log.read_text()
 
             relaunch("--requirepass", "secret")
             second.wait_ready()
             for node in (first, second):
-                with Talk(node, "default secret") as talk:
+                with InlineClient(node, "default secret") as talk:
                     assert talk('CONFIG SET requirepass ""') == b"OK"
             stored = second.directory / "cluster"
             wait_until(lambda: '"requirepass": true' not in stored.read_text())

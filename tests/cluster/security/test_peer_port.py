@@ -14,8 +14,8 @@ from respkv.network.peer.handshake import NONCE_BYTES, Dialer, Identity
 from respkv.network.peer.protocol import CHALLENGE, HELLO, PROOF, REFUSAL, WELCOME
 from respkv.wire.frames import BODY_BYTES_MAX, FrameSplitter, pack_frame
 from tests.harness.fault_proxy import RECORDED_BYTES, FaultProxy
-from tests.harness.local_cluster import Trio, TrioProcess
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -61,7 +61,7 @@ def proxied(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ProxiedCluster
                 for key in trio.keys_led_by(node, 20):
                     assert node.call("SET", key, b"value of " + key) == b"OK"
             yield ProxiedCluster(trio, proxy)
-            assert trio.faults_logged() == []
+            assert trio.errors_logged() == []
     finally:
         proxy.close()
 
@@ -75,13 +75,13 @@ def identities(trio: Trio) -> list[Identity]:
     return found
 
 
-def dial(node: TrioProcess, identity: Identity, wanted: str) -> list[int]:
+def dial(node: LocalNode, identity: Identity, wanted: str) -> list[int]:
     """Run the peer handshake to its end, and return the kinds of the frames received."""
     dialer = Dialer(identity, wanted, bytes(NONCE_BYTES))
     splitter = FrameSplitter()
     kinds: list[int] = []
     address = ("127.0.0.1", node.bus_port)
-    with socket.create_connection(address, PATIENCE_SECONDS) as connection:
+    with socket.create_connection(address, WAIT_TIMEOUT_SECONDS) as connection:
         connection.sendall(pack_frame(HELLO, 0, dialer.hello()))
         while data := connection.recv(65536):
             for kind, _, body in splitter.feed(data):
@@ -162,7 +162,7 @@ def test_fuzzed_input_changes_nothing(proxied: ProxiedCluster) -> None:
     for number in range(FUZZ_CASES):
         node = proxied.trio.nodes[number % 3]
         address = ("127.0.0.1", node.bus_port)
-        with socket.create_connection(address, PATIENCE_SECONDS) as connection:
+        with socket.create_connection(address, WAIT_TIMEOUT_SECONDS) as connection:
             try:
                 connection.sendall(fuzzed_input(rng, proxied.proxy.conversations))
                 connection.shutdown(socket.SHUT_WR)

@@ -12,8 +12,8 @@ import pytest
 from tests.cluster.membership.test_bootstrap import wait_for_log
 from tests.cluster.tls import TlsTrio, tls_options
 from tests.harness.certificates import Authority
-from tests.harness.local_cluster import TrioProcess
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.local_cluster import LocalNode
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 
 @pytest.fixture(scope="module")
@@ -25,10 +25,10 @@ def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
 def trio(authority: Authority, tmp_path_factory: pytest.TempPathFactory) -> Iterator[TlsTrio]:
     with TlsTrio(tmp_path_factory.mktemp("tls") / "trio", authority) as running:
         yield running
-        assert running.faults_logged() == []
+        assert running.errors_logged() == []
 
 
-def accepts_plain_links(node: TrioProcess) -> bool:
+def accepts_plain_links(node: LocalNode) -> bool:
     """Send a plaintext frame to the peer port; return False if the node demands TLS."""
     with socket.create_connection(("127.0.0.1", node.bus_port), 30) as connection:
         connection.sendall(b"rK" + bytes(20))
@@ -106,7 +106,7 @@ def test_a_killed_leader_is_replaced(trio: TlsTrio) -> None:
 def test_a_node_joins_and_another_one_leaves(authority: Authority, tmp_path: Path) -> None:
     with TlsTrio(tmp_path / "trio", authority) as trio:
         first, second, _ = trio.nodes
-        new_node = TrioProcess(
+        new_node = LocalNode(
             tmp_path / "new", "--cluster-join", f"127.0.0.1:{trio.tls_ports[first.port]}"
         )
         trio.enable_tls(new_node)
@@ -129,11 +129,11 @@ def test_a_node_joins_and_another_one_leaves(authority: Authority, tmp_path: Pat
         cluster_cli("add", f"127.0.0.1:{trio.tls_ports[new_node.port]}")
         assert cluster_cli("check").startswith("nothing is wrong: 4 nodes")
         cluster_cli("remove", f"127.0.0.1:{trio.tls_ports[first.port]}")
-        assert first.process.wait(PATIENCE_SECONDS) == 0
+        assert first.process.wait(WAIT_TIMEOUT_SECONDS) == 0
         trio.nodes.remove(first)
         trio.wait_ready()
         assert trio.at_leader(b"GET", b"kept") == b"yes"
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []
 
 
 @pytest.mark.system
@@ -164,4 +164,4 @@ def test_tls_can_be_switched_on_node_by_node(authority: Authority, tmp_path: Pat
                 assert trio.at_leader(b"SET", key, b"%d:%d" % (count, number)) == b"OK"
         trio.wait_ready()
         assert not any([accepts_plain_links(node) for node in trio.nodes])
-        assert trio.faults_logged() == []
+        assert trio.errors_logged() == []

@@ -5,7 +5,7 @@ import redis
 from redis.exceptions import NoPermissionError
 
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
-from tests.harness.text_client import Talk, insist
+from tests.harness.text_client import InlineClient, call_with_retries
 from tests.harness.wait import wait_until
 
 
@@ -76,10 +76,10 @@ def test_a_delayed_read_sees_nothing_written_after_its_permission_was_revoked(
     """This holds for follower reads and for lease reads."""
     with (
         SimulatedReplicatedCluster("--read-consistency", "lease") as nodes,
-        Talk(nodes.leader()) as admin,
+        InlineClient(nodes.leader()) as admin,
     ):
         assert admin("ACL SETUSER bob on >pw ~* +@all") == b"OK"
-        with Talk(nodes.leader() if at_leader else nodes.followers()[0], "bob pw") as bob:
+        with InlineClient(nodes.leader() if at_leader else nodes.followers()[0], "bob pw") as bob:
             assert bob(reads) == b"OK"
             lines = [*["WATCH b", "SET b 1"] * 200, "WATCH b", "GET x"]  # each WATCH waits
             bob.send(*lines)
@@ -92,19 +92,19 @@ def test_a_delayed_read_sees_nothing_written_after_its_permission_was_revoked(
 def test_clients_of_a_cut_off_node_are_refused_and_then_disconnected() -> None:
     with SimulatedReplicatedCluster() as nodes:
         leader, isolated = nodes.leader(), nodes.followers()[0]
-        with Talk(isolated) as bob:
-            insist(leader, "ACL SETUSER bob on >pw ~* &* +@all")
+        with InlineClient(isolated) as bob:
+            call_with_retries(leader, "ACL SETUSER bob on >pw ~* &* +@all")
             wait_until(lambda: bob("AUTH bob pw") == b"OK")
             assert [bob("MULTI"), bob.until_run("SET a 1")] == [b"OK", b"QUEUED"]
             assert isolated.call("CONFIG", "SET", "cluster-hold-ms", "300") == b"OK"
             nodes.cut(isolated)
-            insist(leader, "ACL DELUSER bob")
-            insist(leader, "ACL SETUSER default >sesame")
+            call_with_retries(leader, "ACL DELUSER bob")
+            call_with_retries(leader, "ACL SETUSER default >sesame")
             for reply in bob.all("EXEC", "MONITOR", "PUBLISH a b", "ACL SETUSER bob on"):
                 assert "TRYAGAIN no leader has confirmed" in reply
-            with Talk(isolated) as stranger:
+            with InlineClient(isolated) as stranger:
                 assert stranger("PING") == b"PONG"
                 nodes.heal(settle=False)  # the harness does not know the new password
                 wait_until(lambda: stranger("PING") == "closed")
             assert bob("PING") == "closed"
-            assert insist(leader, "GET a") is None
+            assert call_with_retries(leader, "GET a") is None

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from respkv.commands.cost import weight_of
-from respkv.commands.table import WEIGHED, resolve
-from respkv.keyspace.rdb.weight import payload_weight
+from respkv.commands.cost import estimate_cost
+from respkv.commands.table import EXPANDS, resolve
+from respkv.keyspace.rdb.memory_estimate import estimate_payload_memory
 from respkv.keyspace.types.memory_estimate import unpacked_memory_of
 from tests.commands.generic.test_dump_restore import VALUES, dumped, fill
 from tests.commands.reference import Argv, Ours, Reference, Served, Server
@@ -30,7 +30,7 @@ def test_payload_estimate_is_close_to_the_restored_size(
     payload = dumped(reference)
     handlers.call([b"RESTORE", b"k", b"0", payload])
     used = used_bytes(handlers, b"k")
-    estimate = payload_weight(payload)
+    estimate = estimate_payload_memory(payload)
     assert estimate < 10 * used  # the estimate ignores the length of the items in a node
     assert used < 4 * estimate + LARGE_BYTES
 
@@ -61,8 +61,8 @@ def test_command_estimate_is_close_to_the_size_of_its_result(line: str, handlers
     handlers.call([b"SET", b"text", b"x" * 1_000_000])
     argv = line.encode().split()
     command = resolve(argv)
-    assert command.flags & WEIGHED
-    estimate, key = weight_of(command, argv, lambda key: used_bytes(handlers, key))
+    assert command.flags & EXPANDS
+    estimate, key = estimate_cost(command, argv, lambda key: used_bytes(handlers, key))
     assert handlers.call(argv)[:1] == b":"
     assert key == b"to"
     assert estimate / 5 < used_bytes(handlers, b"to") < 2 * estimate

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.commands.common.random_picks import pick, picks
 from respkv.steps import finish
 from respkv.wire.reply import Pairs, SteppedReply
@@ -30,11 +30,11 @@ def test_incremental_picks_equal_picks_without_yielding(
 ) -> None:
     """A script may store its picks, so every version must pick the same elements."""
     items, values = NUMBERS.copy(), [float(number) for number in range(COUNT)]
-    reply: Any = picks(SeededChance(seed), count, items, values if with_values else None)
+    reply: Any = picks(SeededRng(seed), count, items, values if with_values else None)
     assert isinstance(reply, SteppedReply)
     items.reverse()  # the picks must reflect the items at the time of the call
     found: Any = finish(reply.steps)
-    expected = pick(SeededChance(seed), COUNT, count)
+    expected = pick(SeededRng(seed), COUNT, count)
     if with_values:
         assert isinstance(found, Pairs)
         assert list(found.values) == expected

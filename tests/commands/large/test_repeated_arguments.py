@@ -9,8 +9,8 @@ import pytest
 
 from respkv.commands.table import resolve
 from respkv.keyspace.keyspace import Keyspace
-from respkv.wire.streamed_reply import LongReply, encode_or_begin
-from tests.harness.long_threshold import made_long
+from respkv.wire.streamed_reply import StreamedReply, encode_or_begin
+from tests.harness.long_threshold import lowered_threshold
 from tests.keyspace.test_shared_strings import run
 
 SCORES = [0.1, 0.7, -0.3, 1e300, 1.7e308, float("inf"), float("-inf"), 3.0, -7.0, 2.0**53, 0.0]
@@ -24,7 +24,7 @@ def answer(keyspace: Keyspace, *argv: bytes) -> bytes:
     keyspace.applying = True
     encoded = encode_or_begin(resolve(list(argv)).handler(keyspace, list(argv)), 2)
     keyspace.applying = False
-    if not isinstance(encoded, LongReply):
+    if not isinstance(encoded, StreamedReply):
         return encoded
     parts: list[bytes] = []
     while (part := encoded.next_part()) is not None:
@@ -74,7 +74,7 @@ def test_repeated_key_gives_the_same_result_as_a_copy_of_the_key(
             found.append(answer(keyspace, b"SMEMBERS", b"d"))
         return found
 
-    with made_long(incrementally):
+    with lowered_threshold(incrementally):
         assert all_answers(repeated) == all_answers(copies)
 
 
@@ -88,7 +88,7 @@ def test_repeated_stream_appears_repeatedly_in_the_reply(incrementally: bool) ->
         keys = [b"y" if each == b"0-1" else b"x" for each in ids]
         return answer(keyspace, b"XREAD", b"STREAMS", *keys, *ids)
 
-    with made_long(incrementally):
+    with lowered_threshold(incrementally):
         one, other, third = shown(b"0-0"), shown(b"1-2"), shown(b"0-1")
         several = shown(b"0-0", b"1-2", b"0-0", b"0-1", b"1-2", b"0-0")
     expected = [one, other, one, third, other, one]

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from respkv.commands.common.incremental_sort import sort_in_steps
+from respkv.commands.common.incremental_sort import sort_incrementally
 from respkv.commands.table import resolve
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
@@ -40,14 +40,14 @@ def test_incremental_sort_is_a_stable_sort(
         expected.sort(key=others.__getitem__, reverse=descending)
     expected.sort(key=keys.__getitem__, reverse=descending)
     first, end = min(first, end, count), min(max(first, end), count)
-    found = finish(sort_in_steps(list(range(count)), keys, others, descending, (first, end)))
+    found = finish(sort_incrementally(list(range(count)), keys, others, descending, (first, end)))
     assert found[first:end] == expected[first:end]
     assert sorted(found) == list(range(count))
 
 
 def test_badly_sampled_keys_are_still_sorted_incrementally() -> None:
     keys = [0.0] * 100_000 + [float(number) for number in range(20_000)]
-    steps = sort_in_steps(list(range(len(keys))), keys, None, False, (0, len(keys)))
+    steps = sort_incrementally(list(range(len(keys))), keys, None, False, (0, len(keys)))
     assert sum(1 for _ in steps) > 120
 
 

@@ -9,7 +9,7 @@ from respkv.commands.table import resolve
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import encode
-from respkv.wire.streamed_reply import LONG_ITEMS, LongReply, encode_or_begin
+from respkv.wire.streamed_reply import LONG_ITEMS, StreamedReply, encode_or_begin
 from tests.commands.reference import Argv
 
 COUNT = LONG_ITEMS + 1_500
@@ -68,7 +68,7 @@ def test_entries_are_from_one_point_in_time(
     expected = encode(database.call(line), resp)
     assert b"new" not in expected
     long_reply = encode_or_begin(database.call(line), resp)
-    assert isinstance(long_reply, LongReply)
+    assert isinstance(long_reply, StreamedReply)
     parts: list[bytes] = []
     while (part := long_reply.next_part()) is not None:
         if (write := writes.pop(0, None)) is not None:

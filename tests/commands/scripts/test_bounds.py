@@ -9,7 +9,7 @@ from typing import Final
 import pytest
 
 from respkv.commands.table import lookup
-from respkv.errors import TakesLong
+from respkv.errors import ScriptTooSlow
 from tests.commands.reference import Ours
 
 TIME_CHECKS: Final = 30
@@ -115,7 +115,7 @@ def test_slow_read_only_script_restarts_where_it_can_yield(handlers: Ours) -> No
     command = lookup(b"EVAL_RO")
     assert command is not None
     argv = [b"EVAL_RO", b"for i = 1, 1e6 do end return 'done'", b"0"]
-    with pytest.raises(TakesLong):
+    with pytest.raises(ScriptTooSlow):
         command.handler(handlers.keyspace, argv)
     assert handlers.call(argv) == b"$4\r\ndone\r\n"
 

@@ -409,16 +409,16 @@ def test_times(
 
 
 def test_idle_times_follow_log_time(handlers: Ours) -> None:
-    handlers.turn_to(1_000)
+    handlers.set_log_time(1_000)
     handlers.call([b"XADD", b"s", b"*", b"a", b"1"])
     handlers.call([b"XGROUP", b"CREATE", b"s", b"g", b"0"])
     handlers.call([b"XREADGROUP", b"GROUP", b"g", b"c", b"STREAMS", b"s", b">"])
-    handlers.turn_to(1_250)
+    handlers.set_log_time(1_250)
     claim = [b"XCLAIM", b"s", b"g", b"d", b"251", b"1000-0", b"JUSTID"]
     assert handlers.call(claim) == b"*0\r\n"
     claim[4] = b"250"
     assert handlers.call(claim) == b"*1\r\n$6\r\n1000-0\r\n"
-    handlers.turn_to(1_300)
+    handlers.set_log_time(1_300)
     pending = handlers.call([b"XPENDING", b"s", b"g", b"-", b"+", b"1"])
     assert pending == b"*1\r\n*4\r\n$6\r\n1000-0\r\n$1\r\nd\r\n:50\r\n:1\r\n"
     handlers.check_replicas()

@@ -449,7 +449,7 @@ def test_ids_never_decrease(steps: list[tuple[int, int]]) -> None:
     ours = Ours()
     largest = (0, 0)
     for now_ms, kind in steps:
-        ours.turn_to(1_000 + now_ms)
+        ours.set_log_time(1_000 + now_ms)
         if kind == 0 and largest > (0, 0):
             ours.call([b"XDEL", b"s", b"%d-%d" % largest])
         elif kind == 1:
@@ -467,7 +467,7 @@ def test_range_reads_do_not_scan_the_stream() -> None:
     for number in range(1, 50_001):
         stream.append(number << 64, [b"a", b"b"])
     for node in stream.nodes[:200] + stream.nodes[202:]:
-        node.text.clear()  # reading an entry of this node would fail
+        node.data.clear()  # reading an entry of this node would fail
     found = stream.range(20_051 << 64, (1 << 128) - 1, 100)
     assert [entry_id >> 64 for entry_id, _ in found] == list(range(20_051, 20_151))
     found = stream.reverse_range(0, 20_150 << 64, 100)

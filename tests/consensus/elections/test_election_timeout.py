@@ -76,9 +76,9 @@ def test_a_leadership_transfer_may_take_the_whole_timeout() -> None:
     group[1].transfer(2)
     assert group.drop(TIMEOUT_NOW)
     group.settle_with_ticks(1, LONG - 1)
-    assert group[1].is_handing_over
+    assert group[1].is_transferring
     group.settle_with_ticks(1, 1)
-    assert not group[1].is_handing_over
+    assert not group[1].is_transferring
 
 
 @pytest.mark.parametrize("timeouts", [*itertools.product((ELECTION_TIMEOUT_TICKS, LONG), repeat=3)])

@@ -80,7 +80,7 @@ def test_a_restarted_follower_does_not_campaign_during_a_lease() -> None:
     group.cut(1)
     group.wait_for_timeouts(2)
     group.restart(3)
-    group[3].stand_first()
+    group[3].campaign_first()
     for _ in range(ELECTION_TIMEOUT_TICKS):
         group.settle()
         assert group[3].role == FOLLOWER

@@ -7,7 +7,7 @@ import pytest
 import redis
 
 from tests.conftest import ServerProcess
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.node.test_against_redis import Sockets, sockets
 
 pytestmark = pytest.mark.system
@@ -20,7 +20,7 @@ REQUEST = b"POST / HTTP/1.1|Host: 127.0.0.1|Content-Type: text/plain||SET k page
 def answer_until_closed(path: Path, request: bytes) -> bytes:
     """Send a request, and return everything received until the server closes the connection."""
     with socket.socket(socket.AF_UNIX) as connection:
-        connection.settimeout(PATIENCE_SECONDS)
+        connection.settimeout(WAIT_TIMEOUT_SECONDS)
         connection.connect(str(path))
         connection.sendall(request.replace(b"|", b"\r\n"))
         answer = b""

@@ -9,7 +9,7 @@ import redis
 
 from tests.commands.reference import RawConnection, Reference
 from tests.conftest import ServerProcess
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.node.test_against_redis import Sockets, sockets
 
 pytestmark = pytest.mark.system
@@ -21,7 +21,7 @@ def stream(path: Path, pipeline: bytes) -> bytes:
     """Send a pipeline followed by QUIT, and return all replies."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.connect(str(path))
-        connection.settimeout(PATIENCE_SECONDS)
+        connection.settimeout(WAIT_TIMEOUT_SECONDS)
         connection.sendall(pipeline.replace(b"|", b"\r\n") + b"\r\nQUIT\r\n")
         answer = b""
         while received := connection.recv(65536):
@@ -203,7 +203,7 @@ def test_config_rewrite_preserves_comments_and_its_output_is_readable(tmp_path: 
 
 def test_save_waits_for_the_snapshot_while_others_are_served(sockets: Sockets) -> None:
     for path in sockets:
-        with redis.Redis(unix_socket_path=str(path), socket_timeout=PATIENCE_SECONDS) as client:
+        with redis.Redis(unix_socket_path=str(path), socket_timeout=WAIT_TIMEOUT_SECONDS) as client:
             client.set("saved", "1")
             before = client.lastsave()
             assert client.save() is True
@@ -245,7 +245,7 @@ def test_the_maximum_timeout_does_not_expire_early(server: ServerProcess, line: 
         redis.Redis(port=server.port, protocol=3) as admin,
         socket.create_connection(("127.0.0.1", server.port)) as waiting,
     ):
-        waiting.settimeout(PATIENCE_SECONDS)
+        waiting.settimeout(WAIT_TIMEOUT_SECONDS)
         waiting.sendall(b"CLIENT ID\r\n")
         number = int(waiting.recv(100)[1:])
         waiting.sendall(line.encode() + b"\r\n")
@@ -299,7 +299,7 @@ def test_a_client_that_half_closes_while_waiting_gets_every_reply(
 ) -> None:
     with (
         redis.Redis(port=server.port) as client,
-        socket.create_connection(("127.0.0.1", server.port), PATIENCE_SECONDS) as connection,
+        socket.create_connection(("127.0.0.1", server.port), WAIT_TIMEOUT_SECONDS) as connection,
     ):
         client.rpush("long", *range(50_000))
         connection.sendall(first.replace(b"|", b"\r\n") + b"\r\n")

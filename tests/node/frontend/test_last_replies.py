@@ -11,7 +11,7 @@ import pytest
 from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system
 
@@ -26,7 +26,7 @@ def test_a_request_that_arrives_together_with_eof_is_answered(tmp_path):
     with ServerProcess(tmp_path / "data", *tls, *files) as server, ExitStack() as stack:
         clients = []
         for _ in range(3):
-            plain = socket.create_connection(("127.0.0.1", port), PATIENCE_SECONDS)
+            plain = socket.create_connection(("127.0.0.1", port), WAIT_TIMEOUT_SECONDS)
             clients.append(stack.enter_context(context.wrap_socket(plain)))
             clients[-1].sendall(b"PING\r\n")
             assert clients[-1].recv(100) == b"+PONG\r\n"
@@ -39,6 +39,6 @@ def test_a_request_that_arrives_together_with_eof_is_answered(tmp_path):
             client.setblocking(False)
             with suppress(ssl.SSLWantReadError):
                 client.unwrap()  # sends close_notify
-            client.settimeout(PATIENCE_SECONDS)
+            client.settimeout(WAIT_TIMEOUT_SECONDS)
         server.process.send_signal(signal.SIGCONT)
         assert [client.recv(100) for client in clients] == [b"$-1\r\n"] * 3

@@ -13,7 +13,7 @@ import pytest
 import redis
 
 from tests.conftest import ServerProcess
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -24,14 +24,14 @@ MEGABYTE = b"x" * (1 << 20)
 def connected(server: ServerProcess, source: str = "127.0.0.1") -> Iterator[socket.socket]:
     """Open a raw connection from a local source address."""
     with socket.create_connection(
-        ("127.0.0.1", server.port), PATIENCE_SECONDS, source_address=(source, 0)
+        ("127.0.0.1", server.port), WAIT_TIMEOUT_SECONDS, source_address=(source, 0)
     ) as connection:
         yield connection
 
 
 def client_without_retries(server: ServerProcess) -> redis.Redis:
     """Return a client without retries, whose timeout allows for a slow disk or snapshot."""
-    return redis.Redis(port=server.port, retry=None, socket_timeout=PATIENCE_SECONDS)
+    return redis.Redis(port=server.port, retry=None, socket_timeout=WAIT_TIMEOUT_SECONDS)
 
 
 def ask(connection: socket.socket, line: bytes) -> bytes:
@@ -150,7 +150,7 @@ def test_sigterm_under_load_loses_no_acknowledged_write_and_exits_0(tmp_path: Pa
             with contextlib.suppress(redis.ConnectionError):
                 while True:
                     acknowledged = int(client.incr("n"))
-        assert server.process.wait(PATIENCE_SECONDS) == 0
+        assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 0
         server.start()
         with redis.Redis(port=server.port) as client:
             assert acknowledged <= int(client.get("n") or 0) <= acknowledged + 1

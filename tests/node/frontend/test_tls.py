@@ -13,7 +13,7 @@ import redis
 from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority, openssl
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.node.tls import AT_ONCE, TlsServer
 
 pytestmark = pytest.mark.system
@@ -179,8 +179,8 @@ def test_a_password_set_during_a_handshake_is_required(
     with TlsServer(tmp_path / "data", authority=authority, own=authority.issue("server")) as server:
         context.load_cert_chain(server.client.cert, server.client.key)
         address = ("127.0.0.1", server.tls_port)
-        with socket.create_connection(address, PATIENCE_SECONDS, ("127.0.0.5", 0)) as early:
-            assert server.ask(b"CONFIG SET requirepass secret", PATIENCE_SECONDS) == b"+OK\r\n"
+        with socket.create_connection(address, WAIT_TIMEOUT_SECONDS, ("127.0.0.5", 0)) as early:
+            assert server.ask(b"CONFIG SET requirepass secret", WAIT_TIMEOUT_SECONDS) == b"+OK\r\n"
             with context.wrap_socket(early, server_hostname="localhost") as remote:
                 remote.sendall(b"SET k v\r\n")
                 assert remote.recv(100).startswith(b"-NOAUTH")

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import ServerProcess
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -57,7 +57,7 @@ def test_systemd_is_notified_of_readiness(
 ) -> None:
     """With Type=notify, systemd would otherwise stop the server after 90 seconds."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-        manager.settimeout(PATIENCE_SECONDS)
+        manager.settimeout(WAIT_TIMEOUT_SECONDS)
         manager.bind(str(tmp_path / "notify"))
         monkeypatch.setenv("NOTIFY_SOCKET", str(tmp_path / "notify"))
         with ServerProcess(tmp_path / "data", "--supervised", supervised):
@@ -71,7 +71,7 @@ def test_a_node_notifies_systemd_before_its_cluster_is_bootstrapped(
     """Otherwise, starting the nodes one after another would wait forever for the first."""
     address = f"respkv-test-{os.getpid()}"
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-        manager.settimeout(PATIENCE_SECONDS)
+        manager.settimeout(WAIT_TIMEOUT_SECONDS)
         manager.bind("\0" + address)
         monkeypatch.setenv("NOTIFY_SOCKET", "@" + address)
         server = ServerProcess(
@@ -93,7 +93,7 @@ def test_the_pid_file_exists_while_the_server_runs(tmp_path: Path) -> None:
         assert file.read_text() == f"{server.process.pid}\n"
         other = ServerProcess(tmp_path / "data", "--pidfile", str(file))
         other.launch()
-        assert other.process.wait(PATIENCE_SECONDS) == 1  # the directory is in use
+        assert other.process.wait(WAIT_TIMEOUT_SECONDS) == 1  # the directory is in use
         assert file.read_text() == f"{server.process.pid}\n"
         assert server.stop() == 0
         assert not file.exists()
@@ -105,7 +105,7 @@ def test_daemonize_detaches_from_the_terminal(tmp_path: Path, log: Path) -> None
         tmp_path / "data", "--daemonize", "yes", "--pidfile", str(file), "--logfile", str(log)
     )
     server.launch()
-    assert server.process.wait(PATIENCE_SECONDS) == 0
+    assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 0
     wait_until(lambda: server.ask(b"PING") == b"+PONG\r\n", log.read_text)
     os.kill(int(file.read_text()), signal.SIGTERM)
     wait_until(lambda: "stopped: everything is synced" in log.read_text())
@@ -123,7 +123,7 @@ def test_ctrl_c_during_a_snapshot_stops_the_server_without_a_traceback(tmp_path:
 
         wait_until(is_snapshot_running)
         os.killpg(server.process.pid, signal.SIGINT)  # as a terminal does
-        assert server.process.wait(PATIENCE_SECONDS) == 0
+        assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 0
     assert "Traceback" not in server.log.read_text()
 
 

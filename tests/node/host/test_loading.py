@@ -8,7 +8,7 @@ import pytest
 import redis
 
 from tests.conftest import ServerProcess
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.processes.injection.slow_disk import slow_flag
 
 pytestmark = pytest.mark.system
@@ -24,7 +24,7 @@ def fill(server: ServerProcess) -> None:
 
 def connect(server: ServerProcess) -> socket.socket:
     """Connect as soon as the port opens."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + WAIT_TIMEOUT_SECONDS
     while True:
         try:
             return socket.create_connection(("127.0.0.1", server.port), 10)

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 import redis
 
-from respkv.log.spares import SPARES_KEPT
+from respkv.log.spares import SPARES_TARGET
 from tests.conftest import ServerProcess
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -33,7 +33,7 @@ def connections(address: tuple[str, int] | str, count: int) -> Iterator[list[soc
         for _ in range(count):
             family = socket.AF_UNIX if isinstance(address, str) else socket.AF_INET
             opened.append(stack.enter_context(socket.socket(family)))
-            opened[-1].settimeout(PATIENCE_SECONDS)
+            opened[-1].settimeout(WAIT_TIMEOUT_SECONDS)
             opened[-1].connect(address)
         yield opened
 
@@ -49,7 +49,7 @@ def test_connections_cannot_use_the_descriptors_that_the_log_needs(
             port=server.port,
             single_connection_client=True,
             retry=None,
-            socket_timeout=PATIENCE_SECONDS,
+            socket_timeout=WAIT_TIMEOUT_SECONDS,
         ) as client,
     ):
         clients_max = int(client.config_get("maxclients")["maxclients"])
@@ -71,7 +71,7 @@ def test_the_server_survives_when_the_snapshot_process_cannot_start(tmp_path: Pa
     with ServerProcess(tmp_path / "data") as server, redis.Redis(port=server.port) as client:
         assert client.set("key", "kept")
         pid = server.process.pid
-        wait_until(lambda: len(list(server.directory.glob("spare-*"))) == SPARES_KEPT)
+        wait_until(lambda: len(list(server.directory.glob("spare-*"))) == SPARES_TARGET)
         limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
         few = len(os.listdir(f"/proc/{pid}/fd")) + 3  # enough for the log, and not for two pipes
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (few, limits[1]))
@@ -109,5 +109,5 @@ def test_config_set_refuses_more_clients_than_files(tmp_path: Path) -> None:
 def test_a_limit_too_low_for_any_client_is_reported(tmp_path: Path) -> None:
     server = server_with(tmp_path, 40, 40)
     server.launch()
-    assert server.process.wait(PATIENCE_SECONDS) == 1
+    assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 1
     assert "this process may open 40 files" in server.log.read_text()

@@ -12,7 +12,7 @@ import redis
 
 from tests.conftest import ServerProcess
 from tests.harness.ports import listening_port
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system
 
@@ -78,7 +78,7 @@ def test_shutdown_sends_no_reply_when_it_succeeds(tmp_path: Path) -> None:
         client = redis.Redis(port=server.port)
         assert client.set("a", "1")
         client.shutdown(nosave=True)
-        assert server.process.wait(PATIENCE_SECONDS) == 0
+        assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 0
         server.launch()
         server.wait_ready()
         assert client.get("a") == b"1"

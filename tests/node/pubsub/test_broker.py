@@ -32,7 +32,7 @@ class Listener:
         self.subscriptions: Subscriptions | None = None
         self.received: list[bytes] = []
 
-    def listen(self, subscriptions: Subscriptions | None) -> None:
+    def set_subscriptions(self, subscriptions: Subscriptions | None) -> None:
         self.subscriptions = subscriptions
 
     def push(self, message: bytes) -> None:
@@ -173,13 +173,13 @@ def test_messages_to_a_peer_arrive_intact_and_in_order(sent: list[tuple[bytes, i
     for channel, message in messages:
         assert queue.add(encode_publication(channel, message))
     while queue.bytes:
-        for _, flags, body in splitter.feed(b"".join(queue.take())):
+        for _, flags, body in splitter.feed(b"".join(queue.pop_frame())):
             joined = joiner.add(flags, body)
             if joined is not None:
                 arrived += decode_publications(joined)
     assert arrived == messages
     assert queue.messages == 0
-    assert queue.take() == []
+    assert queue.pop_frame() == []
 
 
 def test_the_queue_accepts_one_message_over_its_limit_and_then_none_until_drained() -> None:
@@ -188,8 +188,8 @@ def test_the_queue_accepts_one_message_over_its_limit_and_then_none_until_draine
     assert queue.add(b"x" * 1_000_000)
     assert not queue.add(b"x")
     assert queue.messages == 2
-    queue.take()
-    queue.take()
+    queue.pop_frame()
+    queue.pop_frame()
     assert queue.messages == 1  # partly sent
     queue.clear()
     assert queue.messages == queue.bytes == 0

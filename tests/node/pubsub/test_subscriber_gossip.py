@@ -6,7 +6,7 @@ from collections.abc import Callable
 import pytest
 
 from respkv.node.pubsub.broker import CHANNEL, KINDS, PATTERN, PubSub, Subscriptions
-from respkv.node.replicated.subscriber_gossip import SubscriberNews
+from respkv.node.replicated.subscriber_gossip import SubscriberGossip
 from respkv.wire.run import Argv
 
 NODES = (1, 2, 3)
@@ -17,7 +17,7 @@ class Client:
     resp = 2
     subscriptions: Subscriptions | None = None
 
-    def listen(self, subscriptions: Subscriptions | None) -> None:
+    def set_subscriptions(self, subscriptions: Subscriptions | None) -> None:
         self.subscriptions = subscriptions
 
     def push(self, message: bytes) -> None:
@@ -33,7 +33,7 @@ class Nodes:
         self.starts = 0
         self.soon: list[Callable[[], None]] = []
         self.pubsub: dict[int, PubSub] = {}
-        self.news: dict[int, SubscriberNews] = {}
+        self.news: dict[int, SubscriberGossip] = {}
         self.clients: dict[int, list[Client]] = {}
         for node in NODES:
             self.start(node)
@@ -45,9 +45,9 @@ class Nodes:
 
         def send(other: int, number: int, is_full: bool, argv: Argv) -> None:
             if self.rng.random() >= self.lost:
-                self.news[other].take(node, number, is_full, argv)
+                self.news[other].receive(node, number, is_full, argv)
 
-        self.news[node] = SubscriberNews(
+        self.news[node] = SubscriberGossip(
             self.pubsub[node],
             lambda: [other for other in NODES if other != node],
             lambda call: self.soon.append(call),
@@ -65,9 +65,9 @@ class Nodes:
         for node in NODES:
             for other in NODES:
                 if node != other:
-                    number = self.news[node].number_for(other)
+                    number = self.news[node].last_sent(other)
                     if not self.news[other].has_all(node, number):
-                        self.news[node].tell_all(other)
+                        self.news[node].send_all(other)
 
 
 @pytest.mark.parametrize("seed", range(20))

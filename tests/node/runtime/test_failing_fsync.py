@@ -11,7 +11,7 @@ from respkv.log import filesystem
 from respkv.log.files import DirectoryLocked
 from respkv.log.filesystem import RealFileSystem
 from tests.conftest import ServerProcess
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.processes.injection.failing_fsync import failing_sync_flag
 
 pytestmark = pytest.mark.system
@@ -84,7 +84,7 @@ def test_the_server_exits_when_the_sync_helper_is_killed(
             os.kill(helper, signal.SIGSTOP)
             assert server.ask(b"SET unknown 1", seconds=0.2) == b""
         os.kill(helper, signal.SIGKILL)
-        assert server.process.wait(PATIENCE_SECONDS) == 1
+        assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 1
         assert "the process that syncs the log has ended" in server.log.read_text()
         assert "Traceback" not in server.log.read_text()
         server.start()

@@ -9,7 +9,7 @@ import redis
 
 from tests.conftest import ServerProcess
 from tests.harness.local_replicated import OneServer
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.load.usage import SNAPSHOT_PROCESS, usages
 
 pytestmark = pytest.mark.system
@@ -18,7 +18,7 @@ VALUE = bytes(500_000)
 
 
 def client_of(server: ServerProcess) -> redis.Redis:
-    return redis.Redis(port=server.port, socket_timeout=PATIENCE_SECONDS)
+    return redis.Redis(port=server.port, socket_timeout=WAIT_TIMEOUT_SECONDS)
 
 
 def signal_snapshot_process(server: ServerProcess, number: int) -> None:

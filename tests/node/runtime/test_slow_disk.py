@@ -9,7 +9,7 @@ from respkv.log.files import DirectoryLocked
 from respkv.log.filesystem import RealFileSystem
 from tests.conftest import ServerProcess
 from tests.harness.local_cluster import Trio
-from tests.harness.wait import PATIENCE_SECONDS, wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.injection.slow_disk import slow_flag
 
 pytestmark = pytest.mark.system
@@ -54,6 +54,6 @@ def test_a_stopping_server_holds_its_directory_lock_until_all_is_written(
     with pytest.raises(DirectoryLocked):
         RealFileSystem().lock(str(server.directory))
     slow_flag(server.directory).unlink()
-    assert server.process.wait(PATIENCE_SECONDS) == 0
+    assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 0
     server.start()
     assert server.ask(b"GET key") == b"$1\r\nv\r\n"

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from respkv.log.spares import SPARES_KEPT
+from respkv.log.spares import SPARES_TARGET
 from tests.harness.wait import wait_until
 
 
@@ -13,5 +13,5 @@ def full_flag(directory: str | Path) -> Path:
 
 def make_full(directory: Path) -> None:
     """Fill the disk once the log has its spare segments; earlier, a large write would wait."""
-    wait_until(lambda: len(list(directory.glob("spare-*"))) >= SPARES_KEPT)
+    wait_until(lambda: len(list(directory.glob("spare-*"))) >= SPARES_TARGET)
     full_flag(directory).touch()

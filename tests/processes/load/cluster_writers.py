@@ -25,7 +25,7 @@ from redis.exceptions import (
 )
 
 from tests.harness.raw_client import Connection
-from tests.harness.wait import PATIENCE_SECONDS
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.simulation.checkers.linearizability import UNKNOWN, Operation
 from tests.simulation.workloads.append_steps import (
     APPEND,
@@ -309,7 +309,7 @@ async def _read_with_retries(
     client: ClusterClient, key: bytes, *reads: list[bytes]
 ) -> tuple[int, list[Any]]:
     """Retry reads until they succeed; return that attempt's start time and replies."""
-    until = time.monotonic() + PATIENCE_SECONDS
+    until = time.monotonic() + WAIT_TIMEOUT_SECONDS
     while True:
         invoked = time.monotonic_ns()
         try:

@@ -46,7 +46,7 @@ class Workers:
             self._tasks.append(asyncio.create_task(self._pop(number, b"BLMPOP")))
             self._tasks.append(asyncio.create_task(self._move(number)))
 
-    async def taken_more(self, count: int) -> None:
+    async def wait_for_elements(self, count: int) -> None:
         """Wait until the consumers have received `count` more elements."""
         enough = len(self.taken) + count
         await until(lambda: len(self.taken) >= enough or any(task.done() for task in self._tasks))

@@ -1,6 +1,6 @@
 """The simulated cluster of one seed: nodes, clients, faults and the final checks."""
 
-from respkv.cluster.topology import Register
+from respkv.cluster.topology import Topology
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.replica.replica import Replica
 from respkv.simulation.machines import Machines
@@ -39,25 +39,25 @@ class Cluster(Machines[SimulatedNode]):
     def __init__(self, seed: int, spares: int = 0) -> None:
         world = World(seed)
         shapes = FEW_PARTITIONS if profile_of(seed) in LEADER_PROFILES else SHAPES
-        self.size, self.partitions, self.databases = shapes[world.chance.below(len(shapes))]
+        self.size, self.partitions, self.databases = shapes[world.rng.below(len(shapes))]
         super().__init__(world, self.size + spares)
         self.invariants = Invariants(self)
         self.workload = Workload(self.world)
         self.workload.databases = self.databases
         if self.partitions > 1:
             self.workload.families *= 2
-        self.troubles = Faults(self)
+        self.faults = Faults(self)
         numbers = range(1, self.size + spares + 1)
         self.nodes = {number: SimulatedNode(self, number) for number in numbers}
         self.poison_entries = PoisonEntryFaults(self.world)
         self.blocking = BlockingWorkload(self.world, self.databases)
         self.scripts = Scripts(self.world, self.databases)
         workloads: list[CallSource] = [self.workload] * self.workload.clients
-        if self.troubles.with_blocking:
+        if self.faults.with_blocking:
             workloads[-REPLACED_CLIENTS:] = [self.blocking] * BLOCKING_CLIENTS
-        elif self.troubles.with_scripts:
+        elif self.faults.with_scripts:
             workloads[-SCRIPT_CLIENTS:] = [self.scripts] * SCRIPT_CLIENTS
-        if self.troubles.with_wrong_clock:
+        if self.faults.with_wrong_clock:
             workloads += [DeadlineChecks(self.world)] * 2
         self.clients = [
             SimulatedClient(self, number, workload) for number, workload in enumerate(workloads)
@@ -78,16 +78,16 @@ class Cluster(Machines[SimulatedNode]):
             if node.booted and partition in node.groups
         ]
 
-    def topology(self) -> Register:
+    def topology(self) -> Topology:
         """Return the newest topology that any running node knows."""
-        known = [node.member.register for node in self.nodes.values() if node.booted]
+        known = [node.member.topology for node in self.nodes.values() if node.booted]
         return max(known, key=lambda topology: topology.version)
 
     # --- callbacks of nodes and clients --------------------------------------------------------
 
     def outcome(self, ok: bool) -> None:
         """Count the outcome of an operation separately if it came after healing."""
-        if self.troubles.over:
+        if self.faults.over:
             self.world.count("healthy ok" if ok else "healthy not ok")
 
     def leading(self, partition: int) -> list[Replica]:
@@ -101,7 +101,7 @@ class Cluster(Machines[SimulatedNode]):
             if connection is not None and connection.node is node:
                 self.world.after(MILLISECOND, connection.break_off)
         super().node_died(node, power_loss)
-        self.world.after(self.troubles.restart_delay(), lambda: self.restart(node))
+        self.world.after(self.faults.restart_delay(), lambda: self.restart(node))
 
     def retired(self, node: SimulatedNode) -> None:
         """Hook: a node was removed from the cluster and has exited."""
@@ -114,15 +114,15 @@ class Cluster(Machines[SimulatedNode]):
         Raises:
             Violation: an invariant broke, a history is not linearizable, or recovery failed.
         """
-        self.troubles.limits.apply()
-        self.troubles.start()
+        self.faults.limits.apply()
+        self.faults.start()
         for node in self.nodes.values():
             self.world.after(self.world.between(0, 300 * MILLISECOND), node.boot)
         for client in self.clients:
             client.start()
         end = seconds * SECOND
         self.world.run_until(end - HEAL_SECONDS * SECOND)
-        self.troubles.end()
+        self.faults.end()
         self.world.run_until(end - QUIET_SECONDS * SECOND)
         for client in self.clients:
             client.stopped = True
@@ -135,14 +135,14 @@ class Cluster(Machines[SimulatedNode]):
         self._check_histories()
 
     def _check_healed(self) -> None:
-        members = [self.places[number] for number in self.topology().members]
+        members = [self.machine_of[number] for number in self.topology().members]
         for node in [self.nodes[machine_id] for machine_id in members]:
             if node.booted == node.is_lost:
                 raise Violation(
                     f"after healing node {node.id} is {'lost but up' if node.booted else 'down'}"
                 )
-        for partition, placement in self.topology().places.items():
-            voters = [self.places[number] for number in placement.target()]
+        for partition, placement in self.topology().placements.items():
+            voters = [self.machine_of[number] for number in placement.target()]
             replicas = self.replicas(partition)
             lost = sum(self.nodes[voter].is_lost for voter in voters)
             if len(replicas) + lost != len(voters):

@@ -9,7 +9,7 @@ import hiredis
 import respkv.node.commands  # noqa: F401 - declares them
 from respkv.errors import CommandError
 from respkv.node.frontend.connection import Connection
-from respkv.replica.client import Wait
+from respkv.replica.client import BlockedCallHandle
 from respkv.simulation.world import MILLISECOND
 from respkv.wire.reply import NULL_ARRAY
 from respkv.wire.run import encode_command
@@ -29,12 +29,12 @@ class ObservedConnection(Connection):
         super().__init__(node.node)
         self._on_block = on_block
 
-    def park(self, wait: Wait) -> None:
+    def block(self, wait: BlockedCallHandle) -> None:
         """Report that the blocked call is now part of the replicated state."""
-        super().park(wait)
+        super().block(wait)
         self._on_block(True)
 
-    def lose_place(self) -> None:
+    def lose_queue_position(self) -> None:
         """Report that a new leader dropped the call, which must block again behind others."""
         self._on_block(False)
 

@@ -29,7 +29,7 @@ class Faults:
         self.cluster = cluster
         self.world = cluster.world
         self.over = False
-        pick = self.world.chance.below
+        pick = self.world.rng.below
         self.crashes = (0, 30, 80, 200)[pick(4)]
         self.pauses = (0, 20, 60)[pick(3)]
         self.cuts = (0, 30, 90)[pick(3)]
@@ -142,7 +142,7 @@ class Faults:
         if world.happens(self.transfers) and node.led:
             world.count("transfers")
             led, to = self._transfer_of(node)
-            node.handle(lambda: node.hand_over(led.partition, to))
+            node.handle(lambda: node.transfer_leadership(led.partition, to))
             if self.leases and world.happens(500):
                 self._deafen(node)
         if world.happens(self.overtakings) and node.led:
@@ -151,7 +151,7 @@ class Faults:
             world.count("clock jumps")
             node.skew_ms += world.between(-20_000, 20_000)
         if world.happens(self.disk_errors) and node.alive:
-            node.disk.fail_next = (EIO, ENOSPC)[world.chance.below(2)]
+            node.disk.fail_next = (EIO, ENOSPC)[world.rng.below(2)]
         if world.happens(self.destructions) and self._may_lose(node):
             node.destroy_log()
         if world.happens(self.full_disks):
@@ -166,7 +166,7 @@ class Faults:
 
     def _transfer_of(self, node: "SimulatedNode") -> tuple[Replica, int]:
         """Choose a partition that the node leads, and a transfer target."""
-        below = self.world.chance.below
+        below = self.world.rng.below
         led = node.led[below(len(node.led))]
         others = [voter for voter in led.raft.voters if voter != node.number]
         return led, others[below(len(others))]
@@ -214,7 +214,7 @@ class Faults:
             links = self.cluster.network.isolate(one)
             world.count("isolations")
         world.after(
-            world.between(100, 5000) * MILLISECOND, lambda: self.cluster.network.mend(links)
+            world.between(100, 5000) * MILLISECOND, lambda: self.cluster.network.heal(links)
         )
 
     def _deafen(self, node: "SimulatedNode") -> None:
@@ -228,7 +228,7 @@ class Faults:
         others = [voter for voter in led.raft.voters if voter not in (node.number, to)]
         if self.over or len(others) < 3 or not self.world.happens(400):
             return
-        nodes, places = self.cluster.nodes, self.cluster.places
+        nodes, places = self.cluster.nodes, self.cluster.machine_of
         minority = [nodes[places[to]], nodes[places[others[0]]]]
         majority = [number for number in nodes if nodes[number] not in minority]
         self.world.count("transfers lost")
@@ -239,7 +239,7 @@ class Faults:
 
         def transfer_again() -> None:
             if node.booted:
-                node.handle(lambda: node.hand_over(led.partition, others[1]))
+                node.handle(lambda: node.transfer_leadership(led.partition, others[1]))
 
         self.world.after(750 * MILLISECOND, transfer_again)
 
@@ -257,7 +257,7 @@ class Faults:
         """Lower maxmemory for a while, so that the node evicts volatile keys or refuses writes."""
         world = self.world
         world.count("memory shortages")
-        policy = ("volatile-random", "volatile-ttl")[world.chance.below(2)]
+        policy = ("volatile-random", "volatile-ttl")[world.rng.below(2)]
         node.limit_memory(max(1, node.node.memory.used_bytes() * 9 // 10), policy)
         end = world.between(100, 1500) * MILLISECOND
         world.after(end, lambda: node.limit_memory(0, NO_EVICTION))
@@ -269,7 +269,7 @@ class Faults:
         led, to = self._transfer_of(node)
         if led.raft.offers_lease:
             return  # a leader that has sent TimeoutNow holds no lease
-        successor = self.cluster.nodes[self.cluster.places[to]]
+        successor = self.cluster.nodes[self.cluster.machine_of[to]]
         world.count("overtakings")
         node.sync_us = (200_000, 400_000)
         successor.sync_us = (20_000, 60_000)
@@ -285,7 +285,7 @@ class Faults:
                 replica.step(timeout_now)
 
         def heal() -> None:
-            network.mend(links)
+            network.heal(links)
             node.sync_us = successor.sync_us = self.sync_us
 
         world.after(
@@ -316,7 +316,7 @@ class Faults:
         self.world.count("isolations")
         links = self.cluster.network.isolate(node.id)
         delay = self.world.between(600, 2500) * MILLISECOND
-        self.world.after(delay, lambda: self.cluster.network.mend(links))
+        self.world.after(delay, lambda: self.cluster.network.heal(links))
 
     def _confirm_late(self, node: "SimulatedNode") -> None:
         """Confirm reads after a script has run, then lose its entry and pause the leader.
@@ -331,7 +331,7 @@ class Faults:
 
     def _cut_for(self, links: set[tuple[int, int]], milliseconds: int) -> None:
         self.cluster.network.cut |= links
-        self.world.after(milliseconds * MILLISECOND, lambda: self.cluster.network.mend(links))
+        self.world.after(milliseconds * MILLISECOND, lambda: self.cluster.network.heal(links))
 
     def _isolate_only(self, node: "SimulatedNode") -> None:
         if self.over:
@@ -371,7 +371,7 @@ class Faults:
                 self._pause(node, pause_ms)
 
         world.after(deaf_ms * MILLISECOND, stop)
-        world.after(healed_ms * MILLISECOND, lambda: network.mend(links))
+        world.after(healed_ms * MILLISECOND, lambda: network.heal(links))
         world.after((healed_ms + world.between(300, 1500)) * MILLISECOND, self._stall_a_leader)
 
     def voted(self, node: "SimulatedNode") -> None:
@@ -395,7 +395,7 @@ def _depositions(faults: Faults) -> None:
     faults.depositions = 900
     faults.splits = 1000
     faults.limits.append_entries = 1
-    faults.crashes = (0, 30)[faults.world.chance.below(2)]
+    faults.crashes = (0, 30)[faults.world.rng.below(2)]
     faults.pauses = faults.cuts = faults.full_disks = faults.disk_errors = 0
 
 

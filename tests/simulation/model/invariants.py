@@ -119,7 +119,7 @@ class PartitionInvariants:
             if raft.term_at(index) != seen[0]:
                 raise Violation(f"{self._name(node)} leads {raft.term} without {seen[0]}.{index}")
         self._check_log_matching()
-        self.cluster.troubles.new_leader(node)
+        self.cluster.faults.new_leader(node)
 
     def _check_log_matching(self) -> None:
         logs = [replica.raft.log for replica in self.cluster.replicas(self.partition)]
@@ -187,7 +187,7 @@ class Invariants:
             raft = replica.raft
             if raft.role == LEADER:
                 partition_invariants = self.partitions[partition]
-                if self.cluster.troubles.leases:
+                if self.cluster.faults.leases:
                     partition_invariants.check_leases(raft.term)
                 if partition_invariants.leaders.get(raft.term) != node.number:
                     partition_invariants.check_leader(node, replica)
@@ -235,7 +235,7 @@ class Invariants:
 
     def _is_quorum(self, holding: list[int], configuration: Configuration) -> bool:
         """Return whether these nodes are a quorum of the configuration."""
-        places = self.cluster.places
+        places = self.cluster.machine_of
         return all(
             sum(places[voter] in holding for voter in voters) > len(voters) // 2
             for voters in configuration.electorates()
@@ -255,12 +255,14 @@ class Invariants:
         """Record the node id and initial cluster that peers may now have received from a node."""
         membership = node.member.membership
         node.announced_id = membership.node_id
-        node.announced_cluster = b"" if membership.genesis is None else membership.genesis.encode()
+        node.announced_cluster = (
+            b"" if membership.initial_cluster is None else membership.initial_cluster.encode()
+        )
 
     def read_back(self, node: "SimulatedNode") -> None:
         """Check that a restarted node still has the id and initial cluster that it announced."""
         membership = node.member.membership
-        stored = b"" if membership.genesis is None else membership.genesis.encode()
+        stored = b"" if membership.initial_cluster is None else membership.initial_cluster.encode()
         if node.announced_id not in ("", membership.node_id) or node.announced_cluster not in (
             b"",
             stored,

@@ -8,7 +8,7 @@ from respkv.scripts import lua_state
 APPEND_ENTRIES = raft.APPEND_ENTRIES_MAX
 SNAPSHOT_CHUNK_BYTES = snapshot_transfer.CHUNK_BYTES
 ENTRY_BYTES = writes.ENTRY_BYTES_MAX
-READ_CHECKS = lua_state.READ_LOOKS_MAX
+READ_CHECKS = lua_state.READ_CHECKPOINTS_MAX
 
 
 class Limits:
@@ -26,4 +26,4 @@ class Limits:
         vars(snapshot_transfer)["CHUNK_BYTES"] = self.snapshot_chunk_bytes
         for module in (writes, execution):
             vars(module)["ENTRY_BYTES_MAX"] = self.entry_bytes
-        vars(lua_state)["READ_LOOKS_MAX"] = self.read_checks
+        vars(lua_state)["READ_CHECKPOINTS_MAX"] = self.read_checks

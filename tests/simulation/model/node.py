@@ -3,9 +3,9 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from respkv.clock import SeededChance
+from respkv.clock import SeededRng
 from respkv.cluster.join import Answer
-from respkv.cluster.topology import Register
+from respkv.cluster.topology import Topology
 from respkv.consensus.messages import TIMEOUT_NOW, VOTE, VOTE_REPLY, Message
 from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Change
@@ -15,7 +15,7 @@ from respkv.replica.client import Client
 from respkv.replica.protocol.codec import PeerMessage
 from respkv.replica.protocol.forward import REFUSED, Forward, ForwardAnswer
 from respkv.replica.replica import Replica
-from respkv.replica.runtime import Audience
+from respkv.replica.runtime import Notifier
 from respkv.replica.snapshots.builder import load_latest
 from respkv.replica.snapshots.manager import SnapshotJob
 from respkv.simulation.faulty_disk import FaultyDisk, SimulatedCrash
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 SAMPLES = 5  # keys sampled per eviction
 
 
-class RecordingNotifier(Audience):
+class RecordingNotifier(Notifier):
     """A notifier that ignores key changes and records the messages that scripts publish."""
 
     def __init__(self, cluster: "Cluster") -> None:
@@ -48,11 +48,11 @@ class RecordingNotifier(Audience):
 
 
 class SimulatedNode(Machine):
-    """One node of a simulated `Cluster`."""
+    """One node of a simulated `ClusterCoordinator`."""
 
     def __init__(self, cluster: "Cluster", number: int) -> None:
         self.simulation = cluster
-        timeouts_ms = cluster.troubles.election_timeouts_ms
+        timeouts_ms = cluster.faults.election_timeouts_ms
         timeout_ms = timeouts_ms[(cluster.world.seed + number) % len(timeouts_ms)]
         options = {
             "cluster-election-timeout-ms": f"{timeout_ms}",
@@ -62,11 +62,11 @@ class SimulatedNode(Machine):
             "cluster-partitions": f"{cluster.partitions}",
             "cluster-enabled": "yes" if cluster.databases == 1 else "no",
             "databases": f"{cluster.databases}",
-            "read-consistency": "lease" if cluster.troubles.leases else "readindex",
+            "read-consistency": "lease" if cluster.faults.leases else "readindex",
         }
         super().__init__(cluster, number, options)
-        self.quick_syncs = cluster.troubles.quick_syncs
-        self.slow_scripts = cluster.troubles.slow_scripts
+        self.quick_syncs = cluster.faults.quick_syncs
+        self.slow_scripts = cluster.faults.slow_scripts
         # The durable contents of the disk when it was lost. The node must not participate
         # afterwards, unless an operator has readmitted it.
         self.lost_disk: FaultyDisk | None = None
@@ -88,14 +88,14 @@ class SimulatedNode(Machine):
         """Set up a new process, with per-node limits that must not affect the replicated state."""
         super().reset()
         self.process = Process()
-        self.audience = RecordingNotifier(self.simulation)
+        self.notifier = RecordingNotifier(self.simulation)
         self._forwarded: set[tuple[int, int, int]] = set()
-        self.node.limits.take(lambda _: self.id * 2 - 2)
+        self.node.limits.configure(lambda _: self.id * 2 - 2)
         self.node.limits.refuses_huge = False
         self.node.limits.in_cluster = self.simulation.databases == 1
 
     def _boot(self) -> None:
-        self.simulation.troubles.booting(self)
+        self.simulation.faults.booting(self)
         super()._boot()
         self.simulation.invariants.read_back(self)
 
@@ -121,7 +121,7 @@ class SimulatedNode(Machine):
 
     def forget_everything(self) -> None:
         """Install an empty disk, so that the machine starts as a new node."""
-        self.disk = FaultyDisk(SeededChance(self.world.chance.below(1 << 62)))
+        self.disk = FaultyDisk(SeededRng(self.world.rng.below(1 << 62)))
         self.announced_cluster, self.announced_id = b"", ""
 
     def retire(self) -> None:
@@ -140,9 +140,11 @@ class SimulatedNode(Machine):
 
     def _was_removed_as_lost(self) -> bool:
         """Return whether the node was removed while still a voter, before its replicas moved."""
-        topology = Register.decode(self.member.membership.register)
-        voters = {voter for placement in topology.places.values() for voter in placement.voters}
-        return any([self.simulation.places[at] == self.id for at in voters - {*topology.members}])
+        topology = Topology.decode(self.member.membership.topology)
+        voters = {voter for placement in topology.placements.values() for voter in placement.voters}
+        return any(
+            [self.simulation.machine_of[at] == self.id for at in voters - {*topology.members}]
+        )
 
     def destroy_log(self) -> None:
         """Delete the WAL segments but no other file; this voter must then refuse to start."""
@@ -158,11 +160,11 @@ class SimulatedNode(Machine):
         if self.booted:
             for replica in self.replicas():
                 self.world.count("keys evicted", replica.keyspace.evicted)
-                self.world.count("poison entries skipped", len(replica.fatal.left_out))
+                self.world.count("poison entries skipped", len(replica.poison.skipped))
                 self.world.count("elections", replica.raft.elections_started)
                 self.world.count("reads in a lease", replica.lease_reads)
                 self.world.count("truncations", replica.raft.truncations)
-            for manager in self.keepers.values():
+            for manager in self.snapshot_managers.values():
                 self.world.count("snapshots installed", manager.installed)
             self.world.count(
                 "connections closed with an unknown outcome", self.node.unknown_outcomes
@@ -182,7 +184,7 @@ class SimulatedNode(Machine):
         except (
             ForeignDirectory
         ):  # expected if the node crashed between learning of its removal and exiting
-            if self.announced_id not in Register.decode(self.member.membership.register).gone:
+            if self.announced_id not in Topology.decode(self.member.membership.topology).removed:
                 raise
             self.retire()
         except LogDamaged:
@@ -204,13 +206,13 @@ class SimulatedNode(Machine):
     def marks_of(self, replica: Replica) -> Any:
         """Return a replica's crash marks, wrapped if this run has poison entries."""
         marks = super().marks_of(replica)
-        if self.simulation.troubles.with_poison_entries:
+        if self.simulation.faults.with_poison_entries:
             return PoisonMarks(marks, self, replica)
         return marks
 
     def step_time(self) -> int:
         """Return the duration of a step, which is occasionally a thousand times the usual one."""
-        faults = self.simulation.troubles
+        faults = self.simulation.faults
         delay = super().step_time()
         if not faults.over and self.world.happens(faults.long_steps):
             delay *= 1000
@@ -221,7 +223,7 @@ class SimulatedNode(Machine):
     def _kill_scripts(self) -> None:
         """Kill the running scripts, as SCRIPT KILL does."""
         try:
-            self.node.end_scripts()
+            self.node.kill_scripts()
         except CommandError as error:
             self.world.count("scripts unkillable", error.text.startswith(b"UNKILLABLE"))
         else:
@@ -237,7 +239,7 @@ class SimulatedNode(Machine):
     def adopt(self, replica: Replica) -> None:
         """Put a replica under the invariants before it applies its first entry."""
         super().adopt(replica)
-        replica.busy_after_ms = self.simulation.troubles.busy_after_ms
+        replica.busy_after_ms = self.simulation.faults.busy_after_ms
         self.simulation.invariants.watch(self, replica)
 
     def answer(self, argv: list[bytes]) -> Answer:
@@ -269,7 +271,7 @@ class SimulatedNode(Machine):
                 self._observe(partition, message)
             elif isinstance(message, Forward):
                 self._count_forward(message)
-            elif isinstance(message, ForwardAnswer) and message.said == REFUSED:
+            elif isinstance(message, ForwardAnswer) and message.status == REFUSED:
                 self.world.count("forwarded batches refused")
 
     def _count_forward(self, message: Forward) -> None:
@@ -277,7 +279,7 @@ class SimulatedNode(Machine):
         batch_id = message.start, message.term, message.number
         count("batches forwarded again" if batch_id in self._forwarded else "batches forwarded")
         self._forwarded.add(batch_id)
-        if message.runs_first:
+        if message.is_speculative:
             count("batches with scripts forwarded")
 
     def _observe(self, partition: int, message: Message) -> None:
@@ -285,9 +287,9 @@ class SimulatedNode(Machine):
         invariants = self.simulation.invariants.partitions[partition]
         if message.kind == TIMEOUT_NOW and not message.reject and partition in self.partitions:
             led = self.partitions[partition]
-            self.simulation.troubles.transfer_started(self, led, message.recipient)
+            self.simulation.faults.transfer_started(self, led, message.recipient)
         if message.kind == VOTE:
             invariants.voted(self, message.term, self.number)
         elif message.kind == VOTE_REPLY and not message.reject:
             invariants.voted(self, message.term, message.recipient)
-            self.simulation.troubles.voted(self)
+            self.simulation.faults.voted(self)

@@ -37,7 +37,7 @@ class PoisonEntryFaults:
             if (
                 len(self._victims) < ENTRIES_MAX
                 and world.now < UNTIL
-                and world.chance.below(ONE_IN) == 0
+                and world.rng.below(ONE_IN) == 0
             ):
                 world.count("poison entries")
                 all_nodes = set(host.simulation.nodes)

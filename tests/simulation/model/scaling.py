@@ -4,8 +4,8 @@ An operator sends admin requests at random times. A removed node restarts with a
 asks to join. At the end, the replicas must be exactly where the topology places them.
 """
 
-from respkv.cluster.replacements import newcomer_number
-from respkv.cluster.topology import DRAINED, HOLDING, LEAVING, METADATA
+from respkv.cluster.replacements import joined_node_number
+from respkv.cluster.topology import ACTIVE, DRAINED, LEAVING, METADATA
 from respkv.errors import CommandError
 from respkv.log.snapshot import SNAPSHOT_PREFIX
 from respkv.simulation.host import PORT_BASE
@@ -38,40 +38,40 @@ class ScalingCluster(Cluster):
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed, SPARES)
-        self.troubles.wipes = False
-        self.troubles.destructions = 0
+        self.faults.wipes = False
+        self.faults.destructions = 0
         self.world.after(FIRST_REQUEST, self._send_admin_request)
 
     def _send_admin_request(self) -> None:
         world = self.world
-        if self.troubles.over:
+        if self.faults.over:
             return
         world.after(world.between(*BETWEEN_REQUESTS_MS) * MILLISECOND, self._send_admin_request)
         running = [node for node in self.nodes.values() if node.booted and not node.paused]
         if not running:
             return
-        contact = running[world.chance.below(len(running))]
-        subcommand = SUBCOMMANDS[world.chance.below(len(SUBCOMMANDS))]
-        members = contact.member.register.members
+        contact = running[world.rng.below(len(running))]
+        subcommand = SUBCOMMANDS[world.rng.below(len(SUBCOMMANDS))]
+        members = contact.member.topology.members
         words = []
         if subcommand == "ADD":
             waiting = [node for node in self.nodes.values() if node.alive and not node.booted]
             chosen = [node.announced_id for node in waiting if node.announced_id]
-            chosen += [each.member.node_id for each in members.values() if each.duty == DRAINED]
+            chosen += [each.member.node_id for each in members.values() if each.state == DRAINED]
             for node in waiting:
-                self.places[newcomer_number(node.announced_id or "0")] = node.id
+                self.machine_of[joined_node_number(node.announced_id or "0")] = node.id
             if not chosen:
                 return
-            words = [chosen[world.chance.below(len(chosen))]]
+            words = [chosen[world.rng.below(len(chosen))]]
         elif subcommand not in ("REBALANCE", "CANCEL"):
-            number = sorted(members)[world.chance.below(len(members))]
+            number = sorted(members)[world.rng.below(len(members))]
             if subcommand == "REMOVE" and not self._may_remove(contact, number):
                 return
             words = [members[number].member.node_id]
             if subcommand == "MOVE":
-                words.insert(0, str(world.chance.below(self.partitions)))
+                words.insert(0, str(world.rng.below(self.partitions)))
         order = [subcommand.encode(), *[word.encode() for word in words]]
-        contact.handle(lambda: contact.member.metadata.order(order, self._answered))
+        contact.handle(lambda: contact.member.metadata.submit(order, self._answered))
 
     def _may_remove(self, contact: SimulatedNode, number: int) -> bool:
         """Return whether the node is up and three members would remain.
@@ -99,17 +99,19 @@ class ScalingCluster(Cluster):
     def _check_healed(self) -> None:
         super()._check_healed()
         topology = self.topology()
-        for partition, placement in topology.places.items():
+        for partition, placement in topology.placements.items():
             if placement.wanted or placement.others:
                 raise Violation(
                     f"after healing partition {partition} still moves: {vars(placement)}"
                 )
-            self.world.count("replicas moved", placement.stamp > 0)
+            self.world.count("replicas moved", placement.config_epoch > 0)
         for node in self.nodes.values():
             number = node.number
             if not node.booted or number not in topology.members:
                 continue  # a removed node may not know of its removal
-            held = {at for at, placement in topology.places.items() if number in placement.voters}
+            held = {
+                at for at, placement in topology.placements.items() if number in placement.voters
+            }
             named = {
                 int(name.removeprefix(SNAPSHOT_PREFIX).split("-")[0])
                 for name in node.disk.names(DIRECTORY)
@@ -117,9 +119,9 @@ class ScalingCluster(Cluster):
             }
             if set(node.groups) != held or not named <= held:
                 raise Violation(f"node {node.id} holds {set(node.groups)}, {named} and not {held}")
-        if any([each.duty == LEAVING for each in topology.members.values()]):
+        if any([each.state == LEAVING for each in topology.members.values()]):
             raise Violation("after healing a member is still leaving")
-        if METADATA not in topology.places or all(
-            [each.duty != HOLDING for each in topology.members.values()]
+        if METADATA not in topology.placements or all(
+            [each.state != ACTIVE for each in topology.members.values()]
         ):
             raise Violation("no member holds replicas, or the metadata group is gone")

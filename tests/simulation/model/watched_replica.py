@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING, cast
 from respkv.consensus.raft import Raft
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
-from respkv.node.routing.reply_order import Stream
-from respkv.replica.apply.speculative_run import BatchRun
+from respkv.node.routing.reply_order import PartitionClient
+from respkv.replica.apply.speculative_run import SpeculativeRun
 from respkv.replica.batch import COLLECTING, PROPOSED, REFUSED, SENT, Batch, Handler
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase
@@ -159,12 +159,12 @@ def _host_of(replica: ReplicaBase) -> "SimulatedNode":
 class WatchedExecutor(Executor):
     """An `Executor` that counts speculative runs, and lets faults strike right after one."""
 
-    def _log_run(self, replica: ReplicaBase, run: BatchRun) -> bool:
+    def _log_run(self, replica: ReplicaBase, run: SpeculativeRun) -> bool:
         host = _host_of(replica)
-        host.simulation.troubles.batch_ran(host, bool(replica.read_queue._open))
+        host.simulation.faults.batch_ran(host, bool(replica.read_queue._open))
         return super()._log_run(replica, run)
 
-    def deliver(self, replica: ReplicaBase, run: BatchRun) -> None:
+    def deliver(self, replica: ReplicaBase, run: SpeculativeRun) -> None:
         """Count the committed run."""
         world = _host_of(replica).world
         world.count("batches that ran first")
@@ -180,13 +180,17 @@ class WatchedBlockedClients(BlockedClients):
 
         The call may never block again: its timeout may pass before its node learns of the leader.
         """
-        for call_id, reply in replica.keyspace.waiters.answered:
+        for call_id, reply in replica.keyspace.blocked.answered:
             call = self._calls.get(call_id)
             if call is not None and was_dropped(reply):
                 # In cluster mode, a `PartitionClient`: this node has been re-elected.
-                client = call.client.connection if isinstance(call.client, Stream) else call.client
+                client = (
+                    call.client.connection
+                    if isinstance(call.client, PartitionClient)
+                    else call.client
+                )
                 if isinstance(client, ObservedConnection):
-                    client.lose_place()
+                    client.lose_queue_position()
         super().answer_unblocked(replica)
 
     def _reblock(self, replica: ReplicaBase, call: BlockedClientCall, left_ms: int) -> None:

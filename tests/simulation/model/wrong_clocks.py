@@ -29,7 +29,7 @@ def skew_one_clock(cluster: "Cluster") -> None:
         world.after(world.between(1, 10) * SECOND, jump)
         # With an empty log, a node cannot tell which of two clocks is behind.
         is_empty = len(cluster.served) < cluster.partitions
-        skew_ms = SKEWS_MS[world.chance.below(len(SKEWS_MS))]
+        skew_ms = SKEWS_MS[world.rng.below(len(SKEWS_MS))]
         node.skew_ms = abs(skew_ms) if is_empty else skew_ms
         world.count("clocks wrong by days", skew_ms != 0)
 
@@ -58,12 +58,12 @@ class DeadlineChecks:
         """Return a client's next call: set a new key, or read the deadline of an old one."""
         if not self._deadlines or self._world.happens(200):
             return [self._set()]
-        return [self._check(self._deadlines[self._world.chance.below(len(self._deadlines))])]
+        return [self._check(self._deadlines[self._world.rng.below(len(self._deadlines))])]
 
     def _set(self) -> Call:
         self._keys += 1
         key = b"deadline%d" % self._keys
-        lifetime_ms = LIFETIMES_MS[self._world.chance.below(len(LIFETIMES_MS))]
+        lifetime_ms = LIFETIMES_MS[self._world.rng.below(len(LIFETIMES_MS))]
         at_ms = _unix_ms(self._world.now) + lifetime_ms
         is_absolute = self._world.happens(500)
         option = (b"PXAT", b"%d" % at_ms) if is_absolute else (b"PX", b"%d" % lifetime_ms)
@@ -77,7 +77,7 @@ class DeadlineChecks:
         )
 
     def _check(self, deadline: Deadline) -> Call:
-        name = (b"PTTL", b"PEXPIRETIME")[self._world.chance.below(2)]
+        name = (b"PTTL", b"PEXPIRETIME")[self._world.rng.below(2)]
 
         def done(_: "SimulatedClient", operation: Operation) -> None:
             self._world.count("deadlines checked")

@@ -58,7 +58,7 @@ class Appends:
         world = self._world
         steps = []
         for _ in range(world.between(1, STEPS_MAX)):
-            key = key_of(slot, world.chance.below(KEYS_PER_SLOT))
+            key = key_of(slot, world.rng.below(KEYS_PER_SLOT))
             if world.happens(500):
                 self._next_token += 1
                 self._appends[slot] += 1

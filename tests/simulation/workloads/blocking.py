@@ -38,7 +38,7 @@ class BlockingWorkload:
             calls = self._unblock(client)
             if calls:
                 return calls
-        roll = self._world.chance.below(100)
+        roll = self._world.rng.below(100)
         if roll < 40:
             return self._queues.burst(client)
         return (self._sorted_sets if roll < 60 else self._streams).burst(client)

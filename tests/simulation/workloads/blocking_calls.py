@@ -69,7 +69,7 @@ def call_of(
         if waits_ms:
             connection.on_block = on_block
             if world.happens(DISCONNECTS):
-                longest = (3, waits_ms)[world.chance.below(2)]
+                longest = (3, waits_ms)[world.rng.below(2)]
                 give_up = partial(connection.client.give_up, connection, observed)
                 world.after(world.between(0, longest * MILLISECOND), give_up)
         if len(commands) == 1:

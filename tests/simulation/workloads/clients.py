@@ -75,7 +75,7 @@ class SimulatedClient:
             return
         if self.swap is None and self._leaders and self.world.happens(MOVES):
             leaders = sorted(set(self._leaders.values()))
-            self._node_id = leaders[self.world.chance.below(len(leaders))]
+            self._node_id = leaders[self.world.rng.below(len(leaders))]
         node = self.cluster.nodes[self._node_id]
         if not node.booted:
             self._node_id = self._any_node()

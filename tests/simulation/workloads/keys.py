@@ -82,10 +82,10 @@ class Workload:
     def burst(self, client: "SimulatedClient") -> list[Call]:
         """Return a client's next few calls."""
         if self._probes:
-            return [self._set(self._probes[self._world.chance.below(len(self._probes))])]
+            return [self._set(self._probes[self._world.rng.below(len(self._probes))])]
         if client.swap is not None:
             return [self._finish_swap(client)]
-        roll = self._world.chance.below(100)
+        roll = self._world.rng.below(100)
         if roll < 15:
             return self._begin_swap(client)
         return [self._random_call(client) for _ in range(self._world.between(1, self.calls_max))]
@@ -113,7 +113,7 @@ class Workload:
         choices = [n for n, key in enumerate(self._keys) if key[0] in families]
         if not self._world.happens(self.strays):
             choices = [n for n in choices if client.expects_here(self._keys[n])] or choices
-        number = choices[self._world.chance.below(len(choices))]
+        number = choices[self._world.rng.below(len(choices))]
         if self._weights.get(self._keys[number], 0) >= OPERATIONS_PER_KEY_MAX:
             self._keys[number] = self._new_key(self._keys[number][0])
         return self._keys[number]
@@ -150,7 +150,7 @@ class Workload:
 
     def _random_call(self, client: "SimulatedClient") -> Call:
         key = self._pick_key(client, b"rct")
-        roll = self._world.chance.below(100)
+        roll = self._world.rng.below(100)
         if roll < 3:
             return self._echo()
         if roll == 3:
@@ -246,7 +246,7 @@ class Workload:
         slots = self.appends.slots
         if not self._world.happens(self.strays):
             slots = [slot for slot in slots if client.expects_here(slot)] or slots
-        transaction = self.appends.transaction(slots[self._world.chance.below(len(slots))])
+        transaction = self.appends.transaction(slots[self._world.rng.below(len(slots))])
         submit = self.appends.submit(transaction, with_picks=self.databases > 1)
         call = Call(
             "appends", transaction.steps[0].key, None, submit, self.appends.done(transaction)

@@ -47,13 +47,13 @@ class Marks:
 
     def call(self, client: "SimulatedClient") -> Call:
         """Return a call that writes a mark, reads one, or lists them."""
-        roll = self._world.chance.below(100)
+        roll = self._world.rng.below(100)
         if roll < 40 or not self._marks:
             return self._writing(client)
         if roll < 60:
             return self._listing()
         marks = list(self._marks.values())[-20:]
-        return self._reading(marks[self._world.chance.below(len(marks))], roll < 80)
+        return self._reading(marks[self._world.rng.below(len(marks))], roll < 80)
 
     def published(self, key: bytes) -> None:
         """Record that a node has published a script's message about its mark."""
@@ -72,7 +72,7 @@ class Marks:
     def _writing(self, client: "SimulatedClient") -> Call:
         slots = [b"{k%d}" % number for number in range(SLOTS)]
         slots = [slot for slot in slots if client.expects_here(slot)] or slots
-        key = b"%bmark%d" % (slots[self._world.chance.below(len(slots))], len(self._marks))
+        key = b"%bmark%d" % (slots[self._world.rng.below(len(slots))], len(self._marks))
         mark = self._marks[key] = Mark(key)
         argv = sources.eval_of(sources.MARK, [key], rounds(self._world))
 

@@ -69,11 +69,11 @@ class Queues:
         world = self._world
         queues = [queue for queue in self._in_use if client.expects_here(queue.inbox)]
         queues = queues or self._in_use
-        queue = queues[world.chance.below(len(queues))]
+        queue = queues[world.rng.below(len(queues))]
         if world.happens(450):
             calls = [self._pushing(queue) for _ in range(world.between(1, 2))]
         else:
-            calls = [self._popping(queue) for _ in range(world.chance.below(2))]
+            calls = [self._popping(queue) for _ in range(world.rng.below(2))]
             calls.append(self._call(queue, [self._blocking_pop(queue)]))
         self._replace_if_full(queue)
         return calls
@@ -113,7 +113,7 @@ class Queues:
         if self._world.happens(300):  # a transaction: blocked clients are served only after its end
             choices = (self._push, self._pop, self._blocking_pop)
             for _ in range(self._world.between(1, STEPS_MAX - 1)):
-                steps.append(choices[self._world.chance.below(len(choices))](queue))
+                steps.append(choices[self._world.rng.below(len(choices))](queue))
         return self._call(queue, steps)
 
     def _popping(self, queue: Queue) -> Call:
@@ -144,7 +144,7 @@ class Queues:
         inbox, outbox = queue.inbox, queue.outbox
         waits_ms = timeout_ms(self._world)
         seconds = b"%.3f" % (waits_ms / 1000)
-        roll = self._world.chance.below(100)
+        roll = self._world.rng.below(100)
         if roll < 20:
             argv = [b"BLMOVE", inbox, outbox, *queue.sides, seconds]
             if queue.head == b"R" and roll < 10:

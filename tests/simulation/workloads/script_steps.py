@@ -97,7 +97,7 @@ def releasing(lock: ScriptObject, token: bytes) -> Step:
 
 def _on_counter(counter: ScriptObject, world: World) -> Step:
     key = counter.key()
-    roll = world.chance.below(100)
+    roll = world.rng.below(100)
     if roll < 3:
         argv = sources.eval_of(sources.COUNT_MANY, [key], rounds(world))
         return Step("count many", None, argv)
@@ -115,7 +115,7 @@ def _on_counter(counter: ScriptObject, world: World) -> Step:
 
 
 def _on_accounts(accounts: ScriptObject, world: World) -> Step:
-    roll = world.chance.below(100)
+    roll = world.rng.below(100)
     if roll < 25:
         amount = 1 + roll % 2
         return Step("deposit", amount, [b"INCRBY", accounts.accounts[0], b"%d" % amount])
@@ -127,7 +127,7 @@ def _on_accounts(accounts: ScriptObject, world: World) -> Step:
 
 
 def _on_value(value: ScriptObject, world: World) -> Step:
-    roll = world.chance.below(100)
+    roll = world.rng.below(100)
     if roll >= 65:
         return reading(value)
     token = value.token()
@@ -139,7 +139,7 @@ def _on_value(value: ScriptObject, world: World) -> Step:
 
 
 def _on_list(elements: ScriptObject, world: World) -> Step:
-    roll = world.chance.below(100)
+    roll = world.rng.below(100)
     if roll < 45:
         token = elements.token()
         argv = sources.eval_of(sources.PUSH, [elements.key()], token, rounds(world))

@@ -79,7 +79,7 @@ class Scripts:
             return [self.marks.call(client) for _ in range(world.between(1, CALLS_MAX))]
         targets = [target for target in self._in_use if client.expects_here(target.key())]
         targets = targets or self._in_use
-        target = targets[world.chance.below(len(targets))]
+        target = targets[world.rng.below(len(targets))]
         if target.weight >= WEIGHT_MAX:
             self._in_use[self._in_use.index(target)] = target = self._new(target.kind)
         random_call = self._on_lock if target.kind == "lock" else self._on_others
@@ -97,7 +97,7 @@ class Scripts:
         """Return a call on a lock: a read, an acquire, or a release with a right or wrong token."""
         holder = client.number, lock.tag
         held = self._held.get(holder)
-        roll = self._world.chance.below(100)
+        roll = self._world.rng.below(100)
         if roll < 20:
             return self._call(client, lock, [reading(lock)])
         if held is None and roll < 80:
@@ -130,9 +130,9 @@ class Scripts:
 
     def _node_command(self) -> Call:
         """Return SCRIPT LOAD, SCRIPT FLUSH, or a script without keys."""
-        source = sources.SOURCES[self._world.chance.below(len(sources.SOURCES))]
+        source = sources.SOURCES[self._world.rng.below(len(sources.SOURCES))]
         expected, argv = sources.name_of(source), [b"SCRIPT", b"LOAD", source]
-        roll = self._world.chance.below(100)
+        roll = self._world.rng.below(100)
         if roll < 40:
             expected, argv = b"OK", [b"SCRIPT", b"FLUSH"]
         elif roll < 60:

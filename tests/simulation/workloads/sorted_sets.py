@@ -30,7 +30,7 @@ class SortedSets(Queues):
         argv = [b"ZADD", key]
         for _ in range(world.between(1, 2)):
             queue.pushed += 1
-            score = world.chance.below(SCORES)
+            score = world.rng.below(SCORES)
             members.append(b"%02d:e%d" % (score, queue.pushed))
             argv += (b"%d" % score, members[-1])
         return Step(self._maybe_by_script(argv), pushed=members, into=key)
@@ -57,7 +57,7 @@ class SortedSets(Queues):
     def _keys(self, queue: Queue) -> list[bytes]:
         inbox, outbox = queue.inbox, queue.outbox
         choices = ([outbox], [inbox], [inbox], [inbox, outbox])
-        return choices[self._world.chance.below(len(choices))]
+        return choices[self._world.rng.below(len(choices))]
 
     def _record_popped(self, step: Step, reply: object) -> None:
         if not isinstance(reply, list):

@@ -72,11 +72,11 @@ class Streams:
         world = self._world
         streams = [stream for stream in self._in_use if client.expects_here(stream.key)]
         streams = streams or self._in_use
-        stream = streams[world.chance.below(len(streams))]
+        stream = streams[world.rng.below(len(streams))]
         if not stream.has_group:
             return [self._create_group(stream)]
         consumer = b"c%d" % client.number
-        roll = world.chance.below(100)
+        roll = world.rng.below(100)
         if roll < 40:
             calls = [self._add(stream) for _ in range(world.between(1, 2))]
         elif roll < 45:
@@ -193,19 +193,17 @@ class Streams:
     def _claim(self, stream: LiveStream, consumer: bytes) -> Call:
         """Claim pending entries, as if their consumers had stopped."""
         world = self._world
-        min_idle_ms = (0, 0, world.between(10, 300), NEVER_IDLE_MS)[world.chance.below(4)]
+        min_idle_ms = (0, 0, world.between(10, 300), NEVER_IDLE_MS)[world.rng.below(4)]
         options = [stream.key, GROUP, consumer, b"%d" % min_idle_ms]
         pending = stream.may_be_pending()
         claim = Claim(consumer=consumer, surely=min_idle_ms == 0)
         by_id = bool(pending) and world.happens(500)
         if by_id:
-            claim.ids = [
-                pending[world.chance.below(len(pending))] for _ in range(world.between(1, 3))
-            ]
+            claim.ids = [pending[world.rng.below(len(pending))] for _ in range(world.between(1, 3))]
             argv = [b"XCLAIM", *options, *map(_encode_id, claim.ids)]
         else:
             if pending and world.happens(300):
-                claim.start = pending[world.chance.below(len(pending))]
+                claim.start = pending[world.rng.below(len(pending))]
             argv = [b"XAUTOCLAIM", *options, _encode_id(claim.start), b"COUNT", b"2"]
 
         def on_reply(replies: list[object]) -> None:

@@ -84,8 +84,8 @@ class UnblockWorkload:
         ]
         if not waiting:
             return None
-        chosen = waiting[self._world.chance.below(len(waiting))]
-        reason = (b"TIMEOUT", b"ERROR")[self._world.chance.below(2)]
+        chosen = waiting[self._world.rng.below(len(waiting))]
+        reason = (b"TIMEOUT", b"ERROR")[self._world.rng.below(2)]
         awaited = chosen.awaited
         assert awaited is not None
         unblock = Unblock(reason=reason)

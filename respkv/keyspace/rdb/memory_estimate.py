@@ -17,7 +17,7 @@ _IN_NODES: Final = frozenset(
 )
 
 
-def payload_weight(payload: bytes) -> int:
+def estimate_payload_memory(payload: bytes) -> int:
     """Return the value's estimated memory in bytes; 0 if RESTORE will refuse the payload."""
     reader = Reader(payload, len(payload) - FOOTER_BYTES)
     try:
