@@ -72,7 +72,7 @@ class Engine:
             Exception: a command raised something other than an error reply, which aborted the
                 script.
         """
-        db, applying, may_park = keyspace.db_index, keyspace.applying, keyspace.may_block
+        db, applying, may_block = keyspace.db_index, keyspace.applying, keyspace.may_block
         keyspace.applying = keyspace.may_block = False
         keyspace.in_script = True
         state = self._idle.pop() if self._idle else self._acquire_state()
@@ -91,7 +91,7 @@ class Engine:
         except CommandError as error:
             reply = CommandError(b"%b script: %b" % (error.text, program.name))
         finally:
-            keyspace.may_block = may_park
+            keyspace.may_block = may_block
             keyspace.in_script = False
             keyspace.applying = applying
             if keyspace.db_index != db:

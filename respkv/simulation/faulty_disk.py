@@ -101,8 +101,8 @@ def _apply(target: bytearray, writes: list[tuple[int, bytes]]) -> None:
 class FaultyDisk:
     """One machine's disk. It has a single directory level, which is all that the WAL uses."""
 
-    def __init__(self, chance: Rng, crash_at: int = -1, capacity: int = 1 << 40) -> None:
-        self.rng = chance
+    def __init__(self, rng: Rng, crash_at: int = -1, capacity: int = 1 << 40) -> None:
+        self.rng = rng
         self.crash_at = crash_at  # number of the operation that crashes; -1: none
         self.capacity = capacity
         self.used = 0

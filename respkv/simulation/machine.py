@@ -65,7 +65,7 @@ class Member(product.ClusterCoordinator):
         self._host = host
         super().__init__(host.node, host.disk, DIRECTORY, host.adopt)
 
-    def _new_network(self, genesis: InitialCluster, introduction: bytes) -> Any:
+    def _new_network(self, initial_cluster: InitialCluster, introduction: bytes) -> Any:
         return SimulatedPeers(self.view, self._host)
 
     def _forget_peer(self, number: int) -> None:

@@ -156,7 +156,7 @@ def test_keys_values_and_names_stay_text_and_bytes_survive_an_edit(page, client)
     assert page.evaluate("[window.hacked, document.images.length]") == [None, 0]
 
 
-def test_the_keys_of_the_writer_are_listed_to_those_who_look_for_them(page, client):
+def test_the_writers_keys_are_listed_when_searched_for(page, client):
     client.set("greeting", "hello")
     client.set("respkv:dev-writer:1:1", "7")
     open_page(page, "Data")
@@ -177,16 +177,16 @@ def test_a_killed_node_is_seen_live_and_nothing_is_lost(page, cluster):
 
 
 def test_a_node_that_waits_is_added_and_removed(page, cluster, tmp_path):
-    newcomer = LocalNode(tmp_path / "node", "--cluster-join", f"127.0.0.1:{cluster.port}")
-    newcomer.launch()
+    joining = LocalNode(tmp_path / "node", "--cluster-join", f"127.0.0.1:{cluster.port}")
+    joining.launch()
     try:
         open_page(page, "Nodes")
-        page.get_by_role("button", name=f"Add 127.0.0.1:{newcomer.port}").click()
+        page.get_by_role("button", name=f"Add 127.0.0.1:{joining.port}").click()
         dialog = page.get_by_role("dialog")
 
         def is_to_leave() -> bool:
             """Ask for its removal; for a moment the others may not have reached it yet."""
-            page.get_by_role("button", name=f"Remove :{newcomer.port}").click()
+            page.get_by_role("button", name=f"Remove :{joining.port}").click()
             if "leaves the cluster permanently, and its process exits" in dialog.inner_text():
                 return True
             dialog.get_by_role("button", name="Cancel").click()
@@ -196,7 +196,7 @@ def test_a_node_that_waits_is_added_and_removed(page, cluster, tmp_path):
         dialog.get_by_role("button", name="Remove").click()
         expect(page.locator(".node")).to_have_count(3)
         expect(page.get_by_role("heading", name="Moving replicas")).to_have_count(0)
-        assert newcomer.process.wait(WAIT_TIMEOUT_SECONDS) == 0
+        assert joining.process.wait(WAIT_TIMEOUT_SECONDS) == 0
     finally:
-        if newcomer.is_running:
-            newcomer.stop()
+        if joining.is_running:
+            joining.stop()

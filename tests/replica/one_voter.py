@@ -42,8 +42,8 @@ class OneVoter:
 
     def __init__(self, disk: FaultyDisk, follower: int = 0) -> None:
         """`follower`, if given, is a second voter that grants its vote and then stays silent."""
-        self.chance = SeededRng(1)
-        self.audience = self
+        self.rng = SeededRng(1)
+        self.notifier = self
         self.now = 1_700_000_000_000
         self.disk = disk
         self.wal = Wal.open(disk, "data", SEGMENT_BYTES)

@@ -43,7 +43,7 @@ class SnapshotJob:
 
 def due_snapshots(
     managers: Iterable["SnapshotManager"], wal: Wal, log_bytes_between: int, oldest_only: bool
-) -> list["SnapshotKeeper"]:
+) -> list["SnapshotManager"]:
     """Return the managers whose partitions are due for a snapshot.
 
     When the log is large enough or disk space is low, every partition with new entries is due; with

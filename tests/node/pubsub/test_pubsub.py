@@ -19,13 +19,13 @@ pytestmark = pytest.mark.system
 
 __all__ = ["sockets"]
 
-PATIENCE_SECONDS = 20
+TIMEOUT_SECONDS = 20
 
 
 @contextlib.contextmanager
 def subscribed(server: ServerProcess, *channels: str) -> Iterator[socket.socket]:
     """Open a raw connection, subscribe, and read the confirmations."""
-    with socket.create_connection(("127.0.0.1", server.port), PATIENCE_SECONDS) as connection:
+    with socket.create_connection(("127.0.0.1", server.port), TIMEOUT_SECONDS) as connection:
         connection.sendall(encode_command([b"SUBSCRIBE", *map(str.encode, channels)]))
         confirmations = b""
         while confirmations.count(b"subscribe") < len(channels):
@@ -85,7 +85,7 @@ def test_a_subscriber_that_does_not_read_is_closed_at_its_limit(tmp_path: Path) 
         assert "pubsub 33554432 8388608 60" in limits["client-output-buffer-limit"]
         publisher.config_set("client-output-buffer-limit", "pubsub 1mb 0 0")
         message = b"x" * 100_000
-        until = time.monotonic() + PATIENCE_SECONDS
+        until = time.monotonic() + TIMEOUT_SECONDS
         while publisher.publish("news", message) == 2:
             read = 0
             while read < len(message):
@@ -104,7 +104,7 @@ def test_a_subscriber_over_the_soft_limit_for_too_long_is_closed(tmp_path: Path)
     ):
         publisher.config_set("client-output-buffer-limit", "pubsub 0 256kb 1")
         publisher.publish("news", b"x" * (16 << 20))
-        until = time.monotonic() + PATIENCE_SECONDS
+        until = time.monotonic() + TIMEOUT_SECONDS
         while publisher.client_list(_type="pubsub"):
             assert time.monotonic() < until
         assert closed_by_now(lazy)
@@ -114,7 +114,7 @@ def test_a_subscriber_is_not_closed_for_being_idle(tmp_path: Path) -> None:
     with (
         ServerProcess(tmp_path / "data", "--timeout", "1") as server,
         subscribed(server, "news") as listener,
-        socket.create_connection(("127.0.0.1", server.port), PATIENCE_SECONDS) as idle,
+        socket.create_connection(("127.0.0.1", server.port), TIMEOUT_SECONDS) as idle,
     ):
         assert idle.recv(1) == b""  # the idle client was closed
         with redis.Redis(port=server.port) as publisher:
@@ -129,7 +129,7 @@ def test_info_counts_subscriptions_until_the_client_disconnects(server: ServerPr
             listener.subscribe("one", "two")
             listener.psubscribe("p*")
             listener.ssubscribe("s")
-            until = time.monotonic() + PATIENCE_SECONDS
+            until = time.monotonic() + TIMEOUT_SECONDS
             while subscription_counts(client) != (before[0] + 2, before[1] + 1, before[2] + 1):
                 assert time.monotonic() < until
         while subscription_counts(client) != before:
@@ -154,10 +154,10 @@ def test_a_thousand_subscribers_receive_every_message(server: ServerProcess) -> 
 def test_the_right_one_of_ten_thousand_patterns_matches(server: ServerProcess) -> None:
     with redis.Redis(port=server.port) as client, contextlib.closing(client.pubsub()) as listener:
         listener.psubscribe(*[f"user:{number}:*" for number in range(10_000)])
-        while listener.get_message(timeout=PATIENCE_SECONDS)["data"] < 10_000:
+        while listener.get_message(timeout=TIMEOUT_SECONDS)["data"] < 10_000:
             pass
         assert client.publish("user:77:login", "x") == 1
-        assert listener.get_message(timeout=PATIENCE_SECONDS)["pattern"] == b"user:77:*"
+        assert listener.get_message(timeout=TIMEOUT_SECONDS)["pattern"] == b"user:77:*"
         assert client.publish("user:10000:login", "x") == 0
 
 
@@ -177,14 +177,14 @@ def test_a_subscriber_can_read_the_write_that_preceded_a_message(server: ServerP
         contextlib.closing(reader.pubsub(ignore_subscribe_messages=True)) as listener,
     ):
         listener.subscribe("changes")
-        listener.get_message(timeout=PATIENCE_SECONDS)
+        listener.get_message(timeout=TIMEOUT_SECONDS)
         for number in range(50):
             with writer.pipeline(transaction=number % 2 == 1) as pipeline:
                 pipeline.set("written", number)
                 pipeline.publish("changes", number)
                 pipeline.set("later", number)
                 pipeline.execute()
-            message = listener.get_message(timeout=PATIENCE_SECONDS)
+            message = listener.get_message(timeout=TIMEOUT_SECONDS)
             assert message is not None
             assert int(message["data"]) == number
             assert int(reader.get("written")) >= number
@@ -200,9 +200,9 @@ async def test_the_asyncio_client_receives_from_channels_and_patterns(
         await listener.subscribe("news")
         await listener.psubscribe("n*")
         for _ in range(2):
-            await listener.get_message(timeout=PATIENCE_SECONDS)
+            await listener.get_message(timeout=TIMEOUT_SECONDS)
         assert await client.publish("news", "hello") == 2
-        received = [await listener.get_message(timeout=PATIENCE_SECONDS) for _ in range(2)]
+        received = [await listener.get_message(timeout=TIMEOUT_SECONDS) for _ in range(2)]
         assert [message["type"] for message in received] == ["message", "pmessage"]
         await listener.unsubscribe()
         await listener.punsubscribe()
