@@ -193,7 +193,7 @@ export function copiesCard() {
     h(
       "p",
       null,
-      h("b", null, `Replication factor ${copies}`),
+      h("b", null, `Replication factor: ${copies}.`),
       h("span", { class: "hint" }, ` ${tolerance(copies)}`),
     ),
     h(
