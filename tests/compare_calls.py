@@ -23,7 +23,7 @@ from tests.commands.comparison import comparable
 from tests.commands.reference import Argv, RawConnection, Server, split
 from tests.commands.sessions import replies
 from tests.conftest import ServerProcess
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.node.clients.test_long_scripts import FOR_EVER, begin
 from tests.node.test_against_redis import SCRIPTS, play
@@ -228,13 +228,13 @@ def shut_down(build: Build) -> bytes:
     )
 
 
-def cluster_calls(trio: Trio) -> Compared:
+def cluster_calls(local_cluster: LocalCluster) -> Compared:
     """Send cluster commands to two nodes, retrying while they disagree on the leaders."""
-    third = trio.nodes[2].call("CLUSTER", "MYID").decode()
+    third = local_cluster.nodes[2].call("CLUSTER", "MYID").decode()
     for line in CLUSTER_CALLS.strip().splitlines():
-        argv = split(line.replace("$ID", third).replace("$PORT", f"{trio.nodes[2].port}"))
+        argv = split(line.replace("$ID", third).replace("$PORT", f"{local_cluster.nodes[2].port}"))
         for _ in range(50):
-            reply, others = [normalized(node.call(*argv)) for node in trio.nodes[:2]]
+            reply, others = [normalized(node.call(*argv)) for node in local_cluster.nodes[:2]]
             if reply == others:
                 break
             time.sleep(0.1)
@@ -300,11 +300,11 @@ def main() -> int:
             findings.record(sessions(one.server, other.server))
             findings.record(node_scripts(one.path, other.path))
             findings.record(other_calls(one, other))
-        trio = Trio(directory)
-        for node, python in zip(trio.nodes, (*pythons, pythons[1]), strict=True):
+        local_cluster = LocalCluster(directory)
+        for node, python in zip(local_cluster.nodes, (*pythons, pythons[1]), strict=True):
             node.python = python
-        with trio:
-            findings.record(cluster_calls(trio))
+        with local_cluster:
+            findings.record(cluster_calls(local_cluster))
     missing = commands() - findings.answered
     print(
         f"{findings.calls} calls of {len(commands())} commands in {time.monotonic() - began:.0f} s"

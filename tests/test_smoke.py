@@ -6,7 +6,7 @@ import redis
 
 from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer, value_of
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 
 
 def test_a_server_keeps_an_acknowledged_write_through_kill_9(tmp_path: Path) -> None:
@@ -20,13 +20,13 @@ def test_a_server_keeps_an_acknowledged_write_through_kill_9(tmp_path: Path) -> 
 
 
 def test_a_cluster_keeps_an_acknowledged_write_when_its_leader_is_killed(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        with redis.RedisCluster("127.0.0.1", trio.nodes[0].port) as client:
+    with LocalCluster(tmp_path) as local_cluster:
+        with redis.RedisCluster("127.0.0.1", local_cluster.nodes[0].port) as client:
             assert client.set("order:1", "paid")
-        trio.leader_of(b"order:1").kill()
-        trio.wait_ready()
-        assert trio.at_leader(b"GET", b"order:1") == b"paid"
-        assert trio.errors_logged() == []
+        local_cluster.leader_of(b"order:1").kill()
+        local_cluster.wait_ready()
+        assert local_cluster.at_leader(b"GET", b"order:1") == b"paid"
+        assert local_cluster.errors_logged() == []
 
 
 def test_http_and_redis_clients_share_their_keys(server: ServerProcess) -> None:

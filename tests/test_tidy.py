@@ -1,4 +1,4 @@
-"""The rules of the tree: layers import downwards, the core stays free of the world."""
+"""Rules of the source tree: layers, import cycles, folder sizes, no I/O in the core, and names."""
 
 import ast
 import re
@@ -22,11 +22,28 @@ ROWS = {
     "embedded": 10, "simulation": 10, "testing": 11,
 }  # fmt: skip
 SANS_IO = {"wire", "keyspace", "commands", "consensus", "cluster", "acl", "scripts", "replica"}
-THE_WORLD = {"asyncio", "os", "time", "random", "socket", "threading", "subprocess", "secrets"}
+IO_MODULES = {"asyncio", "os", "time", "random", "socket", "threading", "subprocess", "secrets"}
 TOP_LEVEL = {
     "respkv", "tests", "bench", "docker-compose.yml", "Dockerfile", "pyproject.toml", "README.md",
     "LICENSE", "CHANGELOG.md", "docs",
 }  # fmt: skip
+
+STANDARD_TERMS = {
+    "anew": "rebuild", "asker": "internal client", "audience": "notifier", "author": "principal",
+    "chance|dice": "rng", "distrust(?:ed)?": "diverged", "door": "acceptor", "duty": "state",
+    "entrances?": "endpoint", "fatal": "poison", "forming": "bootstrap", "garbage": "lazy free",
+    "gathering": "fan-out", "genesis": "initial cluster", "go_on": "resume",
+    "hand(?:s|ed|ing)?_on": "forward", "hand(?:s|ed|ing)?_over": "transfer leadership",
+    "keepers?": "manager", "mend": "heal", "newcomers?": "joining node", "one_server": "replicated",
+    "outlet": "socket writer", "(?:un)?park(?:s|ed|ing)?": "block", "patience": "timeout",
+    "rights": "permissions", "roster": "member list", "runs_first": "speculative",
+    "spreading": "propagation", "stands?": "campaign, halt or pause", "tells?|told": "send or notify",
+    "trios?": "cluster", "troubles?": "fault", "verbs?": "subcommand", "visitor": "remote session",
+    "waiters?": "blocked call", "weigh(?:s|ed|ing)?": "estimate cost",
+}  # fmt: skip
+RETIRED = re.compile(f"(?:^|_)({'|'.join(STANDARD_TERMS)})(?:_|$)")
+# Released keywords, names in the OpenAPI document, and a method of files.
+NOT_RENAMED = {"one_server", "troubles", "Duty", "duty", "change_duty", "Verb", "verb", "tell"}
 
 
 def modules() -> list[Path]:
@@ -61,7 +78,7 @@ def test_layers_import_downwards_and_siblings_not_at_all() -> None:
 
 
 def name_of(path: Path) -> str:
-    """Return how a module is imported; a package is its __init__."""
+    """Return a file's module name."""
     parts = path.relative_to(ROOT).with_suffix("").parts
     return ".".join(parts[:-1] if parts[-1] == "__init__" else parts)
 
@@ -112,18 +129,18 @@ def test_no_folder_of_code_has_more_than_20_files() -> None:
     assert {str(folder): count for folder, count in folders.items() if count > 20} == {}
 
 
-def test_the_core_imports_nothing_of_the_world() -> None:
+def test_the_core_imports_no_io_clock_or_randomness() -> None:
     for path in modules():
         layer = layer_of(path)
         roots = {name.split(".")[0] for name in imports_of(path)}
         if layer in SANS_IO:
-            assert not roots & THE_WORLD, f"{path} imports {roots & THE_WORLD}"
+            assert not roots & IO_MODULES, f"{path} imports {roots & IO_MODULES}"
         if layer == "log" and path.name not in ("filesystem.py", "direct.py"):
-            assert not roots & THE_WORLD, f"{path} imports {roots & THE_WORLD}"
+            assert not roots & IO_MODULES, f"{path} imports {roots & IO_MODULES}"
 
 
 def test_no_interpreted_class_extends_a_compiled_one() -> None:
-    """The compiled build would refuse to make one, at the first call that needs it."""
+    """The compiled build would fail when such a class is first instantiated."""
     folder = PACKAGE / "_build" / "hot_modules.py"
     compiled = {ROOT / name for name in runpy.run_path(str(folder))["hot_modules"]()}
     simulated = set((PACKAGE / "simulation").iterdir())  # they run on the source alone
@@ -141,6 +158,28 @@ def test_no_interpreted_class_extends_a_compiled_one() -> None:
                 assert not is_compiled, f"{path} extends {ast.unparse(base)}"
 
 
+def identifiers(path: Path) -> set[str]:
+    nodes = ast.walk(ast.parse(path.read_text()))
+    names = (
+        getattr(node, field, None) for node in nodes for field in ("id", "attr", "arg", "name")
+    )
+    return {name for name in names if isinstance(name, str)}
+
+
+def test_identifiers_use_standard_terms() -> None:
+    found = [
+        f"{path.relative_to(ROOT)}: {name}: use '{standard}'"
+        for top in ("respkv", "tests", "bench")
+        for path in (ROOT / top).rglob("*.py")
+        if "node_modules" not in path.parts and path.parent != PACKAGE / "scripts" / "legacy"
+        for name in identifiers(path) - NOT_RENAMED
+        if (match := RETIRED.search(re.sub("(?<=[a-z])(?=[A-Z])", "_", name).lower()))
+        for pattern, standard in STANDARD_TERMS.items()
+        if re.fullmatch(pattern, match[1])
+    ]
+    assert found == []
+
+
 def test_every_module_says_what_it_is_for() -> None:
     for path in modules():
         assert ast.get_docstring(ast.parse(path.read_text())), f"{path} has no docstring"
@@ -148,10 +187,10 @@ def test_every_module_says_what_it_is_for() -> None:
 
 def test_the_top_level_holds_only_what_it_should() -> None:
     scratch = {"build", "dist"}
-    made = (".", "respkv-data", "respkv-dev-")  # by running a server here
-    names = {path.name for path in ROOT.iterdir() if not path.name.startswith(made)}
-    strangers = {name for name in names - TOP_LEVEL - scratch if not name.endswith(".egg-info")}
-    assert not strangers
+    generated = (".", "respkv-data", "respkv-dev-")  # by running a server here
+    names = {path.name for path in ROOT.iterdir() if not path.name.startswith(generated)}
+    unexpected = {name for name in names - TOP_LEVEL - scratch if not name.endswith(".egg-info")}
+    assert not unexpected
 
 
 def test_no_file_names_a_machine() -> None:

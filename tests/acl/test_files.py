@@ -9,8 +9,8 @@ import pytest
 from respkv.cli.server import server as run_server
 from tests.commands.reference import Reference
 from tests.conftest import ServerProcess
-from tests.harness.local_cluster import Trio
-from tests.harness.local_replicated import OneServer
+from tests.harness.local_cluster import LocalCluster
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
 from tests.harness.text_client import InlineClient, call_with_retries
 
@@ -103,8 +103,8 @@ def test_invalid_line_is_reported_without_its_password(
     assert "sesame" not in stderr
 
 
-@pytest.mark.parametrize("kind", [Trio, OneServer])
-def test_file_of_one_node_applies_to_all_nodes(tmp_path: Path, kind: type[Trio]) -> None:
+@pytest.mark.parametrize("kind", [LocalCluster, LocalReplicated])
+def test_file_of_one_node_applies_to_all_nodes(tmp_path: Path, kind: type[LocalCluster]) -> None:
     nodes = kind(tmp_path, "--cluster-hold-ms", "300")
     files = [tmp_path / f"{number}.acl" for number in range(3)]
     for node, file in zip(nodes.nodes, files, strict=True):

@@ -17,7 +17,7 @@ from tests.cluster.membership.test_bootstrap import wait_for_log
 from tests.cluster.membership.test_scaling import address
 from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
-from tests.harness.local_cluster import LocalNode, Trio, replies_of
+from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of
 from tests.harness.text_client import InlineClient
 from tests.harness.wait import wait_until
 from tests.node.host.test_loading import connect, fill
@@ -113,11 +113,14 @@ def test_empty_user_name_is_refused(tmp_path: Path) -> None:
 
 def test_new_node_without_a_replica_enforces_the_acl_of_its_cluster(tmp_path: Path) -> None:
     small = ("--cluster-partitions", "1", "--cluster-replication-factor", "1")
-    with Trio(tmp_path, *small, count=1) as trio, InlineClient(trio.nodes[0]) as admin:
+    with (
+        LocalCluster(tmp_path, *small, count=1) as local_cluster,
+        InlineClient(local_cluster.nodes[0]) as admin,
+    ):
         assert admin.until_run("ACL SETUSER bob on >pw ~* &* +@all") == b"OK"
         assert admin.until_run("ACL SETUSER default off") == b"OK"
-        new = LocalNode(tmp_path / "new", "--cluster-join", address(trio.nodes[0]), *small)
-        trio.nodes.append(new)
+        new = LocalNode(tmp_path / "new", "--cluster-join", address(local_cluster.nodes[0]), *small)
+        local_cluster.nodes.append(new)
         new.launch()
         wait_for_log(new, "respkv cluster add")
         with InlineClient(new) as unauthenticated:

@@ -8,18 +8,18 @@ import redis
 import redis.asyncio
 from redis.asyncio.cluster import RedisCluster as AsyncRedisCluster
 
-from tests.cluster.conftest import shared_trio, trio
+from tests.cluster.conftest import local_cluster, shared_local_cluster
 from tests.conftest import ServerProcess
-from tests.harness.local_replicated import OneServer
+from tests.harness.local_replicated import LocalReplicated
 
-__all__ = ["shared_trio", "trio"]
+__all__ = ["local_cluster", "shared_local_cluster"]
 
 
 @pytest.fixture(scope="session")
-def one_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
+def local_replicated(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalReplicated]:
     """Three nodes in replicated mode."""
     options = ("--cluster-hold-ms", "60000")  # a busy machine can cause an election at any time
-    with OneServer(tmp_path_factory.mktemp("one-server"), *options) as three:
+    with LocalReplicated(tmp_path_factory.mktemp("replicated"), *options) as three:
         yield three
         assert three.errors_logged() == []
 
@@ -33,7 +33,7 @@ def server(request: pytest.FixtureRequest) -> ServerProcess:
 def empty_server(request: pytest.FixtureRequest, kind: str) -> ServerProcess:
     """Flush and return a follower or the standalone server, depending on `kind`."""
     if kind == "a follower":
-        found: ServerProcess = request.getfixturevalue("one_server").followers()[0]
+        found: ServerProcess = request.getfixturevalue("local_replicated").followers()[0]
     else:
         found = request.getfixturevalue("shared_server")
     assert found.ask(b"FLUSHALL") == b"+OK\r\n"
@@ -45,7 +45,7 @@ def client(request: pytest.FixtureRequest) -> Iterator[redis.Redis | redis.Redis
     """A redis-py client or cluster client, connected to an empty database."""
     client: redis.Redis | redis.RedisCluster
     if request.param == "three nodes":
-        nodes = request.getfixturevalue("trio").nodes
+        nodes = request.getfixturevalue("local_cluster").nodes
         client = redis.RedisCluster(port=nodes[0].port, host="127.0.0.1", decode_responses=True)
     else:
         server = empty_server(request, request.param)
@@ -62,7 +62,7 @@ async def async_client(
     """An asyncio redis-py client or cluster client, connected to an empty database."""
     client: redis.asyncio.Redis | AsyncRedisCluster
     if request.param == "three nodes":
-        nodes = request.getfixturevalue("trio").nodes
+        nodes = request.getfixturevalue("local_cluster").nodes
         client = AsyncRedisCluster(host="127.0.0.1", port=nodes[0].port, decode_responses=True)
     else:
         port = empty_server(request, request.param).port

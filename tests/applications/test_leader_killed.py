@@ -16,7 +16,7 @@ from redis.sentinel import Sentinel
 
 from tests.applications.programs import celery_jobs, dramatiq_jobs, huey_jobs, kombu_jobs
 from tests.harness.local_cluster import LocalNode
-from tests.harness.local_replicated import OneServer
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.node_client.test_node_client import run_script
@@ -29,10 +29,10 @@ BULLMQ = ("node", str(JAVASCRIPT / "bullmq_jobs.mjs"))
 
 
 @pytest.fixture(scope="module")
-def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
+def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalReplicated]:
     folder = tmp_path_factory.mktemp("leader-killed")
     # Elections can be slow under test load
-    server = OneServer(folder, "--cluster-hold-ms", "60000")
+    server = LocalReplicated(folder, "--cluster-hold-ms", "60000")
     for node in server.nodes:
         node.options += ("--sentinel-port", str(listening_port()))
     with server:
@@ -41,7 +41,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
 
 
 @pytest.fixture
-def server(shared: OneServer) -> OneServer:
+def server(shared: LocalReplicated) -> LocalReplicated:
     """Three running nodes without keys."""
     shared.start(*[node for node in shared.nodes if not node.is_running])
     shared.leader().call("FLUSHALL")
@@ -98,7 +98,7 @@ DRAMATIQ = ("dramatiq", "tests.applications.programs.dramatiq_jobs:broker", "--p
     ],
 )
 def test_every_job_is_done_once(
-    server: OneServer,
+    server: LocalReplicated,
     tmp_path: Path,
     put: Callable[[str, Iterable[str]], None],
     worker: tuple[str, ...],
@@ -106,7 +106,7 @@ def test_every_job_is_done_once(
     check_queue(server, tmp_path / "worker.log", put, worker)
 
 
-def test_every_job_of_arq_is_done_once(server: OneServer, tmp_path: Path) -> None:
+def test_every_job_of_arq_is_done_once(server: LocalReplicated, tmp_path: Path) -> None:
     """ARQ requires an older redis-py than the other programs, so it gets separate packages."""
     packages = tmp_path / "packages"
     install = [*python("pip", "install", "-q", "--target", str(packages)), "arq==0.28.0"]
@@ -124,7 +124,7 @@ def test_every_job_of_arq_is_done_once(server: OneServer, tmp_path: Path) -> Non
 
 
 def check_queue(
-    server: OneServer,
+    server: LocalReplicated,
     log: Path,
     put: Callable[[str, Iterable[str]], None],
     worker: tuple[str, ...],
@@ -146,7 +146,7 @@ def check_queue(
         assert sorted(client.lrange("notes", 0, -1)) == sorted(before + after)
 
 
-def leader_and_followers(server: OneServer) -> tuple[LocalNode, list[LocalNode]]:
+def leader_and_followers(server: LocalReplicated) -> tuple[LocalNode, list[LocalNode]]:
     """Return leader and followers from one lookup: a restarted node may regain leadership."""
     leader = server.leader()
     return leader, [node for node in server.nodes if node is not leader]
@@ -180,7 +180,7 @@ NODE_COUNTING = ("node", str(JAVASCRIPT / "counting.mjs"))
     ],
 )
 def test_every_increment_is_applied_once(
-    server: OneServer, tmp_path: Path, program: tuple[str, ...], times: int
+    server: LocalReplicated, tmp_path: Path, program: tuple[str, ...], times: int
 ) -> None:
     """One client process runs at each follower."""
     leader, followers = leader_and_followers(server)
@@ -206,7 +206,7 @@ def test_every_increment_is_applied_once(
 # command may run twice; no acknowledged write is lost.
 
 
-def sentinel_ports(server: OneServer) -> list[int]:
+def sentinel_ports(server: LocalReplicated) -> list[int]:
     return [int(node.options[node.options.index("--sentinel-port") + 1]) for node in server.nodes]
 
 
@@ -222,7 +222,7 @@ def repeat(call: Callable[[], object]) -> None:
     wait_until(succeeds)
 
 
-def test_redis_py_follows_sentinel(server: OneServer) -> None:
+def test_redis_py_follows_sentinel(server: LocalReplicated) -> None:
     addresses = [("127.0.0.1", port) for port in sentinel_ports(server)]
     with Sentinel(addresses, socket_timeout=5).master_for("mymaster") as master:
         for number in range(COUNT):
@@ -232,14 +232,14 @@ def test_redis_py_follows_sentinel(server: OneServer) -> None:
         assert master.smembers("numbers") == {b"%d" % number for number in range(COUNT)}
 
 
-def test_ioredis_follows_sentinel(server: OneServer) -> None:
+def test_ioredis_follows_sentinel(server: LocalReplicated) -> None:
     ports = ",".join(map(str, sentinel_ports(server)))
     run_script(JAVASCRIPT / "sentinel_writes.mjs", ports, server.leader().process.pid, COUNT)
     client = server.followers()[0]
     assert sorted(map(int, client.call("SMEMBERS", "numbers"))) == list(range(COUNT))
 
 
-def test_kombu_follows_sentinel(server: OneServer) -> None:
+def test_kombu_follows_sentinel(server: LocalReplicated) -> None:
     url = ";".join(f"sentinel://127.0.0.1:{port}" for port in sentinel_ports(server))
     options = {"master_name": "mymaster"}
     with kombu.Connection(url, transport_options=options) as connection:

@@ -13,7 +13,7 @@ from redis.backoff import ConstantBackoff
 from redis.retry import Retry
 
 from tests.conftest import ServerProcess
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 
 pytestmark = pytest.mark.ecosystem
 
@@ -44,8 +44,8 @@ def test_kombu_fanout_reaches_every_consumer(server: ServerProcess) -> None:
 
 def test_redis_py_subscriber_reconnects_after_its_node_restarts(tmp_path: Path) -> None:
     """The listener thread reconnects and resubscribes; messages sent in between are lost."""
-    with Trio(tmp_path) as trio:
-        doomed, sender, _ = trio.nodes
+    with LocalCluster(tmp_path) as local_cluster:
+        doomed, sender, _ = local_cluster.nodes
         retry = Retry(ConstantBackoff(0.05), 20 * SECONDS)
         received: list[bytes] = []
         news = threading.Event()
@@ -70,9 +70,9 @@ def test_redis_py_subscriber_reconnects_after_its_node_restarts(tmp_path: Path) 
             try:
                 publish("before")
                 doomed.kill()
-                trio.start(doomed)
+                local_cluster.start(doomed)
                 publish("after")
             finally:
                 thread.stop()
                 thread.join(SECONDS)
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []

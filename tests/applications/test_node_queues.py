@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import ServerProcess
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.node_client.test_node_client import run_script
 
 pytestmark = pytest.mark.ecosystem
@@ -19,7 +19,7 @@ def test_resque_pops_jobs_with_scripts(server: ServerProcess) -> None:
 
 
 def test_resque_in_a_single_node_cluster(tmp_path: Path) -> None:
-    with Trio(tmp_path, count=1) as cluster:
+    with LocalCluster(tmp_path, count=1) as cluster:
         run_script(RESQUE, "Cluster", cluster.nodes[0].port)
         assert cluster.errors_logged() == []
 
@@ -34,7 +34,7 @@ def test_bullmq(server: ServerProcess) -> None:
 def test_jobs_continue_when_their_leader_is_killed(
     tmp_path: Path, script: Path, arguments: list[str], slot: bytes
 ) -> None:
-    with Trio(tmp_path) as cluster:
+    with LocalCluster(tmp_path) as cluster:
         leader = cluster.leader_of(slot)
         other = next(node for node in cluster.nodes if node is not leader)
         run_script(script, *arguments, other.port, leader.process.pid)

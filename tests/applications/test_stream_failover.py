@@ -8,7 +8,7 @@ import pytest
 import redis
 
 from tests.applications.programs.stream_replies import entries_of
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.ecosystem
@@ -17,9 +17,9 @@ STREAM, GROUP, READINGS = "{readings}", "billing", 300
 
 
 def test_every_acknowledged_reading_is_consumed_when_the_leader_is_killed(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        doomed = trio.leader_of(STREAM.encode())
-        other = next(node for node in trio.nodes if node is not doomed)
+    with LocalCluster(tmp_path) as local_cluster:
+        doomed = local_cluster.leader_of(STREAM.encode())
+        other = next(node for node in local_cluster.nodes if node is not doomed)
         with redis.RedisCluster("127.0.0.1", other.port, decode_responses=True) as client:
             client.xgroup_create(STREAM, GROUP, id="0", mkstream=True)
         half_sent = threading.Event()
@@ -48,7 +48,7 @@ def test_every_acknowledged_reading_is_consumed_when_the_leader_is_killed(tmp_pa
                 thread.join(WAIT_TIMEOUT_SECONDS)
         assert stored == sent == seen
         doomed.process.wait()
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []
 
 
 def is_behind(client: redis.RedisCluster) -> bool:

@@ -14,7 +14,7 @@ from taskiq import AsyncBroker, TaskiqError
 
 from tests.applications.programs.taskiq_tasks import broker_of
 from tests.conftest import ServerProcess
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.ecosystem
@@ -70,9 +70,9 @@ async def test_tasks_results_and_retries_without_cluster_mode(
 
 
 async def test_tasks_of_a_cluster_while_the_leader_of_the_queues_is_killed(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio, ExitStack() as workers:
-        doomed = trio.leader_of(b"{taskiq}")
-        other = next(node for node in trio.nodes if node is not doomed)
+    with LocalCluster(tmp_path) as local_cluster, ExitStack() as workers:
+        doomed = local_cluster.leader_of(b"{taskiq}")
+        other = next(node for node in local_cluster.nodes if node is not doomed)
         url = f"redis://127.0.0.1:{other.port}"
         kinds = ["cluster list", "cluster stream"]
         brokers = [broker_of(kind, url) for kind in kinds]
@@ -88,7 +88,7 @@ async def test_tasks_of_a_cluster_while_the_leader_of_the_queues_is_killed(tmp_p
             for broker in brokers:
                 await broker.shutdown()
         doomed.process.wait()
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []
 
 
 async def sum_of(broker: AsyncBroker, x: int, y: int) -> None:

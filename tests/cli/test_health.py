@@ -10,8 +10,8 @@ import redis
 from tests.conftest import ServerProcess
 from tests.harness.dev_cluster import respkv
 from tests.harness.http_server import HttpServer
-from tests.harness.local_cluster import Trio
-from tests.harness.local_replicated import OneServer
+from tests.harness.local_cluster import LocalCluster
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -21,9 +21,9 @@ def tool(node: ServerProcess, line: str) -> subprocess.CompletedProcess[str]:
     return respkv(*line.split(), "--port", str(node.port))
 
 
-@pytest.mark.parametrize("kind", [Trio, OneServer], ids=["cluster", "replicated"])
+@pytest.mark.parametrize("kind", [LocalCluster, LocalReplicated], ids=["cluster", "replicated"])
 def test_every_tool_reports_a_paused_node_and_then_quorum_loss(
-    tmp_path: Path, kind: type[Trio]
+    tmp_path: Path, kind: type[LocalCluster]
 ) -> None:
     with kind(tmp_path, default_timeout=True) as nodes, HttpServer(nodes.nodes[0].port) as http:
         queried, paused, last = nodes.nodes
@@ -61,7 +61,10 @@ def test_every_tool_reports_a_paused_node_and_then_quorum_loss(
 
 
 def test_http_sends_no_write_to_a_node_known_to_be_down(tmp_path: Path) -> None:
-    with Trio(tmp_path, default_timeout=True) as nodes, HttpServer(nodes.nodes[0].port) as http:
+    with (
+        LocalCluster(tmp_path, default_timeout=True) as nodes,
+        HttpServer(nodes.nodes[0].port) as http,
+    ):
         queried, paused, _ = nodes.nodes
         path = f"/kv/{nodes.key_led_by(paused).decode()}"
         assert http.ask(path, "PUT", {"value": "before"})[0] == 201
@@ -71,7 +74,7 @@ def test_http_sends_no_write_to_a_node_known_to_be_down(tmp_path: Path) -> None:
 
 
 def test_a_restarted_member_answers_ping_only_once_it_has_applied_its_log(tmp_path: Path) -> None:
-    with OneServer(tmp_path) as nodes:
+    with LocalReplicated(tmp_path) as nodes:
         follower = nodes.followers()[0]
         with nodes.leader().raw_client() as client:
             for _ in range(20):

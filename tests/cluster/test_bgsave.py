@@ -7,7 +7,7 @@ import pytest
 
 from respkv.cluster.topology import METADATA
 from tests.cluster.failover.test_catch_up import wait_for_save
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -25,15 +25,15 @@ def saved(node: LocalNode) -> list[int]:
 
 
 def test_one_save_covers_every_partition_and_the_node_starts_from_it(tmp_path: Path) -> None:
-    with Trio(tmp_path, "--cluster-partitions", str(PARTITIONS)) as trio:
+    with LocalCluster(tmp_path, "--cluster-partitions", str(PARTITIONS)) as local_cluster:
         for number in range(200):
             key = f"key:{number}"
-            assert trio.leader_of(key.encode()).call("SET", key, "v") == b"OK"
-        node = trio.nodes[0]
+            assert local_cluster.leader_of(key.encode()).call("SET", key, "v") == b"OK"
+        node = local_cluster.nodes[0]
         assert [each for each in saved(node) if each != METADATA] == [*range(PARTITIONS)]
         # A node may receive the topology before its replica of the metadata group has an entry.
         wait_until(lambda: METADATA in saved(node))
         node.kill()
-        trio.start(node)
-        assert sum(other.call("DBSIZE") for other in trio.nodes) == 200
-        assert trio.errors_logged() == []
+        local_cluster.start(node)
+        assert sum(other.call("DBSIZE") for other in local_cluster.nodes) == 200
+        assert local_cluster.errors_logged() == []

@@ -6,7 +6,7 @@ import pytest
 import redis
 
 from tests.commands.reference import ClusterReference
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.reference
@@ -17,9 +17,9 @@ def test_keys_leave_from_the_node_that_leads_them(tmp_path: Path) -> None:
     target = redis.Redis(port=reference.port)
     target.execute_command("CLUSTER ADDSLOTSRANGE", 0, 16383)
     wait_until(lambda: b"cluster_state:ok" in reference.call([b"CLUSTER", b"INFO"]))
-    with Trio(tmp_path) as trio:
-        leader = trio.leader_of(b"{a}1")
-        other = next(node for node in trio.nodes if node is not leader)
+    with LocalCluster(tmp_path) as local_cluster:
+        leader = local_cluster.leader_of(b"{a}1")
+        other = next(node for node in local_cluster.nodes if node is not leader)
         leader.call("MSET", "{a}1", "one", "{a}2", "two")
         to = ("127.0.0.1", str(reference.port))
         keys = ("KEYS", "{a}1", "{a}2", "{a}none")
@@ -29,5 +29,5 @@ def test_keys_leave_from_the_node_that_leads_them(tmp_path: Path) -> None:
         assert leader.call("EXISTS", "{a}1", "{a}2") == 0
         assert target.mget("{a}1", "{a}2") == [b"one", b"two"]
         assert leader.call("MIGRATE", *to, "{a}1", "0", "5000") == b"NOKEY"
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []
     reference.close()

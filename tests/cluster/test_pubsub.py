@@ -14,7 +14,7 @@ import redis.asyncio
 
 from tests.harness.client import RawClient
 from tests.harness.cluster import Node
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.simulated import SimulatedCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
@@ -284,12 +284,14 @@ def is_readable(client: RawClient) -> bool:
 
 
 @pytest.mark.system
-def test_messages_of_one_sender_keep_their_order_whatever_their_size(trio: Trio) -> None:
+def test_messages_of_one_sender_keep_their_order_whatever_their_size(
+    local_cluster: LocalCluster,
+) -> None:
     """A large message travels in chunks, and many small ones in one frame."""
     sizes = [10, 3_000_000, 0, 262_144, 262_143, *[1] * 2_000, 1_000_000, 5]
-    with listening(trio.nodes[1], "SUBSCRIBE", "sizes") as listener:
+    with listening(local_cluster.nodes[1], "SUBSCRIBE", "sizes") as listener:
         with (
-            redis.Redis(port=trio.nodes[0].port) as sender,
+            redis.Redis(port=local_cluster.nodes[0].port) as sender,
             sender.pipeline(transaction=False) as pipeline,
         ):
             for number, size in enumerate(sizes):
@@ -303,8 +305,8 @@ def test_messages_of_one_sender_keep_their_order_whatever_their_size(trio: Trio)
 
 @pytest.mark.system
 def test_messages_beyond_the_peer_queue_limit_are_dropped_and_counted(tmp_path: Path) -> None:
-    with Trio(tmp_path, "--cluster-peer-queue-bytes", "1mb") as trio:
-        sender, paused = trio.nodes[0], trio.nodes[2]
+    with LocalCluster(tmp_path, "--cluster-peer-queue-bytes", "1mb") as local_cluster:
+        sender, paused = local_cluster.nodes[0], local_cluster.nodes[2]
         dropped = int(sender.info("respkv")["publications_dropped"])
         paused.pause()
         with redis.Redis(port=sender.port) as client:
@@ -315,12 +317,14 @@ def test_messages_beyond_the_peer_queue_limit_are_dropped_and_counted(tmp_path: 
                 )
             )
         # Replication continues, and the healthy node receives every message.
-        assert sender.call("SET", trio.key_led_by(sender), "v") == b"OK"
-        wait_until(lambda: queued_bytes(sender, trio.nodes[1]) == 0)  # the flood went there too
-        with listening(trio.nodes[1], "SUBSCRIBE", "news") as listener:
+        assert sender.call("SET", local_cluster.key_led_by(sender), "v") == b"OK"
+        wait_until(
+            lambda: queued_bytes(sender, local_cluster.nodes[1]) == 0
+        )  # the flood went there too
+        with listening(local_cluster.nodes[1], "SUBSCRIBE", "news") as listener:
             sender.call("PUBLISH", "news", "still here")
             assert listener.reply() == [b"message", b"news", b"still here"]
-        trio.resume(paused)
+        local_cluster.resume(paused)
         # Until the queue is empty, new messages may be dropped and old ones may still arrive.
         with listening(paused, "SUBSCRIBE", "later") as listener:
             wait_until(
@@ -328,14 +332,14 @@ def test_messages_beyond_the_peer_queue_limit_are_dropped_and_counted(tmp_path: 
             )
             assert listener.reply() == [b"message", b"later", b"again"]
         assert int(paused.info("respkv")["publications_received"]) > 0
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []
 
 
 @pytest.mark.system
 def test_clients_that_resubscribe_after_a_kill_receive_messages(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        killed, other, sender = trio.nodes
-        channel = trio.key_led_by(killed, "shard")
+    with LocalCluster(tmp_path) as local_cluster:
+        killed, other, sender = local_cluster.nodes
+        channel = local_cluster.key_led_by(killed, "shard")
         with (
             listening(killed, "SUBSCRIBE", "news") as lost,
             listening(killed, "SSUBSCRIBE", channel) as lost_shard,
@@ -353,7 +357,7 @@ def test_clients_that_resubscribe_after_a_kill_receive_messages(tmp_path: Path) 
 
                 def resubscribed() -> bool:
                     nonlocal leader
-                    leader = trio.leader_of(channel)
+                    leader = local_cluster.leader_of(channel)
                     if leader is killed:
                         return False
                     moved.append(stack.enter_context(listening(leader)))
@@ -362,7 +366,7 @@ def test_clients_that_resubscribe_after_a_kill_receive_messages(tmp_path: Path) 
                 wait_until(resubscribed)
                 assert leader.call("SPUBLISH", channel, "anew") == 1
                 assert moved[-1].reply() == [b"smessage", channel, b"anew"]
-            trio.start(killed)
+            local_cluster.start(killed)
             with listening(killed, "SUBSCRIBE", "news") as back:
                 received = int(killed.info("respkv")["publications_received"])
                 wait_until(
@@ -372,14 +376,16 @@ def test_clients_that_resubscribe_after_a_kill_receive_messages(tmp_path: Path) 
                     )
                 )
                 assert back.reply() == [b"message", b"news", b"it is back"]
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []
 
 
 @pytest.mark.system
-async def test_redis_py_asyncio_receives_messages_from_other_nodes(trio: Trio) -> None:
+async def test_redis_py_asyncio_receives_messages_from_other_nodes(
+    local_cluster: LocalCluster,
+) -> None:
     async with (
-        redis.asyncio.Redis(port=trio.nodes[0].port) as here,
-        redis.asyncio.Redis(port=trio.nodes[1].port) as there,
+        redis.asyncio.Redis(port=local_cluster.nodes[0].port) as here,
+        redis.asyncio.Redis(port=local_cluster.nodes[1].port) as there,
         here.pubsub(ignore_subscribe_messages=True) as listener,
     ):
         await listener.subscribe("news")

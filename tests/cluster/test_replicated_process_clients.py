@@ -7,16 +7,16 @@ import redis
 
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import LocalNode
-from tests.harness.local_replicated import OneServer
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalReplicated]:
     options = ("--cluster-hold-ms", "60000")  # a loaded machine may cause an election
-    with OneServer(tmp_path_factory.mktemp("one-server"), *options) as server:
+    with LocalReplicated(tmp_path_factory.mktemp("one-server"), *options) as server:
         yield server
 
 
@@ -37,7 +37,7 @@ def listed(client: redis.Redis, **options: object) -> dict[int, dict[str, str]]:
     return found
 
 
-def test_the_list_of_all_clients_may_be_long(server: OneServer) -> None:
+def test_the_list_of_all_clients_may_be_long(server: LocalReplicated) -> None:
     names = ["n" * 200_000 + str(node.port) for node in server.nodes]
     clients = [
         one_connection(node, client_name=name)
@@ -51,7 +51,7 @@ def test_the_list_of_all_clients_may_be_long(server: OneServer) -> None:
         client.close()
 
 
-def test_the_http_client_list_covers_all_nodes(server: OneServer) -> None:
+def test_the_http_client_list_covers_all_nodes(server: LocalReplicated) -> None:
     clients = [one_connection(node, client_name="on-the-page") for node in server.nodes]
     ids = [client.client_id() for client in clients]
     with HttpServer(server.nodes[0].port) as http:
@@ -63,7 +63,7 @@ def test_the_http_client_list_covers_all_nodes(server: OneServer) -> None:
     assert not set(ids) & set(listed(server.clients[0]))
 
 
-def test_large_values_pass_through_every_node(server: OneServer) -> None:
+def test_large_values_pass_through_every_node(server: LocalReplicated) -> None:
     for client in server.clients:
         value = b"x" * (3 << 20)
         with client.pipeline(transaction=False) as pipeline:

@@ -9,7 +9,7 @@ from redis.sentinel import Sentinel
 from tests.conftest import ServerProcess
 from tests.harness.errors import error_of
 from tests.harness.http_server import HttpServer
-from tests.harness.local_replicated import OneServer
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
 from tests.harness.wait import wait_until
 
@@ -17,13 +17,15 @@ pytestmark = pytest.mark.system
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OneServer]:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalReplicated]:
     options = ("--cluster-hold-ms", "60000")  # a loaded machine may cause an election
-    with OneServer(tmp_path_factory.mktemp("one-server"), "--databases", "4", *options) as server:
+    with LocalReplicated(
+        tmp_path_factory.mktemp("one-server"), "--databases", "4", *options
+    ) as server:
         yield server
 
 
-def test_http_shows_all_nodes_and_each_key_once(server: OneServer) -> None:
+def test_http_shows_all_nodes_and_each_key_once(server: LocalReplicated) -> None:
     server.clients[0].mset({"one": 1, "other": 2})
     follower = server.followers()[0]
     with HttpServer(follower.port) as http, http.client() as browser:
@@ -37,7 +39,7 @@ def test_http_shows_all_nodes_and_each_key_once(server: OneServer) -> None:
 
 def test_sentinel_clients_find_the_master_and_its_successor(tmp_path: Path) -> None:
     ports = [listening_port() for _ in range(3)]
-    server = OneServer(tmp_path)
+    server = LocalReplicated(tmp_path)
     for node, port in zip(server.nodes, ports, strict=True):
         node.options += ("--sentinel-port", str(port))
     with server:

@@ -6,7 +6,7 @@ from typing import Any
 from redis import RedisCluster
 
 from tests.harness.certificates import Authority, Issued
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.ports import listening_port
 
 
@@ -17,7 +17,7 @@ def tls_options(authority: Authority, own: Issued) -> tuple[str, ...]:
     )
 
 
-class TlsTrio(Trio):
+class TlsCluster(LocalCluster):
     """A local cluster that bootstraps over TLS, unless `wanted` is "no"."""
 
     def __init__(

@@ -101,7 +101,7 @@ def reset(connection: socket.socket) -> None:
     connection.close()
 
 
-class Trio(Cluster[LocalNode]):
+class LocalCluster(Cluster[LocalNode]):
     """Three nodes, or `count` of them; a context manager that begins with a settled cluster.
 
     Tests that pause or cut off a leader, and the fault rounds, pass `default_timeout`. A cluster that

@@ -6,10 +6,10 @@ from typing import Any, Self
 import redis
 
 from tests.harness.cluster import ReplicatedCluster
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 
 
-class OneServer(Trio, ReplicatedCluster[LocalNode]):
+class LocalReplicated(LocalCluster, ReplicatedCluster[LocalNode]):
     """Nodes in replicated mode; a context manager. `clients` has a redis-py client for each."""
 
     def __init__(self, directory: Path, *options: str, **others: Any) -> None:

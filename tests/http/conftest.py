@@ -7,7 +7,7 @@ import pytest
 
 from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import wait_until
 
 
@@ -19,10 +19,13 @@ def http_standalone(shared_server: ServerProcess) -> Iterator[HttpServer]:
 
 @pytest.fixture(scope="session")
 def http_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[HttpServer]:
-    directory = tmp_path_factory.mktemp("http-trio")
-    with Trio(directory) as trio, HttpServer(trio.nodes[0].port) as process:
+    directory = tmp_path_factory.mktemp("http-local_cluster")
+    with (
+        LocalCluster(directory) as local_cluster,
+        HttpServer(local_cluster.nodes[0].port) as process,
+    ):
         yield process
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []
 
 
 @pytest.fixture(params=["http_standalone", "http_cluster"])

@@ -7,7 +7,7 @@ import httpx
 import pytest
 
 from tests.harness.http_server import HttpServer, value_of
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.http.test_kv import pages
 
@@ -44,10 +44,15 @@ class Writer(threading.Thread):
 
 
 def test_a_leader_is_killed_under_load(tmp_path):
-    with Trio(tmp_path) as trio, HttpServer(trio.nodes[0].port) as process:
-        doomed = trio.nodes[0]
-        doomed_keys = [key.decode() for key in trio.keys_led_by(doomed, 8)]
-        other_keys = [key.decode() for key in trio.keys_led_by(trio.nodes[1], 4, "other")]
+    with (
+        LocalCluster(tmp_path) as local_cluster,
+        HttpServer(local_cluster.nodes[0].port) as process,
+    ):
+        doomed = local_cluster.nodes[0]
+        doomed_keys = [key.decode() for key in local_cluster.keys_led_by(doomed, 8)]
+        other_keys = [
+            key.decode() for key in local_cluster.keys_led_by(local_cluster.nodes[1], 4, "other")
+        ]
         writers = [Writer(process, key) for key in doomed_keys + other_keys]
         for writer in writers:
             writer.start()
@@ -76,13 +81,15 @@ def test_a_leader_is_killed_under_load(tmp_path):
 
 def test_without_a_quorum_the_status_is_503_and_nothing_is_written(tmp_path):
     with (
-        Trio(tmp_path, default_timeout=True) as trio,  # the survivor has to step down
-        HttpServer(trio.nodes[2].port) as process,
+        LocalCluster(
+            tmp_path, default_timeout=True
+        ) as local_cluster,  # the survivor has to step down
+        HttpServer(local_cluster.nodes[2].port) as process,
         process.client() as http,
     ):
-        key = trio.key_led_by(trio.nodes[0]).decode()
+        key = local_cluster.key_led_by(local_cluster.nodes[0]).decode()
         assert http.put(f"/kv/{key}", json={"value": "before"}).status_code == 201
-        for node in trio.nodes[:2]:
+        for node in local_cluster.nodes[:2]:
             node.kill()
 
         def is_refused() -> bool:
@@ -94,14 +101,14 @@ def test_without_a_quorum_the_status_is_503_and_nothing_is_written(tmp_path):
         refused = http.put(f"/kv/{key}", json={"value": "meanwhile"})
         assert refused.status_code == 503
         assert "Nothing was done" in refused.json()["detail"]
-        trio.start(trio.nodes[0])
+        local_cluster.start(local_cluster.nodes[0])
         assert value_of(http.get(f"/kv/{key}")) == "before"
 
 
 def test_key_listing_is_complete_while_leaders_move(tmp_path):
     with (
-        Trio(tmp_path) as trio,
-        HttpServer(trio.nodes[0].port) as process,
+        LocalCluster(tmp_path) as local_cluster,
+        HttpServer(local_cluster.nodes[0].port) as process,
         process.client() as http,
     ):
         keys = [f"key:{number}" for number in range(300)]
@@ -111,9 +118,9 @@ def test_key_listing_is_complete_while_leaders_move(tmp_path):
         cursor: dict[str, str] = {}
         for number in range(1_000):
             if number == 5:
-                trio.nodes[1].kill()
+                local_cluster.nodes[1].kill()
             if number == 20:
-                assert trio.nodes[2].call("CLUSTER", "FAILOVER") == b"OK"
+                assert local_cluster.nodes[2].call("CLUSTER", "FAILOVER") == b"OK"
             page = get_page(http, {"limit": "7", **cursor}).json()
             found |= {item["key"] for item in page["items"]}
             if page["cursor"] is None:

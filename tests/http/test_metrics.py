@@ -11,7 +11,7 @@ import yaml
 from prometheus_client.parser import text_string_to_metric_families
 from prometheus_client.samples import Sample
 
-from tests.cluster.tls import TlsTrio
+from tests.cluster.tls import TlsCluster
 from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
 from tests.harness.http_server import HttpServer
@@ -51,10 +51,10 @@ def test_every_query_of_the_dashboards_and_alerts_finds_its_series(tmp_path: Pat
     queries += [rule["expr"] for group in alerts["groups"] for rule in group["rules"]]
     assert len(queries) > 20
     with (
-        TlsTrio(tmp_path / "trio", Authority(tmp_path)) as trio,
-        HttpServer(trio.nodes[0].port) as http,
+        TlsCluster(tmp_path / "local_cluster", Authority(tmp_path)) as local_cluster,
+        HttpServer(local_cluster.nodes[0].port) as http,
     ):
-        trio.nodes[0].call("EVAL", "return redis.error_reply('MINE is an error')", "0")
+        local_cluster.nodes[0].call("EVAL", "return redis.error_reply('MINE is an error')", "0")
         found = samples_of(http)
     for query in [*queries, *EXPORTER_DASHBOARD]:
         names = SERIES.findall(query)

@@ -14,7 +14,7 @@ import pytest
 from respkv.keyspace.slots import slot_of
 from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
@@ -108,10 +108,10 @@ def test_a_killed_server_is_down_until_it_restarts(tmp_path: Path) -> None:
 
 
 def test_a_killed_leader_is_reported_with_its_successor(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
+    with LocalCluster(tmp_path) as local_cluster:
         key = b"balance"
-        leader = trio.leader_of(key)
-        survivor = next(node for node in trio.nodes if node is not leader)
+        leader = local_cluster.leader_of(key)
+        survivor = next(node for node in local_cluster.nodes if node is not leader)
         with HttpServer(survivor.port) as http, events_of(http) as events:
             before = next(
                 found
@@ -120,7 +120,7 @@ def test_a_killed_leader_is_reported_with_its_successor(tmp_path: Path) -> None:
             )
             assert before["is_cluster"]
             ports = {node["id"]: node["port"] for node in before["nodes"]}
-            assert sorted(ports.values()) == sorted(node.port for node in trio.nodes)
+            assert sorted(ports.values()) == sorted(node.port for node in local_cluster.nodes)
             assert _leader(before, key, ports) == leader.port
             for row in before["partitions"]:
                 assert len(row["followers"]) == 2
@@ -134,7 +134,7 @@ def test_a_killed_leader_is_reported_with_its_successor(tmp_path: Path) -> None:
             )
             assert f"127.0.0.1:{leader.port} does not answer" in after["reason"]
             assert [node["port"] for node in after["nodes"] if not node["up"]] == [leader.port]
-            assert _leader(after, key, ports) in {node.port for node in trio.running()}
+            assert _leader(after, key, ports) in {node.port for node in local_cluster.running()}
             texts = [event["text"] for event in after["events"]]
             assert f"127.0.0.1:{leader.port} is gone" in texts
             assert any(text.endswith(f"after 127.0.0.1:{leader.port}") for text in texts)

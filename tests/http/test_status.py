@@ -9,7 +9,7 @@ from tests.cluster.membership.test_bootstrap import wait_for_log
 from tests.cluster.membership.test_replace import node_id, wipe
 from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -76,13 +76,13 @@ def http(shared_server: ServerProcess):  # type: ignore[no-untyped-def]
 
 
 def test_a_lost_node_is_replaced_over_http(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        lost, second, third = trio.nodes
+    with LocalCluster(tmp_path) as local_cluster:
+        lost, second, third = local_cluster.nodes
         old_id = node_id(lost)
         with HttpServer(second.port) as http:
             http.wait_healthy()
             ring = http.get("/cluster/ring")
-            assert {node["id"] for node in ring["nodes"]} == set(map(node_id, trio.nodes))
+            assert {node["id"] for node in ring["nodes"]} == set(map(node_id, local_cluster.nodes))
             assert {len(node["virtual_nodes"]) for node in ring["nodes"]} == {256}
             slots = [pair for row in ring["partitions"] for pair in row["slots"]]
             assert sum(last - first + 1 for first, last in slots) == 16384
@@ -91,9 +91,9 @@ def test_a_lost_node_is_replaced_over_http(tmp_path: Path) -> None:
             wipe(lost)
             lost.launch()
             wait_for_log(lost, f"respkv cluster replace {old_id} --with ")
-            trio.nodes = [second, third]
-            trio.wait_ready()
-            trio.nodes = [lost, second, third]
+            local_cluster.nodes = [second, third]
+            local_cluster.wait_ready()
+            local_cluster.nodes = [lost, second, third]
             answers = []
 
             def is_replaced() -> bool:

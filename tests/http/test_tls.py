@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from tests.cli.test_tls import run
-from tests.cluster.tls import TlsTrio
+from tests.cluster.tls import TlsCluster
 from tests.harness.certificates import Authority, Issued
 from tests.harness.ports import listening_port
 from tests.harness.wait import wait_until
@@ -78,16 +78,18 @@ def _replace(old: Issued, new: Issued) -> None:
 
 
 def test_a_cluster_is_reached_over_tls(authority: Authority, tmp_path: Path) -> None:
-    with TlsTrio(tmp_path / "trio", authority) as trio:
+    with TlsCluster(tmp_path / "local_cluster", authority) as local_cluster:
         port = listening_port()
         address = f"http://127.0.0.1:{port}"
-        assert trio.nodes[0].call("CONFIG", "SET", "http-port", str(port)) == b"OK"
+        assert local_cluster.nodes[0].call("CONFIG", "SET", "http-port", str(port)) == b"OK"
         with httpx.Client() as client:
-            wait_until(lambda: is_ready(client, address), trio.nodes[0].log_text)
+            wait_until(lambda: is_ready(client, address), local_cluster.nodes[0].log_text)
             for number in range(20):
                 assert client.put(f"{address}/kv/key:{number}", json={"value": "x"}).is_success
             cluster_info = client.get(f"{address}/cluster").json()
-        assert {node["port"] for node in cluster_info["nodes"]} == set(trio.tls_ports.values())
+        assert {node["port"] for node in cluster_info["nodes"]} == set(
+            local_cluster.tls_ports.values()
+        )
 
 
 def test_errors_name_the_wrong_tls_option(authority: Authority) -> None:

@@ -6,8 +6,8 @@ import pytest
 import redis
 
 from tests.conftest import ServerProcess
-from tests.harness.local_cluster import Trio
-from tests.harness.local_replicated import OneServer
+from tests.harness.local_cluster import LocalCluster
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.text_client import InlineClient
 
 pytestmark = pytest.mark.system
@@ -43,7 +43,7 @@ def test_a_standalone_server_answers(server: ServerProcess) -> None:
     run_all(server)
 
 
-@pytest.mark.parametrize("kind", [Trio, OneServer])
-def test_a_node_answers(tmp_path: Path, kind: type[Trio]) -> None:
+@pytest.mark.parametrize("kind", [LocalCluster, LocalReplicated])
+def test_a_node_answers(tmp_path: Path, kind: type[LocalCluster]) -> None:
     with kind(tmp_path, "--cluster-replication-factor", "1", count=1) as nodes:
-        run_all(nodes.nodes[0], *[CLUSTER_COMMANDS] * (kind is Trio))
+        run_all(nodes.nodes[0], *[CLUSTER_COMMANDS] * (kind is LocalCluster))

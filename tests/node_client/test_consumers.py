@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 from tests.node_client.test_node_client import HERE
 
@@ -55,10 +55,15 @@ def consume(port: int, key: str, lines: Lines) -> None:
 
 def test_blocked_consumers_see_no_error_during_a_rolling_restart(tmp_path: Path) -> None:
     lines: Lines = queue.Queue()
-    with Trio(tmp_path, "--cluster-partitions", "8") as trio, contextlib.ExitStack() as consumers:
-        port = trio.nodes[0].port
+    with (
+        LocalCluster(tmp_path, "--cluster-partitions", "8") as local_cluster,
+        contextlib.ExitStack() as consumers,
+    ):
+        port = local_cluster.nodes[0].port
         keys = {
-            client: [trio.key_led_by(node, client).decode() for node in trio.nodes]
+            client: [
+                local_cluster.key_led_by(node, client).decode() for node in local_cluster.nodes
+            ]
             for client in ("ioredis", "node-redis", "redis-py")
         }
         for client in ("ioredis", "node-redis"):
@@ -72,18 +77,20 @@ def test_blocked_consumers_see_no_error_during_a_rolling_restart(tmp_path: Path)
         def deliver_to_all(item: str) -> None:
             expected = {f"{key} {item}" for each in keys.values() for key in each}
             for line in sorted(expected):
-                assert isinstance(trio.at_leader("RPUSH", line.split()[0].encode(), item), int)
+                assert isinstance(
+                    local_cluster.at_leader("RPUSH", line.split()[0].encode(), item), int
+                )
             received = {lines.get(timeout=WAIT_TIMEOUT_SECONDS) for _ in expected}
             assert received == expected
 
         deliver_to_all("first")
-        for number, node in enumerate(trio.nodes):
+        for number, node in enumerate(local_cluster.nodes):
             assert node.stop() == 0
-            trio.wait_ready()
+            local_cluster.wait_ready()
             deliver_to_all(f"without-{number}")
-            trio.start(node)
+            local_cluster.start(node)
             deliver_to_all(f"with-{number}")
         deliver_to_all("end")
         for thread in threads:
             thread.join()
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []

@@ -7,7 +7,7 @@ import pytest
 
 from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.node.tls import TlsServer
 
@@ -23,15 +23,15 @@ def test_typical_commands_through_node_redis(server: ServerProcess, resp: int) -
 
 @pytest.mark.parametrize("resp", [2, 3])
 def test_typical_commands_through_node_redis_cluster(tmp_path: Path, resp: int) -> None:
-    with Trio(tmp_path) as trio:
-        run_client("cluster.mjs", trio.nodes[0].port, resp)
-        assert trio.errors_logged() == []
+    with LocalCluster(tmp_path) as local_cluster:
+        run_client("cluster.mjs", local_cluster.nodes[0].port, resp)
+        assert local_cluster.errors_logged() == []
 
 
 def test_typical_commands_through_ioredis_cluster(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        run_client("ioredis_cluster.mjs", trio.nodes[0].port)
-        assert trio.errors_logged() == []
+    with LocalCluster(tmp_path) as local_cluster:
+        run_client("ioredis_cluster.mjs", local_cluster.nodes[0].port)
+        assert local_cluster.errors_logged() == []
 
 
 def test_ioredis_connects_over_tls_as_an_acl_user(tmp_path: Path) -> None:
@@ -46,17 +46,17 @@ def test_messages_through_ioredis(server: ServerProcess) -> None:
 
 
 def test_messages_through_ioredis_cluster(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        run_client("ioredis_pubsub.mjs", "cluster", trio.nodes[0].port)
-        assert trio.errors_logged() == []
+    with LocalCluster(tmp_path) as local_cluster:
+        run_client("ioredis_pubsub.mjs", "cluster", local_cluster.nodes[0].port)
+        assert local_cluster.errors_logged() == []
 
 
 @pytest.mark.parametrize("client", ["ioredis", "node-redis"])
 def test_cluster_clients_follow_leadership_transfers_and_survive_a_failover(
     tmp_path: Path, client: str
 ) -> None:
-    with Trio(tmp_path) as trio:
-        doomed, *others = trio.nodes
+    with LocalCluster(tmp_path) as local_cluster:
+        doomed, *others = local_cluster.nodes
         command = ["node", str(HERE / "failover.mjs"), client, str(others[0].port)]
         with subprocess.Popen(
             [*command, str(doomed.process.pid)],
@@ -67,13 +67,13 @@ def test_cluster_clients_follow_leadership_transfers_and_survive_a_failover(
                 assert run.stdout.readline() == b"written\n", run.communicate()
                 for node in others:
                     wait_until(lambda node=node: node.call("CLUSTER", "FAILOVER") == b"OK")
-                trio.wait_ready()
+                local_cluster.wait_ready()
                 output = run.communicate(b"moved\n", timeout=60)
             finally:
                 run.kill()
         assert run.returncode == 0, output
         assert doomed.process.wait(WAIT_TIMEOUT_SECONDS) != 0
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []
 
 
 def run_client(name: str, *arguments: int | str) -> None:

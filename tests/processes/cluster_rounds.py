@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import Final
 
 from tests.harness.fault_proxy import FaultProxy
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.reports import write_report
 from tests.harness.wait import until
 from tests.processes.faults import FAULTS, Fault, FaultContext
@@ -68,8 +68,8 @@ class Round:
 class Rounds:
     """Runs rounds on one cluster; each starts from the keys' final values in the previous one."""
 
-    def __init__(self, trio: Trio, writers: int, seed: int, disk: str) -> None:
-        self._trio = trio
+    def __init__(self, local_cluster: LocalCluster, writers: int, seed: int, disk: str) -> None:
+        self._local_cluster = local_cluster
         self._writers = writers
         self._seed = seed
         self._disk = disk
@@ -78,9 +78,9 @@ class Rounds:
 
     def run(self, number: int, fault: Fault) -> Round:
         """Run one round."""
-        logged_before = set(self._trio.errors_logged())
+        logged_before = set(self._local_cluster.errors_logged())
         seen = Observations()
-        context = FaultContext(self._trio, self._rng, seen)
+        context = FaultContext(self._local_cluster, self._rng, seen)
         asyncio.run(self._load(fault, context, number))
         broken: list[str] = []
         for key, history in seen.histories.items():
@@ -95,7 +95,7 @@ class Rounds:
         for slot, transactions in seen.slots.items():
             broken += [f"slot {slot!r}: {found}" for found in anomalies(transactions)]
             known += sum(transaction.known for transaction in transactions)
-        logged = [line for line in self._trio.errors_logged() if line not in logged_before]
+        logged = [line for line in self._local_cluster.errors_logged() if line not in logged_before]
         errors = [*broken, *seen.unexpected[:5], *logged]
         return Round(
             number, fault.__name__, self._disk, seen.acknowledged, seen.unknown, seen.refused,
@@ -104,7 +104,7 @@ class Rounds:
 
     async def _load(self, fault: Fault, context: FaultContext, number: int) -> None:
         seen = context.seen
-        ports = [node.port for node in self._trio.nodes]
+        ports = [node.port for node in self._local_cluster.nodes]
         stop = asyncio.Event()
         tasks = [
             asyncio.create_task(work(writer, ports, seen, stop, self._seed * 1000 + number))
@@ -118,11 +118,11 @@ class Rounds:
         finally:
             stop.set()
             await asyncio.gather(*tasks)
-        await asyncio.to_thread(self._trio.wait_ready)
+        await asyncio.to_thread(self._local_cluster.wait_ready)
         await read_all(ports, seen)
 
     def _logs(self) -> str:
-        return "\n".join(node.log_text()[-2000:] for node in self._trio.nodes)
+        return "\n".join(node.log_text()[-2000:] for node in self._local_cluster.nodes)
 
 
 def run(
@@ -144,11 +144,13 @@ def run(
     if without_fdatasync:
         program += ("--without-fdatasync",)
     try:
-        with Trio(directory, proxy=proxy, program=program, default_timeout=True) as trio:
+        with LocalCluster(
+            directory, proxy=proxy, program=program, default_timeout=True
+        ) as local_cluster:
             # The proxy cannot identify the senders of earlier connections, so force reconnects.
-            proxy.node_ids = [node.call("CLUSTER", "MYID") for node in trio.nodes]
+            proxy.node_ids = [node.call("CLUSTER", "MYID") for node in local_cluster.nodes]
             proxy.drop_connections()
-            cluster = Rounds(trio, writers, seed, "lossy" if lossy else "plain")
+            cluster = Rounds(local_cluster, writers, seed, "lossy" if lossy else "plain")
             for number, fault in enumerate(faults, first):
                 done.append(cluster.run(number, fault))
                 if show:

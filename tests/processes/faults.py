@@ -11,7 +11,7 @@ import hiredis
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.records import FIRST_BATCH_AT
 from respkv.log.recovery import recover
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.raw_client import Connection
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, until
 from tests.processes.injection.full_disk import full_flag
@@ -40,7 +40,7 @@ class Unexpected(Exception):
 class FaultContext:
     """The context of a fault: the cluster, the load's history, and a random number generator."""
 
-    trio: Trio
+    local_cluster: LocalCluster
     rng: random.Random
     seen: Observations
     in_flight_at_kills: int = 0
@@ -48,12 +48,12 @@ class FaultContext:
     @property
     def nodes(self) -> list[LocalNode]:
         """The nodes of the cluster."""
-        return self.trio.nodes
+        return self.local_cluster.nodes
 
     async def leader(self) -> LocalNode:
         """Return the leader of a random key."""
         key = b"{key:%d}" % self.rng.randrange(96)
-        return await asyncio.to_thread(self.trio.leader_of, key)
+        return await asyncio.to_thread(self.local_cluster.leader_of, key)
 
     async def leading_least(self) -> LocalNode:
         """Return the node that leads the fewest slots, and so is mostly a follower."""
@@ -97,10 +97,10 @@ class FaultContext:
 
     async def cut(self, *directions: tuple[int, int]) -> None:
         """Silently drop traffic in these directions for a while, then heal the links."""
-        assert self.trio.proxy is not None
-        await asyncio.to_thread(self.trio.proxy.cut, *directions)
+        assert self.local_cluster.proxy is not None
+        await asyncio.to_thread(self.local_cluster.proxy.cut, *directions)
         await asyncio.sleep(CUT_SECONDS)
-        await asyncio.to_thread(self.trio.proxy.cut)
+        await asyncio.to_thread(self.local_cluster.proxy.cut)
 
 
 # --- crashes, pauses and restarts --------------------------------------------------------------
@@ -200,10 +200,10 @@ async def cut_one_way(context: FaultContext) -> None:
 
 async def damage_links(context: FaultContext) -> None:
     """Flip bits between nodes; checksums must detect each, and the nodes must reconnect."""
-    assert context.trio.proxy is not None
-    context.trio.proxy.flip_bits(0.02)
+    assert context.local_cluster.proxy is not None
+    context.local_cluster.proxy.flip_bits(0.02)
     await asyncio.sleep(CUT_SECONDS)
-    context.trio.proxy.flip_bits(0)
+    context.local_cluster.proxy.flip_bits(0)
 
 
 # --- disks -------------------------------------------------------------------------------------
@@ -246,11 +246,11 @@ async def _fill_log(context: FaultContext, node: LocalNode, writes: int) -> None
     """Write large values through a node, as long as it leads a partition."""
     connection = await Connection.open(node.port)
     try:
-        key = await asyncio.to_thread(context.trio.key_led_now, node, "bulk")
+        key = await asyncio.to_thread(context.local_cluster.key_led_now, node, "bulk")
         for _ in range(0, writes, BULK_PIPELINE):
             replies = await connection.call(*[[b"SET", key, BULK]] * BULK_PIPELINE)
             if any(isinstance(reply, hiredis.ReplyError) for reply in replies):
-                key = await asyncio.to_thread(context.trio.key_led_now, node, "bulk")
+                key = await asyncio.to_thread(context.local_cluster.key_led_now, node, "bulk")
     except (LookupError, ConnectionError):
         pass  # the node leads nothing, or lost leadership with writes in flight
     finally:
@@ -258,7 +258,7 @@ async def _fill_log(context: FaultContext, node: LocalNode, writes: int) -> None
 
 
 async def _lead_and_fill_log(context: FaultContext, node: LocalNode, writes: int) -> None:
-    if node.port not in await asyncio.to_thread(context.trio.leaders):
+    if node.port not in await asyncio.to_thread(context.local_cluster.leaders):
         await asyncio.to_thread(node.call, "CLUSTER", "FAILOVER")
     await _fill_log(context, node, writes)
 
@@ -273,7 +273,7 @@ async def fill_disk(context: FaultContext) -> None:
         async with asyncio.timeout(WAIT_TIMEOUT_SECONDS):
             while "writes: MISCONF No room" not in full.log_text()[logged_before:]:
                 await _lead_and_fill_log(context, full, BULK_WRITES_MAX)
-            while full.port in await asyncio.to_thread(context.trio.leaders):
+            while full.port in await asyncio.to_thread(context.local_cluster.leaders):
                 await _fill_log(context, full, BULK_PIPELINE)
         await context.served()
         await _fill_log(context, other, BULK_WRITES_BEYOND)
@@ -281,13 +281,13 @@ async def fill_disk(context: FaultContext) -> None:
     finally:
         flag.unlink()
     async with asyncio.timeout(WAIT_TIMEOUT_SECONDS):
-        while not await asyncio.to_thread(_writes_again, context.trio, full):
+        while not await asyncio.to_thread(_writes_again, context.local_cluster, full):
             await asyncio.sleep(0.05)
 
 
-def _writes_again(trio: Trio, node: LocalNode) -> bool:
+def _writes_again(local_cluster: LocalCluster, node: LocalNode) -> bool:
     try:
-        return bool(node.call("SET", trio.key_led_now(node, "bulk"), "small") == b"OK")
+        return bool(node.call("SET", local_cluster.key_led_now(node, "bulk"), "small") == b"OK")
     except LookupError:
         node.call("CLUSTER", "FAILOVER")
         return False

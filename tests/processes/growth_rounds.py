@@ -17,7 +17,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.processes.cluster_rounds import Round, Rounds
 from tests.processes.faults import Fault, FaultContext
 from tests.processes.replace_rounds import PARTITIONS, REPLACED_BY_SECONDS, logged, node_id
@@ -68,12 +68,12 @@ async def _join_and_leave(
         await logged(joining_node, "respkv cluster add")
         name = f"127.0.0.1:{joining_node.port}"
         await _finish(contact, ("add", name), fault)
-        context.trio.nodes.append(joining_node)
-        await asyncio.to_thread(context.trio.wait_ready)
+        context.local_cluster.nodes.append(joining_node)
+        await asyncio.to_thread(context.local_cluster.wait_ready)
         own_id = await asyncio.to_thread(node_id, joining_node)
-        context.trio.nodes.remove(joining_node)
+        context.local_cluster.nodes.remove(joining_node)
         await _finish(contact, ("remove", own_id), fault)
-        await asyncio.to_thread(context.trio.wait_ready)
+        await asyncio.to_thread(context.local_cluster.wait_ready)
     finally:
         joining_node.kill()
         # Such a failure leaves the replica move unfinished
@@ -102,8 +102,10 @@ FAULTS: Final[list[Fault]] = [kill_member, kill_joining_node, kill_member, no_fa
 def run(directory: Path, rounds: int, seed: int, writers: int, show: bool = False) -> list[Round]:
     """Run the rounds; stop after the first round with errors."""
     done: list[Round] = []
-    with Trio(directory, "--cluster-partitions", PARTITIONS, default_timeout=True) as trio:
-        cluster = Rounds(trio, writers, seed, "plain")
+    with LocalCluster(
+        directory, "--cluster-partitions", PARTITIONS, default_timeout=True
+    ) as local_cluster:
+        cluster = Rounds(local_cluster, writers, seed, "plain")
         for number in range(1, rounds + 1):
             done.append(cluster.run(number, FAULTS[(number - 1 + seed) % len(FAULTS)]))
             if show:

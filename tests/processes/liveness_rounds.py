@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 
 STEPS: Final = 20
 HEALED_EVERY: Final = 4  # steps, on average
@@ -23,9 +23,9 @@ KEYS: Final = 8
 class Rounds:
     """Applies random steps to one cluster, and records them."""
 
-    def __init__(self, trio: Trio, rng: random.Random) -> None:
+    def __init__(self, local_cluster: LocalCluster, rng: random.Random) -> None:
         self.done: list[str] = []
-        self._trio = trio
+        self._local_cluster = local_cluster
         self._rng = rng
         self._paused: set[LocalNode] = set()
 
@@ -33,7 +33,7 @@ class Rounds:
         """Take random steps, then heal the cluster."""
         for _ in range(steps):
             step = self._rng.choice([self._kill, self._stop, self._start, self._pause])
-            node = self._rng.choice(self._trio.nodes)
+            node = self._rng.choice(self._local_cluster.nodes)
             self.done.append(f"{step.__name__} {node.port}")
             step(node)
             if self._rng.randrange(HEALED_EVERY) == 0:
@@ -62,12 +62,12 @@ class Rounds:
         """Make a majority run, and check that it agrees on leaders and accepts writes."""
         while self._paused:
             self._paused.pop().resume()
-        while len(self._trio.running()) < 2:
-            self._start(self._rng.choice(self._trio.nodes))
+        while len(self._local_cluster.running()) < 2:
+            self._start(self._rng.choice(self._local_cluster.nodes))
         self.done.append("heal")
-        self._trio.wait_ready()
+        self._local_cluster.wait_ready()
         for number in range(KEYS):
-            if self._trio.at_leader(b"SET", b"key:%d" % number, b"v") != b"OK":
+            if self._local_cluster.at_leader(b"SET", b"key:%d" % number, b"v") != b"OK":
                 raise RuntimeError(f"key:{number} is not written")
 
 
@@ -78,15 +78,15 @@ def run(directory: Path, seed: int, steps: int = STEPS) -> list[str]:
         AssertionError: the running nodes did not agree in time, or accepted no writes.
     """
     rng = random.Random(seed)
-    with Trio(
+    with LocalCluster(
         directory, "--cluster-partitions", str(rng.choice([2, 4])), default_timeout=True
-    ) as trio:
-        rounds = Rounds(trio, rng)
+    ) as local_cluster:
+        rounds = Rounds(local_cluster, rng)
         try:
             rounds.run(steps)
         except AssertionError as error:
             raise AssertionError(f"seed {seed}, after {', '.join(rounds.done)}") from error
-        if faults := trio.errors_logged():
+        if faults := local_cluster.errors_logged():
             raise AssertionError(f"seed {seed}, after {', '.join(rounds.done)}: {faults}")
     return rounds.done
 

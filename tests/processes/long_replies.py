@@ -21,7 +21,7 @@ from typing import Final
 import hiredis
 
 from respkv.keyspace.slots import slot_of
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.processes.load.cluster_writers import Connection
 
 FILL_PIPELINE: Final = 1_000
@@ -39,10 +39,10 @@ class Measurements:
     elections: int = 0
 
 
-def _leader_ports(trio: Trio) -> list[int]:
+def _leader_ports(local_cluster: LocalCluster) -> list[int]:
     """Return the leader's port for each slot."""
     ports = [0] * 16384
-    for first, last, leader in trio.nodes[0].led_slots():
+    for first, last, leader in local_cluster.nodes[0].led_slots():
         ports[first : last + 1] = [leader] * (last - first + 1)
     return ports
 
@@ -118,20 +118,20 @@ def ask_while_writing(
 ) -> Measurements:
     """Fill three nodes, then run the writers and the KEYS client for `seconds`."""
     measured = Measurements()
-    with Trio(directory, *options, default_timeout=True) as trio:
-        ports = _leader_ports(trio)
+    with LocalCluster(directory, *options, default_timeout=True) as local_cluster:
+        ports = _leader_ports(local_cluster)
         asyncio.run(_fill(ports, keys))
-        elections = _elections(trio.nodes)
+        elections = _elections(local_cluster.nodes)
         until = time.monotonic() + seconds
         figures = multiprocessing.Array("d", 3)
-        nodes = [node.port for node in trio.nodes]
+        nodes = [node.port for node in local_cluster.nodes]
         reader = multiprocessing.Process(
             target=_run_reader, args=(nodes, until, figures, [b"KEYS", b"*"]), daemon=True
         )
         reader.start()
         asyncio.run(_write(ports, measured, writers, until))
         reader.join()
-        measured.elections = _elections(trio.nodes) - elections
+        measured.elections = _elections(local_cluster.nodes) - elections
         measured.keys, measured.rounds = int(figures[0]), int(figures[1])
         measured.longest_reply_seconds = figures[2]
     return measured

@@ -20,8 +20,8 @@ from pathlib import Path
 
 from respkv.cluster.view import BUS_PORT_OFFSET
 from tests.conftest import ServerProcess
-from tests.harness.local_cluster import LocalNode, Trio
-from tests.harness.local_replicated import OneServer
+from tests.harness.local_cluster import LocalCluster, LocalNode
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 INTACT = "whole"
@@ -78,14 +78,16 @@ def check_three(fill: Path, folder: Path) -> str:
     with log.open("wb") as out:
         process = subprocess.Popen([*words, "--port", str(ports[0])], stdout=out, stderr=out)
     try:
-        trio = (OneServer if is_replicated else Trio)(folder, count=len(ports))
-        for node, port in zip(trio.nodes, ports, strict=True):
+        local_cluster = (LocalReplicated if is_replicated else LocalCluster)(
+            folder, count=len(ports)
+        )
+        for node, port in zip(local_cluster.nodes, ports, strict=True):
             node.port, node.process = port, process
         wait_until(
-            lambda: all(map(_answers, trio.nodes)),
+            lambda: all(map(_answers, local_cluster.nodes)),
             lambda: "".join(each.read_text() for each in (log, *directory.glob("*.log"))),
         )
-        trio.wait_ready()
+        local_cluster.wait_ready()
         verdict = check(fill, folder / "three.json", ports[0], *client_mode)
         if verdict != INTACT:
             return verdict

@@ -16,7 +16,7 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.processes.cluster_rounds import Round, Rounds
 from tests.processes.faults import Fault, FaultContext
 
@@ -155,8 +155,10 @@ FAULTS: Final[list[Fault]] = [
 def run(directory: Path, rounds: int, seed: int, writers: int, show: bool = False) -> list[Round]:
     """Run the rounds; stop after the first round with errors."""
     done: list[Round] = []
-    with Trio(directory, "--cluster-partitions", PARTITIONS, default_timeout=True) as trio:
-        cluster = Rounds(trio, writers, seed, "plain")
+    with LocalCluster(
+        directory, "--cluster-partitions", PARTITIONS, default_timeout=True
+    ) as local_cluster:
+        cluster = Rounds(local_cluster, writers, seed, "plain")
         for number in range(1, rounds + 1):
             done.append(cluster.run(number, FAULTS[(number - 1 + seed) % len(FAULTS)]))
             if show:

@@ -21,7 +21,7 @@ import redis
 import redis.asyncio
 
 from respkv.keyspace.slots import slot_of
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 
 KEYS: Final = 64  # per writer, spread over the slots
 SETTLED_BY_SECONDS: Final = 60.0
@@ -73,8 +73,8 @@ class RollingResult:
 class Writers:
     """`count` threads with a synchronous client each, and one with `count` asyncio tasks."""
 
-    def __init__(self, trio: Trio, count: int, result: RollingResult) -> None:
-        self._port = trio.nodes[0].port
+    def __init__(self, local_cluster: LocalCluster, count: int, result: RollingResult) -> None:
+        self._port = local_cluster.nodes[0].port
         self._rolled = result
         self._stop = threading.Event()
         self._threads = [
@@ -144,16 +144,20 @@ class Writers:
 def roll(directory: Path, rounds: int, writers: int, *options: str) -> RollingResult:
     """Restart every node in turn, `rounds` times, and return the clients' records."""
     result = RollingResult([Phase("undisturbed")])
-    with Trio(directory, *options, default_timeout=True) as trio:
-        shares = shares_of(trio)
-        with Writers(trio, writers, result):
+    with LocalCluster(directory, *options, default_timeout=True) as local_cluster:
+        shares = shares_of(local_cluster)
+        with Writers(local_cluster, writers, result):
             time.sleep(BEFORE_SECONDS)
             for _ in range(rounds):
-                for number, node in enumerate(trio.nodes, 1):
+                for number, node in enumerate(local_cluster.nodes, 1):
                     during(result, f"stop {number}", lambda node=node: stop(node))
-                    during(result, f"start {number}", lambda node=node: start(trio, node, shares))
-        read_back(trio, result)
-        result.errors += trio.errors_logged()
+                    during(
+                        result,
+                        f"start {number}",
+                        lambda node=node: start(local_cluster, node, shares),
+                    )
+        read_back(local_cluster, result)
+        result.errors += local_cluster.errors_logged()
     return result
 
 
@@ -172,29 +176,29 @@ def stop(node: LocalNode) -> None:
         raise RuntimeError(f"node {node.port} did not stop cleanly:\n{node.log_text()}")
 
 
-def start(trio: Trio, node: LocalNode, shares: dict[int, int]) -> None:
+def start(local_cluster: LocalCluster, node: LocalNode, shares: dict[int, int]) -> None:
     """Start a node, and wait until leadership is distributed as in `shares` again."""
     node.start()
     ends = time.monotonic() + SETTLED_BY_SECONDS
-    while shares_of(trio) != shares:
+    while shares_of(local_cluster) != shares:
         if time.monotonic() > ends:
-            raise RuntimeError(f"{shares_of(trio)}, not {shares}:\n{node.log_text()}")
+            raise RuntimeError(f"{shares_of(local_cluster)}, not {shares}:\n{node.log_text()}")
         time.sleep(0.05)
 
 
-def shares_of(trio: Trio) -> dict[int, int]:
+def shares_of(local_cluster: LocalCluster) -> dict[int, int]:
     """Return how many slots each port leads."""
     shares: dict[int, int] = {}
-    for first, last, leader in trio.running()[0].led_slots():
+    for first, last, leader in local_cluster.running()[0].led_slots():
         shares[leader] = shares.get(leader, 0) + last - first + 1
     return shares
 
 
-def read_back(trio: Trio, result: RollingResult) -> None:
+def read_back(local_cluster: LocalCluster, result: RollingResult) -> None:
     """Check that every key holds its last acknowledged value, or that of a later attempt."""
-    trio.wait_ready()
-    ports: dict[int, LocalNode] = {node.port: node for node in trio.nodes}
-    slots = trio.nodes[0].led_slots()
+    local_cluster.wait_ready()
+    ports: dict[int, LocalNode] = {node.port: node for node in local_cluster.nodes}
+    slots = local_cluster.nodes[0].led_slots()
     for key, acknowledged in result.acknowledged.items():
         slot = slot_of(key)
         leader = next(port for first, last, port in slots if first <= slot <= last)

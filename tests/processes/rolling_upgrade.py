@@ -24,7 +24,7 @@ from respkv.entry import SEMANTICS
 from respkv.errors import CommandError
 from respkv.wire.run import encode_command
 from tests.commands.generated_calls import ALL_KEYS, CallGenerator
-from tests.harness.local_cluster import Trio, replies_of
+from tests.harness.local_cluster import LocalCluster, replies_of
 from tests.harness.releases import unpack
 from tests.harness.wait import wait_until
 from tests.processes.rolling import (
@@ -57,8 +57,8 @@ OPTIONS: Final = ("--cluster-partitions", "8", "--enable-debug-command", "local"
 class MixedWorkload:
     """Sends random commands of every data type, which all versions must apply identically."""
 
-    def __init__(self, trio: Trio) -> None:
-        self._trio = trio
+    def __init__(self, local_cluster: LocalCluster) -> None:
+        self._local_cluster = local_cluster
         self._rng = SeededRng(1)
         self._calls = {tag: CallGenerator(self._rng, tag) for tag in TAGS}
         for tag, calls in self._calls.items():
@@ -76,7 +76,9 @@ class MixedWorkload:
         held: list[list[bytes]] = []
 
         def is_equal() -> bool:
-            held[:] = [node.call("DEBUG", "DIGEST-VALUE", *keys) for node in self._trio.nodes]
+            held[:] = [
+                node.call("DEBUG", "DIGEST-VALUE", *keys) for node in self._local_cluster.nodes
+            ]
             return all(each == held[0] for each in held)
 
         wait_until(is_equal, lambda: f"nodes differ in {_differing(keys, held)}")
@@ -98,7 +100,7 @@ class MixedWorkload:
                     return argv
 
     def _send(self, tag: bytes, commands: list[Argv]) -> None:
-        leader = self._trio.leader_of(tag)
+        leader = self._local_cluster.leader_of(tag)
         with socket.create_connection(("127.0.0.1", leader.port), 60) as connection:
             connection.sendall(b"".join(map(encode_command, commands)))
             replies_of(connection, len(commands))
@@ -108,52 +110,58 @@ def _differing(keys: list[bytes], held: list[list[bytes]]) -> list[bytes]:
     return [key for key, *values in zip(keys, *held, strict=True) if len(set(values)) > 1]
 
 
-def cluster_tool(trio: Trio, *words: str) -> tuple[int, str]:
+def cluster_tool(local_cluster: LocalCluster, *words: str) -> tuple[int, str]:
     """Run this version's `respkv cluster`; return its exit code and output."""
-    words = ("-m", "respkv", "cluster", *words, "--port", str(trio.nodes[0].port))
+    words = ("-m", "respkv", "cluster", *words, "--port", str(local_cluster.nodes[0].port))
     done = subprocess.run([sys.executable, *words], capture_output=True, text=True, check=False)
     return done.returncode, done.stdout + done.stderr
 
 
-def status_of(trio: Trio) -> dict[str, Any]:
+def status_of(local_cluster: LocalCluster) -> dict[str, Any]:
     """Return the output of `respkv cluster status --json`."""
-    found: dict[str, Any] = json.loads(cluster_tool(trio, "status", "--json")[1])
+    found: dict[str, Any] = json.loads(cluster_tool(local_cluster, "status", "--json")[1])
     return found
 
 
 def upgrade(directory: Path, released: Path, writers: int) -> RollingResult:
     """Upgrade the nodes, downgrade them, upgrade them again, and enable the new semantics."""
     result = RollingResult([Phase("undisturbed")])
-    with Trio(directory, *OPTIONS, source=released) as trio:
-        shares = shares_of(trio)
-        workload = MixedWorkload(trio)
+    with LocalCluster(directory, *OPTIONS, source=released) as local_cluster:
+        shares = shares_of(local_cluster)
+        workload = MixedWorkload(local_cluster)
         released_semantics = _semantics_of(released)
-        with Writers(trio, writers, result):
+        with Writers(local_cluster, writers, result):
             time.sleep(BEFORE_SECONDS)
             for name, source in (("up", None), ("down", released), ("up again", None)):
-                for number, node in enumerate(trio.nodes, 1):
+                for number, node in enumerate(local_cluster.nodes, 1):
                     if name == "down" and number == 1:  # so it loads the newer version's snapshot
                         assert node.call("SAVE") == b"OK"
                     during(result, f"stop {number}", lambda node=node: stop(node))
                     node.source = source
-                    during(result, f"{name} {number}", lambda node=node: start(trio, node, shares))
+                    during(
+                        result,
+                        f"{name} {number}",
+                        lambda node=node: start(local_cluster, node, shares),
+                    )
                     workload.check()
                     if name == "up" and number == 1 and released_semantics < SEMANTICS:
-                        code, output = cluster_tool(trio, "upgrade")
+                        code, output = cluster_tool(local_cluster, "upgrade")
                         assert code == 1, output
-                        assert f"{trio.nodes[1].port} runs" in output, output
-            assert status_of(trio)["semantics"] == released_semantics, "semantics changed by itself"
+                        assert f"{local_cluster.nodes[1].port} runs" in output, output
+            assert status_of(local_cluster)["semantics"] == released_semantics, (
+                "semantics changed by itself"
+            )
             if released_semantics < FUNCTIONS_SEMANTICS:
-                for node in trio.nodes:
+                for node in local_cluster.nodes:
                     assert "respkv cluster upgrade" in str(node.call("FUNCTION", "LOAD", LIBRARY))
                     assert node.call("FUNCTION", "LIST") == []
-            during(result, "enable", lambda: _enable_new_semantics(trio))
-            for node in trio.nodes:
+            during(result, "enable", lambda: _enable_new_semantics(local_cluster))
+            for node in local_cluster.nodes:
                 assert node.call("FUNCTION", "LOAD", LIBRARY) == b"lib"
             workload.check()
             time.sleep(BEFORE_SECONDS)
-        read_back(trio, result)
-        result.errors += trio.errors_logged()
+        read_back(local_cluster, result)
+        result.errors += local_cluster.errors_logged()
     return result
 
 
@@ -163,10 +171,10 @@ def _semantics_of(source: Path) -> int:
     return int(subprocess.check_output([sys.executable, "-c", program], cwd=source))
 
 
-def _enable_new_semantics(trio: Trio) -> None:
-    code, output = cluster_tool(trio, "upgrade")
+def _enable_new_semantics(local_cluster: LocalCluster) -> None:
+    code, output = cluster_tool(local_cluster, "upgrade")
     assert code == 0, output
-    status = status_of(trio)
+    status = status_of(local_cluster)
     assert (status["semantics"], status["upgrade"]) == (SEMANTICS, None), status
     print(output, end="")
 

@@ -20,7 +20,7 @@ from collections import Counter, defaultdict
 from pathlib import Path
 
 from tests.harness.local_cluster import LocalNode, reset
-from tests.harness.local_replicated import OneServer
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.reports import write_report
 from tests.harness.wait import wait_until
 from tests.processes.load.usage import SNAPSHOT_PROCESS, Usage, usages
@@ -93,7 +93,7 @@ class Workload:
         self.done["cancelled blocking calls"] += 1
 
 
-def depose_leader(cluster: OneServer, victim: LocalNode, done: Counter[str]) -> None:
+def depose_leader(cluster: LocalReplicated, victim: LocalNode, done: Counter[str]) -> None:
     """Pause the leader until another node leads; if that is the victim, kill it in turn."""
     leader = cluster.leader()
     others = [node for node in cluster.nodes if node is not leader]
@@ -114,7 +114,7 @@ def _leads(node: LocalNode) -> bool:
     return node.info("replication")["role"] == "master"
 
 
-def soak(cluster: OneServer, seconds: float, workload: Workload) -> Samples:
+def soak(cluster: LocalReplicated, seconds: float, workload: Workload) -> Samples:
     """Run the workload and the faults; return the processes' usage, sampled between rounds."""
     samples: Samples = defaultdict(list)
     fault_seconds = min(FAULT_SECONDS_MAX, seconds / FAULTS_MIN)
@@ -173,7 +173,7 @@ def main() -> int:
     options = ("--snapshot-log-bytes", "48mb")
     with (
         tempfile.TemporaryDirectory(prefix="respkv-soak-") as directory,
-        OneServer(Path(directory), *options, default_timeout=True) as cluster,
+        LocalReplicated(Path(directory), *options, default_timeout=True) as cluster,
     ):
         samples = soak(cluster, arguments.minutes * 60, workload)
     lines, all_flat = judge(samples)

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from respkv.wire.run import encode_command
-from tests.harness.local_cluster import Trio, replies_of
+from tests.harness.local_cluster import LocalCluster, replies_of
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.long_replies import ask_while_writing
 
@@ -21,8 +21,8 @@ def test_every_round_names_every_key_while_others_write(tmp_path: Path) -> None:
 
 
 def test_keys_replies_in_order_matches_and_omits_expired_keys(tmp_path: Path) -> None:
-    with Trio(tmp_path, "--cluster-partitions", "2") as trio:
-        node = trio.leader_of(b"{tag}")
+    with LocalCluster(tmp_path, "--cluster-partitions", "2") as local_cluster:
+        node = local_cluster.leader_of(b"{tag}")
         with socket.create_connection(("127.0.0.1", node.port), WAIT_TIMEOUT_SECONDS) as connection:
             commands = [[b"SET", b"{tag}:%d" % key, b"v"] for key in range(5_000)]
             commands += [[b"SET", b"{tag}:gone", b"v", b"PX", b"1"]]
@@ -38,8 +38,8 @@ def test_keys_replies_in_order_matches_and_omits_expired_keys(tmp_path: Path) ->
 
 
 def test_a_client_that_disconnects_during_keys_is_cleaned_up(tmp_path: Path) -> None:
-    with Trio(tmp_path, "--cluster-partitions", "2") as trio:
-        node = trio.leader_of(b"{tag}")
+    with LocalCluster(tmp_path, "--cluster-partitions", "2") as local_cluster:
+        node = local_cluster.leader_of(b"{tag}")
         with socket.create_connection(("127.0.0.1", node.port), WAIT_TIMEOUT_SECONDS) as connection:
             commands = [[b"SET", b"{tag}:%d" % key, b"v"] for key in range(20_000)]
             connection.sendall(b"".join(map(encode_command, commands)))
@@ -51,4 +51,4 @@ def test_a_client_that_disconnects_during_keys_is_cleaned_up(tmp_path: Path) -> 
                 connection.sendall(encode_command([b"KEYS", b"*"]))
         wait_until(lambda: b"connected_clients:1\r\n" in node.call("INFO", "clients"))
         assert len(node.call("KEYS", "{tag}:1999?")) == 10
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []

@@ -10,7 +10,7 @@ from respkv.keyspace.slots import slot_of
 from tests.cluster.failover.test_catch_up import wait_for_save
 from tests.harness.client import RawClient
 from tests.harness.cluster import Node
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.simulated import SimulatedCluster
 from tests.harness.wait import wait_until
 from tests.processes.load.queue_workers import Workers
@@ -133,9 +133,9 @@ def test_a_leader_without_a_quorum_releases_blocked_clients(cluster: SimulatedCl
 
 @pytest.mark.system
 def test_a_follower_restored_from_a_snapshot_serves_the_same_blocked_calls(tmp_path: Path) -> None:
-    with Trio(tmp_path, "--cluster-partitions", "1") as trio:
-        leader = trio.leader_of(b"k")
-        lagging, other = [node for node in trio.nodes if node is not leader]
+    with LocalCluster(tmp_path, "--cluster-partitions", "1") as local_cluster:
+        leader = local_cluster.leader_of(b"k")
+        lagging, other = [node for node in local_cluster.nodes if node is not leader]
         lagging.kill()
         connection = leader.raw_client()
         for _ in range(20):
@@ -157,42 +157,46 @@ def test_a_follower_restored_from_a_snapshot_serves_the_same_blocked_calls(tmp_p
         assert [each.reply() for each in waits] == [[b"k", b"a"], b"b", [b"k", [b"e", b"d"]]]
         leader.kill()
         lagging.call(b"CLUSTER", b"FAILOVER", b"FORCE")
-        trio.wait_ready()
+        local_cluster.wait_ready()
 
         def leads() -> bool:
             lagging.call("CLUSTER", "FAILOVER")
-            return trio.leader_of(b"k") is lagging
+            return local_cluster.leader_of(b"k") is lagging
 
         wait_until(leads)
-        assert trio.at_leader(b"LRANGE", b"k", b"0", b"-1") == [b"c"]
-        assert trio.at_leader(b"LRANGE", b"{k}:to", b"0", b"-1") == [b"b"]
-        assert trio.errors_logged() == []
+        assert local_cluster.at_leader(b"LRANGE", b"k", b"0", b"-1") == [b"c"]
+        assert local_cluster.at_leader(b"LRANGE", b"{k}:to", b"0", b"-1") == [b"b"]
+        assert local_cluster.errors_logged() == []
 
 
 @pytest.fixture
-def trio(tmp_path: Path) -> Iterator[Trio]:
-    with Trio(tmp_path, default_timeout=True) as three:  # a paused leader has to be replaced
+def local_cluster(tmp_path: Path) -> Iterator[LocalCluster]:
+    with LocalCluster(
+        tmp_path, default_timeout=True
+    ) as three:  # a paused leader has to be replaced
         yield three
         assert three.errors_logged() == []
 
 
 @pytest.mark.system
-async def test_queues_neither_lose_nor_duplicate_elements_under_faults(trio: Trio) -> None:
-    workers = Workers([node.port for node in trio.nodes], seed=1)
+async def test_queues_neither_lose_nor_duplicate_elements_under_faults(
+    local_cluster: LocalCluster,
+) -> None:
+    workers = Workers([node.port for node in local_cluster.nodes], seed=1)
     workers.start()
     try:
-        for node in trio.nodes:
+        for node in local_cluster.nodes:
             await workers.wait_for_elements(200)
             await asyncio.to_thread(node.kill)
             await workers.wait_for_elements(200)
             await asyncio.to_thread(node.start)
-            await asyncio.to_thread(trio.wait_ready)
+            await asyncio.to_thread(local_cluster.wait_ready)
             await asyncio.to_thread(node.call, b"CLUSTER", b"FAILOVER")
             await workers.wait_for_elements(200)
             node.pause()
             await workers.wait_for_elements(200)
             node.resume()
-            await asyncio.to_thread(trio.wait_ready)
+            await asyncio.to_thread(local_cluster.wait_ready)
     finally:
         await workers.stop()
     await workers.check()

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from respkv.wire.run import encode_command
-from tests.harness.local_cluster import LocalNode, Trio, replies_of
+from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
@@ -16,11 +16,11 @@ def wait_for_save(node: LocalNode) -> None:
     wait_until(lambda: b"rdb_bgsave_in_progress:0" in node.call("INFO", "persistence"))
 
 
-def write(trio: Trio, commands: list[list[bytes]]) -> None:
+def write(local_cluster: LocalCluster, commands: list[list[bytes]]) -> None:
     """Send the commands to the current leader until all return OK; leadership may be moving."""
 
     def all_succeed() -> bool:
-        address = ("127.0.0.1", trio.leader_of(b"{tag}").port)
+        address = ("127.0.0.1", local_cluster.leader_of(b"{tag}").port)
         with socket.create_connection(address, WAIT_TIMEOUT_SECONDS) as connection:
             connection.sendall(b"".join(map(encode_command, commands)))
             return replies_of(connection, len(commands)) == [b"OK"] * len(commands)
@@ -29,14 +29,15 @@ def write(trio: Trio, commands: list[list[bytes]]) -> None:
 
 
 def test_a_lagging_node_installs_a_snapshot_and_has_every_key(tmp_path: Path) -> None:
-    with Trio(tmp_path, "--cluster-partitions", "2") as trio:
-        lagging, one, other = trio.nodes
+    with LocalCluster(tmp_path, "--cluster-partitions", "2") as local_cluster:
+        lagging, one, other = local_cluster.nodes
         lagging.kill()
-        trio.wait_ready()
+        local_cluster.wait_ready()
         slot = one.call("CLUSTER", "KEYSLOT", "{tag}")
         for number in range(0, 2000, 100):
             write(
-                trio, [[b"SET", b"{tag}:%d" % n, b"v" * 1000] for n in range(number, number + 100)]
+                local_cluster,
+                [[b"SET", b"{tag}:%d" % n, b"v" * 1000] for n in range(number, number + 100)],
             )
         for node in (one, other):
             assert node.call("BGSAVE") == b"Background saving started"
@@ -45,12 +46,12 @@ def test_a_lagging_node_installs_a_snapshot_and_has_every_key(tmp_path: Path) ->
         wait_until(lambda: lagging.call("CLUSTER", "COUNTKEYSINSLOT", str(slot)) == 2000)
         # The node has saved no snapshot itself, so this one is the leader's.
         wait_until(lambda: b"snapshot_index:0\r\n" not in lagging.call("INFO", "respkv"))
-        trio.wait_ready()
-        write(trio, [[b"SET", b"{tag}:more", b"v"]])
+        local_cluster.wait_ready()
+        write(local_cluster, [[b"SET", b"{tag}:more", b"v"]])
         one.kill()
         other.kill()
-        trio.start(other)
-        assert trio.at_leader(b"GET", b"{tag}:more") == b"v"
-        leader = trio.leader_of(b"{tag}")
+        local_cluster.start(other)
+        assert local_cluster.at_leader(b"GET", b"{tag}:more") == b"v"
+        leader = local_cluster.leader_of(b"{tag}")
         wait_until(lambda: leader.call("CLUSTER", "COUNTKEYSINSLOT", str(slot)) == 2001)
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []

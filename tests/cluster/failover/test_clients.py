@@ -13,7 +13,7 @@ import pytest
 import redis
 import redis.asyncio
 
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 KEYS = [f"key:{number}" for number in range(60)]  # each node leads some
@@ -21,22 +21,22 @@ KEYS = [f"key:{number}" for number in range(60)]  # each node leads some
 Client = Any  # cluster clients have methods that differ in type only
 
 
-def move_leaders(trio: Trio) -> None:
+def move_leaders(local_cluster: LocalCluster) -> None:
     """Transfer leadership, so that the clients' slot maps are stale."""
-    for node in trio.nodes[1:]:
+    for node in local_cluster.nodes[1:]:
         wait_until(lambda node=node: node.call("CLUSTER", "FAILOVER") == b"OK")
-    trio.wait_ready()
+    local_cluster.wait_ready()
 
 
 @contextlib.contextmanager
-def killed(trio: Trio) -> Iterator[LocalNode]:
+def killed(local_cluster: LocalCluster) -> Iterator[LocalNode]:
     """Kill a leader for the duration of the block, then restart it."""
-    node = next(node for node in trio.nodes if node.port in trio.leaders())
+    node = next(node for node in local_cluster.nodes if node.port in local_cluster.leaders())
     node.kill()
     try:
         yield node
     finally:
-        trio.start(node)
+        local_cluster.start(node)
 
 
 async def write_with_retries(write: Callable[[str, str], Awaitable[object]], value: str) -> None:
@@ -52,7 +52,7 @@ async def write_with_retries(write: Callable[[str, str], Awaitable[object]], val
 
 
 async def check_failover(
-    trio: Trio,
+    local_cluster: LocalCluster,
     write: Callable[[str, str], Awaitable[object]],
     read: Callable[[str], Awaitable[bytes]],
     pipeline: Callable[[str], Awaitable[list[bytes]]],
@@ -60,20 +60,20 @@ async def check_failover(
     """Write and read all keys before and after leadership moves, and with one node down."""
     for key in KEYS:
         await write(key, "before")
-    await asyncio.to_thread(move_leaders, trio)
+    await asyncio.to_thread(move_leaders, local_cluster)
     for key in KEYS:
         await write(key, "redirected")
         assert await read(key) == b"redirected"
     assert await pipeline("in one piece") == [b"in one piece"] * len(KEYS)
-    with killed(trio):
+    with killed(local_cluster):
         await write_with_retries(write, "after")
         assert [await read(key) for key in KEYS] == [b"after"] * len(KEYS)
         assert await pipeline("in one piece") == [b"in one piece"] * len(KEYS)
 
 
 @pytest.mark.system
-async def test_redis_py(trio: Trio) -> None:
-    client: Client = redis.RedisCluster("127.0.0.1", trio.nodes[0].port)
+async def test_redis_py(local_cluster: LocalCluster) -> None:
+    client: Client = redis.RedisCluster("127.0.0.1", local_cluster.nodes[0].port)
 
     def pipeline(value: str) -> list[bytes]:
         pipe = client.pipeline()
@@ -82,7 +82,7 @@ async def test_redis_py(trio: Trio) -> None:
         return list(pipe.execute()[1::2])
 
     await check_failover(
-        trio,
+        local_cluster,
         lambda key, value: asyncio.to_thread(client.set, key, value),
         lambda key: asyncio.to_thread(client.get, key),
         lambda value: asyncio.to_thread(pipeline, value),
@@ -91,8 +91,8 @@ async def test_redis_py(trio: Trio) -> None:
 
 
 @pytest.mark.system
-async def test_redis_py_asyncio(trio: Trio) -> None:
-    async with redis.asyncio.RedisCluster("127.0.0.1", trio.nodes[0].port) as client:
+async def test_redis_py_asyncio(local_cluster: LocalCluster) -> None:
+    async with redis.asyncio.RedisCluster("127.0.0.1", local_cluster.nodes[0].port) as client:
 
         async def pipeline(value: str) -> list[bytes]:
             pipe = client.pipeline()
@@ -100,12 +100,12 @@ async def test_redis_py_asyncio(trio: Trio) -> None:
                 pipe.set(key, value).get(key)
             return list((await pipe.execute())[1::2])
 
-        await check_failover(trio, client.set, client.get, pipeline)
+        await check_failover(local_cluster, client.set, client.get, pipeline)
 
 
 @pytest.mark.system
-async def test_coredis(trio: Trio) -> None:
-    async with coredis.RedisCluster("127.0.0.1", trio.nodes[0].port) as client:
+async def test_coredis(local_cluster: LocalCluster) -> None:
+    async with coredis.RedisCluster("127.0.0.1", local_cluster.nodes[0].port) as client:
         assert await client.mset({"{tag}a": "1", "{tag}b": "2"})
         assert await client.mget(["{tag}a", "{tag}b"]) == (b"1", b"2")
 
@@ -117,7 +117,7 @@ async def test_coredis(trio: Trio) -> None:
                     replies.append(pipe.get(key))
             return [await reply for reply in replies]
 
-        await check_failover(trio, client.set, client.get, pipeline)
+        await check_failover(local_cluster, client.set, client.get, pipeline)
 
 
 # --- programs that come with Redis -----------------------------------------------------------------
@@ -130,8 +130,8 @@ def run(*words: object) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.reference
-async def test_redis_cli(trio: Trio) -> None:
-    port = trio.nodes[0].port
+async def test_redis_cli(local_cluster: LocalCluster) -> None:
+    port = local_cluster.nodes[0].port
 
     async def ask(*words: str) -> str:
         return (await asyncio.to_thread(run, "redis-cli", "-c", "-p", port, *words)).stdout
@@ -139,11 +139,11 @@ async def test_redis_cli(trio: Trio) -> None:
     keys = KEYS[:12]
     for key in keys:
         assert await ask("SET", key, "before") == "OK\n"
-    await asyncio.to_thread(move_leaders, trio)
+    await asyncio.to_thread(move_leaders, local_cluster)
     for key in keys:
         assert await ask("GET", key) == "before\n"
-    with killed(trio) as node:
-        port = next(other.port for other in trio.nodes if other is not node)
+    with killed(local_cluster) as node:
+        port = next(other.port for other in local_cluster.nodes if other is not node)
         until = time.monotonic() + WAIT_TIMEOUT_SECONDS
         for key in keys:
             while await ask("SET", key, "after") != "OK\n":
@@ -152,10 +152,10 @@ async def test_redis_cli(trio: Trio) -> None:
 
 
 @pytest.mark.reference
-def test_redis_cli_checks_a_cluster_whose_leader_was_killed(trio: Trio) -> None:
-    with killed(trio) as node:
-        trio.wait_ready()
-        port = next(other.port for other in trio.nodes if other is not node)
+def test_redis_cli_checks_a_cluster_whose_leader_was_killed(local_cluster: LocalCluster) -> None:
+    with killed(local_cluster) as node:
+        local_cluster.wait_ready()
+        port = next(other.port for other in local_cluster.nodes if other is not node)
         for subcommand in ("check", "info"):
             done = run("redis-cli", "--cluster", subcommand, f"127.0.0.1:{port}")
             assert "in 2 masters" in done.stdout, done
@@ -170,41 +170,47 @@ def test_redis_cli_checks_a_cluster_whose_leader_was_killed(trio: Trio) -> None:
 def test_redis_benchmark_follows_leaders_that_move(tmp_path: Path) -> None:
     """Use a new cluster: redis-benchmark ignores a node that leads nothing at startup."""
     options = ("-n", 10_000_000, "-c", 12, "-P", 4, "-r", 1000, "-q", "-t", "set")
-    with Trio(tmp_path) as trio, (tmp_path / "output").open("wb") as output:
-        words = ["redis-benchmark", "--cluster", "-p", trio.nodes[0].port, *options]
+    with LocalCluster(tmp_path) as local_cluster, (tmp_path / "output").open("wb") as output:
+        words = ["redis-benchmark", "--cluster", "-p", local_cluster.nodes[0].port, *options]
         benchmark = subprocess.Popen(
             [str(word) for word in words], stdout=output, stderr=subprocess.STDOUT
         )
         try:
-            wait_until_all_are_written(trio, benchmark)
-            move_leaders(trio)
+            wait_until_all_are_written(local_cluster, benchmark)
+            move_leaders(local_cluster)
             read_output = (tmp_path / "output").read_text
             wait_until(lambda: "slots configuration changed" in read_output(), read_output)
-            for node in trio.nodes:
+            for node in local_cluster.nodes:
                 wait_until(lambda at=node: at.call("FLUSHALL") == b"OK")  # leaders still move
-            wait_until_all_are_written(trio, benchmark)
+            wait_until_all_are_written(local_cluster, benchmark)
         finally:
             benchmark.kill()
             benchmark.wait()
 
 
-def wait_until_all_are_written(trio: Trio, benchmark: "subprocess.Popen[bytes]") -> None:
+def wait_until_all_are_written(
+    local_cluster: LocalCluster, benchmark: "subprocess.Popen[bytes]"
+) -> None:
     """Wait until every leader holds keys."""
     wait_until(
         lambda: (
             benchmark.poll() is not None
-            or all(node.call("DBSIZE") for node in trio.nodes if node.port in trio.leaders())
+            or all(
+                node.call("DBSIZE")
+                for node in local_cluster.nodes
+                if node.port in local_cluster.leaders()
+            )
         )
     )
     assert benchmark.poll() is None
 
 
 @pytest.mark.reference
-def test_redis_benchmark_runs_without_a_killed_leader(trio: Trio) -> None:
+def test_redis_benchmark_runs_without_a_killed_leader(local_cluster: LocalCluster) -> None:
     """The benchmark starts after the kill: a running one would exit, as it does with Redis."""
-    with killed(trio) as node:
-        trio.wait_ready()
-        port = next(other.port for other in trio.nodes if other is not node)
+    with killed(local_cluster) as node:
+        local_cluster.wait_ready()
+        port = next(other.port for other in local_cluster.nodes if other is not node)
         options = ("-n", 2000, "-q", "-t", "set,get", "-P", 4)
         done = run("redis-benchmark", "--cluster", "-p", port, *options)
         assert done.returncode == 0, done

@@ -10,7 +10,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.snapshot import SnapshotName, SnapshotWriter, read_snapshot
 from respkv.wire.run import encode_command
-from tests.harness.local_cluster import LocalNode, Trio, replies_of
+from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -19,28 +19,30 @@ DIFFERS = "differs from that of most voters"
 
 
 def test_a_diverged_replica_installs_the_leaders_state(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        key = trio.key_led_by(trio.nodes[0])
-        trio.at_leader(b"SET", key, b"right")
-        victim = trio.nodes[2]
-        wait_until(lambda: read_at_follower(victim, key) == b"right", trio._logs)
+    with LocalCluster(tmp_path) as local_cluster:
+        key = local_cluster.key_led_by(local_cluster.nodes[0])
+        local_cluster.at_leader(b"SET", key, b"right")
+        victim = local_cluster.nodes[2]
+        wait_until(lambda: read_at_follower(victim, key) == b"right", local_cluster._logs)
         assert victim.call("SAVE") == b"OK"
         victim.stop()
         change_snapshot(victim.directory, key, b"wrong")
-        trio.start(victim)
+        local_cluster.start(victim)
         assert read_at_follower(victim, key) == b"wrong"
 
         def is_detected() -> bool:
-            trio.at_leader(b"SET", b"other{" + key + b"}", b"")  # a snapshot needs a new entry
-            for node in trio.nodes:
+            local_cluster.at_leader(
+                b"SET", b"other{" + key + b"}", b""
+            )  # a snapshot needs a new entry
+            for node in local_cluster.nodes:
                 node.call("SAVE")
             return DIFFERS in victim.log_text()
 
-        wait_until(is_detected, trio._logs)
-        wait_until(lambda: read_at_follower(victim, key) == b"right", trio._logs)
-        for node in trio.nodes[:2]:
+        wait_until(is_detected, local_cluster._logs)
+        wait_until(lambda: read_at_follower(victim, key) == b"right", local_cluster._logs)
+        for node in local_cluster.nodes[:2]:
             assert DIFFERS not in node.log_text()
-        assert trio.at_leader(b"GET", key) == b"right"
+        assert local_cluster.at_leader(b"GET", key) == b"right"
 
 
 def read_at_follower(node: LocalNode, key: bytes) -> object:

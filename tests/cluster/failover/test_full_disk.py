@@ -8,7 +8,7 @@ import hiredis
 import pytest
 
 from tests.harness.cluster import NOT_RUN
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.injection.full_disk import full_flag, make_full
 
@@ -20,9 +20,9 @@ FILLING_WRITES_MAX = 200  # one megabyte each, enough for several segments
 
 
 @pytest.fixture
-def trio(tmp_path: Path) -> Iterator[Trio]:
+def local_cluster(tmp_path: Path) -> Iterator[LocalCluster]:
     program = ("tests.processes.injection.faulty_server",)
-    with Trio(tmp_path, "--cluster-partitions", "4", program=program) as nodes:
+    with LocalCluster(tmp_path, "--cluster-partitions", "4", program=program) as nodes:
         yield nodes
 
 
@@ -35,41 +35,49 @@ def fill(node: LocalNode, key: bytes, seconds: float = WAIT_TIMEOUT_SECONDS) -> 
     raise AssertionError(f"the node still accepts writes:\n{node.log_text()}")
 
 
-def test_other_nodes_lead_until_disk_space_is_available_again(trio: Trio) -> None:
-    full = trio.leader_of(b"key")
-    key = trio.key_led_by(full)
+def test_other_nodes_lead_until_disk_space_is_available_again(local_cluster: LocalCluster) -> None:
+    full = local_cluster.leader_of(b"key")
+    key = local_cluster.key_led_by(full)
     make_full(full.directory)
     answer = fill(full, key)
     assert answer.startswith(REFUSALS)
-    wait_until(lambda: full.port not in trio.leaders(), full.log_text)
-    assert trio.at_leader(b"SET", key, b"written elsewhere") == b"OK"
+    wait_until(lambda: full.port not in local_cluster.leaders(), full.log_text)
+    assert local_cluster.at_leader(b"SET", key, b"written elsewhere") == b"OK"
     assert str(full.call(b"SET", key, b"refused")).startswith("MOVED")
     full.call(b"CLUSTER", b"FAILOVER")  # the node declines leadership while it cannot write
-    assert trio.at_leader(b"SET", key, b"again") == b"OK"
-    assert full.port not in trio.leaders()
+    assert local_cluster.at_leader(b"SET", key, b"again") == b"OK"
+    assert full.port not in local_cluster.leaders()
     full_flag(full.directory).unlink()
-    wait_until(lambda: full.port in trio.leaders(), full.log_text)  # it is the preferred leader
+    wait_until(
+        lambda: full.port in local_cluster.leaders(), full.log_text
+    )  # it is the preferred leader
 
     def writes() -> bool:
         with contextlib.suppress(LookupError):
-            return bool(full.call(b"SET", trio.key_led_now(full), b"small") == b"OK")
+            return bool(full.call(b"SET", local_cluster.key_led_now(full), b"small") == b"OK")
         return False
 
     wait_until(writes, full.log_text)
 
 
-def test_leaders_stay_and_log_a_warning_when_all_disks_are_full(trio: Trio) -> None:
-    for node in trio.nodes:
+def test_leaders_stay_and_log_a_warning_when_all_disks_are_full(
+    local_cluster: LocalCluster,
+) -> None:
+    for node in local_cluster.nodes:
         make_full(node.directory)
     answers = []
 
     def is_logged() -> bool:
-        for node in trio.nodes:  # leaders may still move to a node that has not noticed yet
+        for (
+            node
+        ) in local_cluster.nodes:  # leaders may still move to a node that has not noticed yet
             with contextlib.suppress(
                 LookupError, TimeoutError
             ):  # a write may also block until there is disk space
-                answers.append(fill(node, trio.key_led_now(node), seconds=2))
-        return any("no follower that is reached takes over" in n.log_text() for n in trio.nodes)
+                answers.append(fill(node, local_cluster.key_led_now(node), seconds=2))
+        return any(
+            "no follower that is reached takes over" in n.log_text() for n in local_cluster.nodes
+        )
 
     wait_until(is_logged)
     assert [answer for answer in answers if not answer.startswith(REFUSALS)] == []

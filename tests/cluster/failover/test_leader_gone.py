@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from respkv.wire.run import encode_command
-from tests.harness.local_cluster import LocalNode, Trio, replies_of
+from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
@@ -17,9 +17,9 @@ SENT_TO_THE_DEAD_MAX = 20
 
 
 def test_a_survivor_holds_commands_instead_of_sending_them_to_a_dead_node(tmp_path: Path) -> None:
-    with Trio(tmp_path, "--cluster-hold-ms", "60000") as trio:
-        dead, survivor = trio.nodes[:2]
-        key = trio.key_led_by(dead)
+    with LocalCluster(tmp_path, "--cluster-hold-ms", "60000") as local_cluster:
+        dead, survivor = local_cluster.nodes[:2]
+        key = local_cluster.key_led_by(dead)
         with socket.create_connection(
             ("127.0.0.1", survivor.port), WAIT_TIMEOUT_SECONDS
         ) as connection:
@@ -33,11 +33,11 @@ def test_a_survivor_holds_commands_instead_of_sending_them_to_a_dead_node(tmp_pa
 
 
 def test_a_starting_node_omits_an_unreachable_node_from_its_slot_map(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        dead, starting = trio.nodes[:2]
+    with LocalCluster(tmp_path) as local_cluster:
+        dead, starting = local_cluster.nodes[:2]
         dead.kill()
         starting.kill()
-        trio.start(starting)
+        local_cluster.start(starting)
         wait_until(lambda: f":{dead.port}@" not in connected_nodes(starting))
         shown = starting.call("CLUSTER", "SLOTS")
         assert dead.port not in {node[1] for _, _, *nodes in shown for node in nodes}
@@ -51,9 +51,9 @@ def connected_nodes(node: LocalNode) -> str:
 def test_a_stopping_node_redirects_clients_and_leaves_the_slot_map(
     tmp_path: Path,
 ) -> None:
-    with Trio(tmp_path) as trio:
-        stopping, other = trio.nodes[:2]
-        keys = trio.keys_led_by(stopping, 20)
+    with LocalCluster(tmp_path) as local_cluster:
+        stopping, other = local_cluster.nodes[:2]
+        keys = local_cluster.keys_led_by(stopping, 20)
         with socket.create_connection(
             ("127.0.0.1", stopping.port), WAIT_TIMEOUT_SECONDS
         ) as connection:
@@ -70,4 +70,4 @@ def test_a_stopping_node_redirects_clients_and_leaves_the_slot_map(
         wait_until(lambda: f":{stopping.port}@" not in connected_nodes(other))
         ports = {leader[1] for _, _, leader, *_ in other.call("CLUSTER", "SLOTS")}
         assert stopping.port not in ports
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []

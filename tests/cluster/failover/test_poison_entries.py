@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import ServerProcess
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -38,20 +38,22 @@ def test_a_server_skips_an_entry_that_crashed_it_twice(tmp_path: Path, end: str)
 
 
 def test_a_cluster_skips_an_entry_that_crashes_every_node(tmp_path: Path) -> None:
-    with Trio(tmp_path, program=PROGRAM) as trio:
-        key = trio.key_led_by(trio.nodes[0])
-        assert trio.at_leader(b"SET", key, b"before") == b"OK"
-        assert trio.nodes[0].call("APPEND", key, "fatal") == "closed"
+    with LocalCluster(tmp_path, program=PROGRAM) as local_cluster:
+        key = local_cluster.key_led_by(local_cluster.nodes[0])
+        assert local_cluster.at_leader(b"SET", key, b"before") == b"OK"
+        assert local_cluster.nodes[0].call("APPEND", key, "fatal") == "closed"
 
         def is_served_again() -> bool:
-            for node in trio.nodes:
+            for node in local_cluster.nodes:
                 if not node.is_running:
                     node.launch()
             try:
-                return b"before" in [node.call("GET", key, seconds=3) for node in trio.nodes]
+                return b"before" in [
+                    node.call("GET", key, seconds=3) for node in local_cluster.nodes
+                ]
             except OSError:
                 return False
 
-        wait_until(is_served_again, trio._logs)
-        assert trio.at_leader(b"APPEND", key, b",after") == 12
-        assert trio.errors_logged() == []
+        wait_until(is_served_again, local_cluster._logs)
+        assert local_cluster.at_leader(b"APPEND", key, b",after") == 12
+        assert local_cluster.errors_logged() == []

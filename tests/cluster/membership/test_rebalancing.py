@@ -11,16 +11,16 @@ import pytest
 
 from tests.cluster.membership.test_bootstrap import wait_for_log
 from tests.cluster.membership.test_scaling import address, cluster_cli
-from tests.harness.local_cluster import LocalNode, Trio, replies_of
+from tests.harness.local_cluster import LocalCluster, LocalNode, replies_of
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 VALUE = bytes(range(256)) * 4096
 
 
 @pytest.fixture
-def four(tmp_path: Path) -> Iterator[Trio]:
+def four(tmp_path: Path) -> Iterator[LocalCluster]:
     """Four nodes and one partition with three replicas, so one node holds none."""
-    with Trio(tmp_path, "--cluster-partitions", "1", count=4) as nodes:
+    with LocalCluster(tmp_path, "--cluster-partitions", "1", count=4) as nodes:
         yield nodes
         assert nodes.errors_logged() == []
 
@@ -46,14 +46,14 @@ def has_open_snapshot(node: LocalNode) -> bool:
     return False
 
 
-def limit(nodes: Trio, bytes_per_second: int) -> None:
+def limit(nodes: LocalCluster, bytes_per_second: int) -> None:
     for node in nodes.nodes:
         limited = node.call("CONFIG", "SET", "cluster-move-bytes-per-second", str(bytes_per_second))
         assert limited == b"OK"
 
 
 @pytest.mark.system
-def test_a_cancelled_move_stops_sending_to_an_unresponsive_node(four: Trio) -> None:
+def test_a_cancelled_move_stops_sending_to_an_unresponsive_node(four: LocalCluster) -> None:
     replicas = members(four.nodes[0])
     (empty,) = [node for node in four.nodes if not replicas[address(node)]]
     leader = four.leader_of(b"key")
@@ -68,7 +68,7 @@ def test_a_cancelled_move_stops_sending_to_an_unresponsive_node(four: Trio) -> N
 
 
 @pytest.mark.system
-def test_a_move_obeys_the_rate_limit_and_rebalance_reverts_it(four: Trio) -> None:
+def test_a_move_obeys_the_rate_limit_and_rebalance_reverts_it(four: LocalCluster) -> None:
     first = four.nodes[0]
     before = members(first)
     (empty,) = [node for node, replicas in before.items() if not replicas]
@@ -98,7 +98,7 @@ def test_a_move_obeys_the_rate_limit_and_rebalance_reverts_it(four: Trio) -> Non
 
 
 @pytest.mark.system
-def test_admin_requests_are_refused_in_transactions_and_scripts(four: Trio) -> None:
+def test_admin_requests_are_refused_in_transactions_and_scripts(four: LocalCluster) -> None:
     first, other, *_ = four.nodes
     for words in (
         ("RESPKV.MEMBERS", "DRAIN", address(other)),
@@ -116,10 +116,10 @@ def test_admin_requests_are_refused_in_transactions_and_scripts(four: Trio) -> N
 
 @pytest.mark.reference
 def test_redis_cli_adds_and_removes_a_node_and_moves_no_slot(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        first, second, _ = trio.nodes
-        assert trio.at_leader(b"SET", b"key", b"kept") == b"OK"
-        ids = [node.call("CLUSTER", "MYID").decode() for node in trio.nodes]
+    with LocalCluster(tmp_path) as local_cluster:
+        first, second, _ = local_cluster.nodes
+        assert local_cluster.at_leader(b"SET", b"key", b"kept") == b"OK"
+        ids = [node.call("CLUSTER", "MYID").decode() for node in local_cluster.nodes]
         slots = first.led_slots()
         for words in (
             f"reshard {address(first)} --cluster-from {ids[0]} --cluster-to {ids[1]} "
@@ -133,12 +133,12 @@ def test_redis_cli_adds_and_removes_a_node_and_moves_no_slot(tmp_path: Path) -> 
         assert first.led_slots() == slots
 
         new_node = LocalNode(tmp_path / "new", "--cluster-join", address(first))
-        trio.nodes.append(new_node)
+        local_cluster.nodes.append(new_node)
         new_node.launch()
         wait_for_log(new_node, "respkv cluster add")
         wait_until(lambda: first.call("CLUSTER", "MEET", "127.0.0.1", str(new_node.port)) == b"OK")
         wait_until(lambda: len(members(first)) == 4)
         wait_until(lambda: first.call("CLUSTER", "FORGET", ids[1]) == b"OK")
         assert second.process.wait(WAIT_TIMEOUT_SECONDS) == 0
-        assert trio.at_leader(b"GET", b"key") == b"kept"
-        assert trio.errors_logged() == []
+        assert local_cluster.at_leader(b"GET", b"key") == b"kept"
+        assert local_cluster.errors_logged() == []

@@ -12,7 +12,7 @@ import redis
 
 from respkv.cluster.view import BUS_PORT_OFFSET
 from tests.cluster.membership.test_bootstrap import is_loading, wait_for_log
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.ports import listening_port
 from tests.harness.wait import wait_until
 
@@ -36,17 +36,17 @@ def replace(asked: LocalNode, old_id: str, *options: str) -> subprocess.Complete
     )
 
 
-def write_keys(trio: Trio, name: str) -> list[bytes]:
+def write_keys(local_cluster: LocalCluster, name: str) -> list[bytes]:
     """Write keys in many partitions, each with its name as its value, and return them."""
     keys = [f"{name}:{number}".encode() for number in range(60)]
     for key in keys:
-        assert trio.at_leader(b"SET", key, key) == b"OK"
+        assert local_cluster.at_leader(b"SET", key, key) == b"OK"
     return keys
 
 
-def assert_keys_exist(trio: Trio, keys: list[bytes]) -> None:
+def assert_keys_exist(local_cluster: LocalCluster, keys: list[bytes]) -> None:
     for key in keys:
-        assert trio.at_leader(b"GET", key) == key
+        assert local_cluster.at_leader(b"GET", key) == key
 
 
 def wipe(node: LocalNode) -> None:
@@ -55,45 +55,45 @@ def wipe(node: LocalNode) -> None:
 
 
 def test_a_wiped_node_comes_back_under_a_new_id_and_counts_again(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        keys = write_keys(trio, "before")
-        lost, second, third = trio.nodes
+    with LocalCluster(tmp_path) as local_cluster:
+        keys = write_keys(local_cluster, "before")
+        lost, second, third = local_cluster.nodes
         old_id = node_id(lost)
         wipe(lost)
         lost.launch()
         wait_for_log(lost, f"respkv cluster replace {old_id} --with ")
         assert is_loading(lost)
-        trio.nodes = [second, third]
-        trio.wait_ready()
-        keys += write_keys(trio, "without")
+        local_cluster.nodes = [second, third]
+        local_cluster.wait_ready()
+        keys += write_keys(local_cluster, "without")
         done = replace(second, old_id, "--json")
         assert done.returncode == 0, done.stderr + lost.log_text() + second.log_text()
         facts = json.loads(done.stdout)
         assert facts["done"] == facts["partitions"] > 0
-        trio.nodes = [lost, second, third]
+        local_cluster.nodes = [lost, second, third]
         lost.wait_ready()
-        trio.wait_ready()
+        local_cluster.wait_ready()
         assert node_id(lost) == facts["new"] != old_id
-        keys += write_keys(trio, "after")
+        keys += write_keys(local_cluster, "after")
         third.kill()  # the quorum now depends on the replacement node
-        trio.wait_ready()
-        assert_keys_exist(trio, keys)
-        keys += write_keys(trio, "at last")
-        trio.start(third)
-        for node in trio.nodes:  # the member list also survives a restart
+        local_cluster.wait_ready()
+        assert_keys_exist(local_cluster, keys)
+        keys += write_keys(local_cluster, "at last")
+        local_cluster.start(third)
+        for node in local_cluster.nodes:  # the member list also survives a restart
             node.kill()
             node.launch()
-        trio.wait_settled()
-        assert_keys_exist(trio, keys)
+        local_cluster.wait_settled()
+        assert_keys_exist(local_cluster, keys)
         again = replace(third, old_id)
         assert again.returncode == 0
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []
 
 
 def test_a_damaged_log_is_refused_with_recovery_instructions(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        keys = write_keys(trio, "before")
-        damaged, second, third = trio.nodes
+    with LocalCluster(tmp_path) as local_cluster:
+        keys = write_keys(local_cluster, "before")
+        damaged, second, third = local_cluster.nodes
         old_id = node_id(damaged)
         damaged.kill()
         segment = min(damaged.directory.glob("wal-*"))
@@ -115,23 +115,23 @@ def test_a_damaged_log_is_refused_with_recovery_instructions(tmp_path: Path) -> 
         damaged.directory.rename(tmp_path / "damaged")
         damaged.launch()
         wait_for_log(damaged, f"respkv cluster replace {old_id} --with ")
-        trio.nodes = [second, third]
-        trio.wait_ready()
+        local_cluster.nodes = [second, third]
+        local_cluster.wait_ready()
         done = replace(third, old_id)
         assert done.returncode == 0, done.stderr
         assert "done" in done.stdout
-        trio.nodes = [damaged, second, third]
+        local_cluster.nodes = [damaged, second, third]
         damaged.wait_ready()
         second.kill()
-        trio.wait_ready()
-        assert_keys_exist(trio, keys)
-        assert trio.errors_logged() == []
+        local_cluster.wait_ready()
+        assert_keys_exist(local_cluster, keys)
+        assert local_cluster.errors_logged() == []
 
 
 def test_a_replaced_node_that_comes_back_is_refused_for_ever(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        keys = write_keys(trio, "before")
-        lost, second, third = trio.nodes
+    with LocalCluster(tmp_path) as local_cluster:
+        keys = write_keys(local_cluster, "before")
+        lost, second, third = local_cluster.nodes
         old_id = node_id(lost)
         lost.kill()
         lost.directory.rename(tmp_path / "old")
@@ -144,16 +144,16 @@ def test_a_replaced_node_that_comes_back_is_refused_for_ever(tmp_path: Path) -> 
         lost.launch()
         wait_for_log(second, "replaced node id")
         wait_for_log(lost, "by the other side: replaced node id")
-        trio.nodes = [second, third]
-        trio.wait_ready()
-        assert_keys_exist(trio, keys)
-        trio.nodes = [lost, second, third]
-        assert trio.errors_logged() == []
+        local_cluster.nodes = [second, third]
+        local_cluster.wait_ready()
+        assert_keys_exist(local_cluster, keys)
+        local_cluster.nodes = [lost, second, third]
+        assert local_cluster.errors_logged() == []
 
 
 def test_an_impossible_replacement_is_refused_with_the_reason(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        one, two, _ = trio.nodes
+    with LocalCluster(tmp_path) as local_cluster:
+        one, two, _ = local_cluster.nodes
         connected = replace(one, node_id(two))
         assert connected.returncode == 1
         assert "is connected; stop it first" in connected.stderr
@@ -166,19 +166,19 @@ def test_an_impossible_replacement_is_refused_with_the_reason(tmp_path: Path) ->
             assert status["new"] is None
         old_id = node_id(two)
         two.kill()
-        trio.wait_ready()
+        local_cluster.wait_ready()
         alone = replace(one, old_id)
         assert "waits to join" in alone.stderr
         two.launch()
         two.wait_ready()
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []
 
 
 @pytest.mark.parametrize("moved", ["port", "bus port"])
 def test_a_node_that_restarts_elsewhere_is_found_again(tmp_path: Path, moved: str) -> None:
-    with Trio(tmp_path) as trio:
-        node, *others = trio.nodes
-        keys = write_keys(trio, "before")
+    with LocalCluster(tmp_path) as local_cluster:
+        node, *others = local_cluster.nodes
+        keys = write_keys(local_cluster, "before")
         node.kill()
         fresh = LocalNode(tmp_path / "unused")
         if moved == "port":
@@ -186,19 +186,19 @@ def test_a_node_that_restarts_elsewhere_is_found_again(tmp_path: Path, moved: st
         else:
             node.bus_port = fresh.bus_port
         node.options = ("--cluster-announce-hostname", "moved.example")
-        trio.start(node)
+        local_cluster.start(node)
         shown = f"{node_id(node)} 127.0.0.1:{node.port}@{node.bus_port},moved.example"
         for other in others:
             wait_for_log(other, f"node {node_id(node)} is connected")
             wait_until(lambda other=other: shown in other.call("CLUSTER", "NODES").decode())
-        assert_keys_exist(trio, keys)
-        assert trio.errors_logged() == []
+        assert_keys_exist(local_cluster, keys)
+        assert local_cluster.errors_logged() == []
 
 
 def test_two_nodes_that_change_address_find_each_other_through_the_third(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        *moving, third = trio.nodes
-        keys = write_keys(trio, "before")
+    with LocalCluster(tmp_path) as local_cluster:
+        *moving, third = local_cluster.nodes
+        keys = write_keys(local_cluster, "before")
         for node in moving:
             node.kill()
         for node in moving:
@@ -207,18 +207,18 @@ def test_two_nodes_that_change_address_find_each_other_through_the_third(tmp_pat
             node.launch()
         for node in moving:
             node.wait_ready()
-        trio.wait_ready()
+        local_cluster.wait_ready()
         third.kill()
-        trio.wait_ready()  # the two form a quorum only if they reach each other
-        assert_keys_exist(trio, keys)
-        assert trio.errors_logged() == []
+        local_cluster.wait_ready()  # the two form a quorum only if they reach each other
+        assert_keys_exist(local_cluster, keys)
+        assert local_cluster.errors_logged() == []
 
 
 def test_a_changed_announced_address_reaches_all_nodes(tmp_path: Path) -> None:
     """CONFIG SET can change all of these options, as in Redis."""
-    with Trio(tmp_path) as trio:
-        node, other, _ = trio.nodes
-        keys = write_keys(trio, "before")
+    with LocalCluster(tmp_path) as local_cluster:
+        node, other, _ = local_cluster.nodes
+        keys = write_keys(local_cluster, "before")
 
         def shown(by: LocalNode) -> str:
             lines = by.call("CLUSTER", "NODES").decode().splitlines()
@@ -230,24 +230,24 @@ def test_a_changed_announced_address_reaches_all_nodes(tmp_path: Path) -> None:
                  for at, word in enumerate(changes)]  # fmt: skip
         assert node.call("CONFIG", "SET", *names) == b"OK"
         announced = f"127.0.0.9:7777@{node.bus_port},new.example"
-        for each in trio.nodes:
+        for each in local_cluster.nodes:
             wait_until(lambda each=each: shown(each) == announced)
         slots = other.call("CLUSTER", "SLOTS")
         assert [b"127.0.0.9", 7777] in [leader[:2] for _, _, leader in slots]
         back = ["cluster-announce-ip", "", "cluster-announce-port", "0"]
         assert node.call("CONFIG", "SET", *back, "cluster-announce-hostname", "") == b"OK"
-        for each in trio.nodes:
+        for each in local_cluster.nodes:
             wait_until(lambda each=each: shown(each) == before)
-        trio.wait_ready()
-        assert_keys_exist(trio, keys)
-        assert trio.errors_logged() == []
+        local_cluster.wait_ready()
+        assert_keys_exist(local_cluster, keys)
+        assert local_cluster.errors_logged() == []
 
 
 def test_a_node_that_moves_to_another_port_is_found_there(tmp_path: Path) -> None:
     """The peer port follows the client port, and the other nodes connect to the new one."""
-    with Trio(tmp_path) as trio:
-        node, second, third = trio.nodes
-        keys = write_keys(trio, "before")
+    with LocalCluster(tmp_path) as local_cluster:
+        node, second, third = local_cluster.nodes
+        keys = write_keys(local_cluster, "before")
         node.stop()
         node.port, taken, free = [listening_port(BUS_PORT_OFFSET) for _ in range(3)]
         node.options = ("--cluster-port", "0")
@@ -261,37 +261,37 @@ def test_a_node_that_moves_to_another_port_is_found_there(tmp_path: Path) -> Non
         for other in (second, third):
             wait_until(lambda other=other: b":%d@" % old not in other.call("CLUSTER", "NODES"))
         third.kill()
-        trio.wait_ready()  # the two form a quorum only if they reach each other
-        trio.start(third)
-        assert_keys_exist(trio, keys)
-        assert trio.errors_logged() == []
+        local_cluster.wait_ready()  # the two form a quorum only if they reach each other
+        local_cluster.start(third)
+        assert_keys_exist(local_cluster, keys)
+        assert local_cluster.errors_logged() == []
 
 
 def test_a_copied_directory_is_refused_by_peers_of_the_original(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        original, second, third = trio.nodes
-        keys = write_keys(trio, "before")
+    with LocalCluster(tmp_path) as local_cluster:
+        original, second, third = local_cluster.nodes
+        keys = write_keys(local_cluster, "before")
         original.kill()
         copy = LocalNode(tmp_path / "copy")
         copy.peers = original.peers
         shutil.copytree(original.directory, copy.directory, dirs_exist_ok=True)
-        trio.start(original)
+        local_cluster.start(original)
         try:
             copy.launch()
             wait_for_log(copy, "by the other side: copied data directory")
             for node in (second, third):
                 wait_for_log(node, "copied data directory")
                 assert node.log_text().count("copied data directory") == 1
-            trio.wait_ready()
-            assert_keys_exist(trio, keys)
+            local_cluster.wait_ready()
+            assert_keys_exist(local_cluster, keys)
         finally:
             copy.kill()
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []
 
 
 def test_a_node_at_a_new_address_replaces_one_of_five(tmp_path: Path) -> None:
     """Not every node votes in the partition that commits the replacement, but all learn of it."""
-    with Trio(tmp_path, count=5) as five:
+    with LocalCluster(tmp_path, count=5) as five:
         keys = write_keys(five, "before")
         *survivors, lost = five.nodes
         old_id = node_id(lost)

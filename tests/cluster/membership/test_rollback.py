@@ -13,7 +13,7 @@ from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.simulation.machine import DIRECTORY
 from tests.cluster.membership.test_bootstrap import wait_for_log
 from tests.cluster.membership.test_scaling import cluster_cli
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.simulated import SimulatedCluster, SimulatedNode, SimulatedReplicatedCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
@@ -203,13 +203,13 @@ def test_new_peer_addresses_are_accepted_if_one_old_address_is_listed() -> None:
 
 @pytest.mark.system
 def test_peers_refuse_a_restored_process_until_it_is_replaced(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        node, witness, _ = trio.nodes
+    with LocalCluster(tmp_path) as local_cluster:
+        node, witness, _ = local_cluster.nodes
         node_id = node.call("CLUSTER", "MYID").decode()
         node.kill()
         shutil.copytree(node.directory, tmp_path / "backup")
-        trio.start(node)
-        assert trio.at_leader(b"SET", b"key", b"kept") == b"OK"
+        local_cluster.start(node)
+        assert local_cluster.at_leader(b"SET", b"key", b"kept") == b"OK"
         node.kill()
         shutil.rmtree(node.directory)
         shutil.copytree(tmp_path / "backup", node.directory)
@@ -222,5 +222,5 @@ def test_peers_refuse_a_restored_process_until_it_is_replaced(tmp_path: Path) ->
         node.launch()
         wait_for_log(node, f"respkv cluster replace {node_id}")
         wait_until(lambda: cluster_cli(witness, "replace", node_id).returncode == 0)
-        assert trio.at_leader(b"GET", b"key") == b"kept"
-        assert trio.errors_logged() == []
+        assert local_cluster.at_leader(b"GET", b"key") == b"kept"
+        assert local_cluster.errors_logged() == []

@@ -13,7 +13,7 @@ import redis
 
 from tests.cluster.membership.test_bootstrap import wait_for_log
 from tests.conftest import ServerProcess
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.simulated import SimulatedCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
@@ -51,10 +51,10 @@ def writing(port: int) -> Iterator[list[int]]:
 
 @pytest.mark.system
 def test_a_node_joins_and_another_one_leaves_under_load(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        first, second, _ = trio.nodes
+    with LocalCluster(tmp_path) as local_cluster:
+        first, second, _ = local_cluster.nodes
         new_node = LocalNode(tmp_path / "new", "--cluster-join", address(first))
-        trio.nodes.append(new_node)
+        local_cluster.nodes.append(new_node)
         new_node.launch()
         wait_for_log(new_node, "respkv cluster add")
         with writing(second.port) as counted:
@@ -66,21 +66,21 @@ def test_a_node_joins_and_another_one_leaves_under_load(tmp_path: Path) -> None:
             assert first.process.wait(30) == 0
             before = len(counted)
             wait_until(lambda: len(counted) > before + 2)
-        trio.nodes.remove(first)
-        trio.wait_ready()
-        assert int(trio.at_leader(b"GET", b"counter 0")) >= len(counted)
+        local_cluster.nodes.remove(first)
+        local_cluster.wait_ready()
+        assert int(local_cluster.at_leader(b"GET", b"counter 0")) >= len(counted)
         first.launch()
         assert first.process.wait(30) != 0
         assert "was replaced or removed" in first.log_text()
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []
 
 
 @pytest.mark.system
 def test_a_stalled_join_names_the_node_that_is_down(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        first = trio.nodes[0]
+    with LocalCluster(tmp_path) as local_cluster:
+        first = local_cluster.nodes[0]
         new_node = LocalNode(tmp_path / "new", "--cluster-join", address(first))
-        trio.nodes.append(new_node)
+        local_cluster.nodes.append(new_node)
         new_node.launch()
         wait_for_log(new_node, "respkv cluster add")
         new_node.kill()
@@ -130,8 +130,8 @@ def test_a_server_with_clients_becomes_the_first_of_three(tmp_path: Path) -> Non
 
 @pytest.mark.system
 def test_a_refused_joining_node_logs_the_reason(tmp_path: Path) -> None:
-    with Trio(tmp_path, "--cluster-secret", "right") as trio:
-        first = trio.nodes[0]
+    with LocalCluster(tmp_path, "--cluster-secret", "right") as local_cluster:
+        first = local_cluster.nodes[0]
         stranger = LocalNode(tmp_path / "s", "--cluster-join", address(first))
         stranger.options = (*stranger.options, "--cluster-secret", "wrong")
         alone = ServerProcess(tmp_path / "a", "--cluster-join", address(first))
@@ -149,25 +149,25 @@ def test_a_refused_joining_node_logs_the_reason(tmp_path: Path) -> None:
         assert "no node 127.0.0.1:1 waits to join" in unknown.stderr
         too_few = cluster_cli(first, "remove", address(first))
         assert "there would be 2 nodes for 3 copies" in too_few.stderr
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []
 
 
 @pytest.mark.system
 def test_a_permanently_lost_node_can_be_removed(tmp_path: Path) -> None:
-    with Trio(tmp_path) as trio:
-        first, second, lost = trio.nodes
+    with LocalCluster(tmp_path) as local_cluster:
+        first, second, lost = local_cluster.nodes
         lost.kill()
-        trio.wait_ready()
+        local_cluster.wait_ready()
         refused = cluster_cli(first, "copies", "2")
         assert "is not reached. Start it, or take it out" in refused.stderr
-        trio.nodes.remove(lost)
+        local_cluster.nodes.remove(lost)
         removed = cluster_cli(first, "remove", address(lost))
         assert removed.returncode == 0, removed.stderr
-        trio.wait_ready()
+        local_cluster.wait_ready()
         for number in range(40):
-            assert trio.at_leader(b"SET", b"key:%d" % number, b"v") == b"OK"
+            assert local_cluster.at_leader(b"SET", b"key:%d" % number, b"v") == b"OK"
         assert "there are 2 nodes for 3 copies" in cluster_cli(second, "check").stdout
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []
 
 
 def test_an_invalid_admin_request_changes_nothing(cluster: SimulatedCluster) -> None:

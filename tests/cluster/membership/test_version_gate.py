@@ -12,7 +12,7 @@ import pytest
 
 from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
 from tests.harness.dev_cluster import respkv
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -34,57 +34,59 @@ def forget_semantics(node: LocalNode) -> None:
 
 
 @pytest.fixture(scope="module")
-def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trio]:
-    with Trio(tmp_path_factory.mktemp("trio")) as trio:
+def local_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalCluster]:
+    with LocalCluster(tmp_path_factory.mktemp("local_cluster")) as local_cluster:
         # All members supported them at bootstrap
-        assert status_of(trio.nodes[0])["semantics"] == SEMANTICS
-        for node in trio.nodes:
+        assert status_of(local_cluster.nodes[0])["semantics"] == SEMANTICS
+        for node in local_cluster.nodes:
             node.stop()
             forget_semantics(node)
-        trio.start(*trio.nodes)
-        yield trio
-        assert trio.errors_logged() == []
+        local_cluster.start(*local_cluster.nodes)
+        yield local_cluster
+        assert local_cluster.errors_logged() == []
 
 
-def fill(trio: Trio) -> None:
-    for node in trio.nodes:
-        for key in trio.keys_led_by(node, 5):
-            assert trio.at_leader(b"SET", key, b"v") == b"OK"
+def fill(local_cluster: LocalCluster) -> None:
+    for node in local_cluster.nodes:
+        for key in local_cluster.keys_led_by(node, 5):
+            assert local_cluster.at_leader(b"SET", key, b"v") == b"OK"
 
 
-def sizes(trio: Trio) -> list[int]:
-    return [node.call("DBSIZE") for node in trio.nodes]
+def sizes(local_cluster: LocalCluster) -> list[int]:
+    return [node.call("DBSIZE") for node in local_cluster.nodes]
 
 
-def test_before_the_upgrade_each_node_answers_only_for_the_partitions_it_leads(trio: Trio) -> None:
-    for node in trio.nodes:
+def test_before_the_upgrade_each_node_answers_only_for_the_partitions_it_leads(
+    local_cluster: LocalCluster,
+) -> None:
+    for node in local_cluster.nodes:
         found = status_of(node)
         assert (found["semantics"], found["upgrade"]) == (
             DEFAULT_SEMANTICS,
             "respkv cluster upgrade",
         )
-    fill(trio)
-    assert sizes(trio) == [5, 5, 5]
-    assert trio.nodes[0].call("FLUSHALL") == b"OK"
-    assert sizes(trio) == [0, 5, 5]
+    fill(local_cluster)
+    assert sizes(local_cluster) == [5, 5, 5]
+    assert local_cluster.nodes[0].call("FLUSHALL") == b"OK"
+    assert sizes(local_cluster) == [0, 5, 5]
 
 
-def test_the_upgrade_needs_every_node_and_is_permanent(trio: Trio) -> None:
-    one, two, three = trio.nodes
+def test_the_upgrade_needs_every_node_and_is_permanent(local_cluster: LocalCluster) -> None:
+    one, two, three = local_cluster.nodes
     three.stop()
     wait_until(lambda: str(three.port) in str(status_of(one)["down"]))
     refused = respkv("cluster", "upgrade", "--port", str(one.port))
     assert refused.returncode == 1
     assert f"127.0.0.1:{three.port} is not reached" in refused.stderr
-    trio.start(three)
+    local_cluster.start(three)
     wait_until(lambda: respkv("cluster", "upgrade", "--port", str(two.port)).returncode == 0)
     two.stop()
-    trio.start(two)
-    for node in trio.nodes:
+    local_cluster.start(two)
+    for node in local_cluster.nodes:
         assert (status_of(node)["semantics"], status_of(node)["upgrade"]) == (SEMANTICS, None)
-    fill(trio)
+    fill(local_cluster)
     assert one.call("FLUSHALL") == b"OK"
-    assert sizes(trio) == [0, 0, 0]
+    assert sizes(local_cluster) == [0, 0, 0]
 
 
 def test_a_directory_that_uses_newer_semantics_is_refused(tmp_path: Path) -> None:

@@ -16,17 +16,19 @@ Both = tuple[ClusterReference, Server]
 
 
 @pytest.fixture(scope="module")
-def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[ClusterReference]]:
+def redis_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[ClusterReference]]:
     """Three redis-servers in a cluster."""
-    with three_redis_servers(tmp_path_factory.mktemp("trio")) as servers:
+    with three_redis_servers(tmp_path_factory.mktemp("redis_cluster")) as servers:
         yield servers
 
 
 @pytest.fixture(scope="module")
-def both(trio: list[ClusterReference], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Both]:
+def both(
+    redis_cluster: list[ClusterReference], tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Both]:
     """The first redis-server, and a respkv server with the same cluster view."""
-    ours = serve_view(tmp_path_factory.mktemp("ours"), same_view(trio))
-    yield trio[0], ours
+    ours = serve_view(tmp_path_factory.mktemp("ours"), same_view(redis_cluster))
+    yield redis_cluster[0], ours
     ours.close()
 
 
@@ -223,27 +225,31 @@ def test_the_container_is_described_as_redis_describes_it(resp: int, both: Both)
 
 
 def test_a_node_that_is_down(
-    trio: list[ClusterReference], tmp_path_factory: pytest.TempPathFactory
+    redis_cluster: list[ClusterReference], tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    view = same_view(trio)
+    view = same_view(redis_cluster)
     view["nodes"][3]["up"] = False
-    trio[2].kill()
-    set_node_timeout(trio[:2], 1000)
-    wait_until(lambda: b"master,fail " in trio[0].call([b"CLUSTER", b"NODES"]))
-    set_node_timeout(trio[:2], 60_000)
+    redis_cluster[2].kill()
+    set_node_timeout(redis_cluster[:2], 1000)
+    wait_until(lambda: b"master,fail " in redis_cluster[0].call([b"CLUSTER", b"NODES"]))
+    set_node_timeout(redis_cluster[:2], 60_000)
     ours = serve_view(tmp_path_factory.mktemp("down"), view)
     try:
         for resp in (2, 3):
             # Redis dials the dead node ten times a second, and shows it as connected meanwhile.
             wait_until(
-                lambda resp=resp: nodes_shown(ours, resp) == nodes_shown(trio[0], resp),
-                lambda resp=resp: f"{nodes_shown(ours, resp)}\n{nodes_shown(trio[0], resp)}",
+                lambda resp=resp: nodes_shown(ours, resp) == nodes_shown(redis_cluster[0], resp),
+                lambda resp=resp: (
+                    f"{nodes_shown(ours, resp)}\n{nodes_shown(redis_cluster[0], resp)}"
+                ),
             )
-            shards = (server.call([b"CLUSTER", b"SHARDS"], resp) for server in (trio[0], ours))
+            shards = (
+                server.call([b"CLUSTER", b"SHARDS"], resp) for server in (redis_cluster[0], ours)
+            )
             theirs, shown = (in_order(parsed(reply)) for reply in shards)
             assert shown == theirs
         for line in (b"cluster_slots_ok:10240\r\n", b"cluster_slots_fail:6144\r\n"):
             assert line in ours.call([b"CLUSTER", b"INFO"])
-            assert line in trio[0].call([b"CLUSTER", b"INFO"])
+            assert line in redis_cluster[0].call([b"CLUSTER", b"INFO"])
     finally:
         ours.close()

@@ -10,7 +10,7 @@ import pytest
 import redis
 import redis.asyncio
 
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.raw_client import Connection
 from tests.harness.simulated import SimulatedCluster
 from tests.harness.wait import until
@@ -108,8 +108,8 @@ def test_failover_is_not_noticed_by_a_retrying_client(cluster: SimulatedCluster)
 
 @pytest.mark.parametrize("protocol", [2, 3])
 @pytest.mark.system
-async def test_the_asyncio_client(trio: Trio, protocol: int) -> None:
-    node = trio.nodes[1]
+async def test_the_asyncio_client(local_cluster: LocalCluster, protocol: int) -> None:
+    node = local_cluster.nodes[1]
     async with redis.asyncio.RedisCluster(
         "127.0.0.1", node.port, protocol=protocol, max_connections=200
     ) as client:
@@ -129,12 +129,14 @@ async def test_the_asyncio_client(trio: Trio, protocol: int) -> None:
 
 
 @pytest.mark.system
-async def test_watch_never_loses_an_update_while_leaders_change(trio: Trio) -> None:
+async def test_watch_never_loses_an_update_while_leaders_change(
+    local_cluster: LocalCluster,
+) -> None:
     """Eight clients count with WATCH, GET, MULTI, SET, EXEC; only EXEC's outcome may be unknown.
 
     Raw connections: redis-py repeats a redirected GET on another node without its WATCH.
     """
-    ports = [node.port for node in trio.nodes]
+    ports = [node.port for node in local_cluster.nodes]
     stop = asyncio.Event()
     confirmed = unknown = 0
 
@@ -171,7 +173,7 @@ async def test_watch_never_loses_an_update_while_leaders_change(trio: Trio) -> N
 
     tasks = [asyncio.create_task(count(ports[number % 3])) for number in range(8)]
     try:
-        for node in [*trio.nodes, *trio.nodes, *trio.nodes]:
+        for node in [*local_cluster.nodes, *local_cluster.nodes, *local_cluster.nodes]:
             enough = confirmed + 30
             await asyncio.to_thread(node.call, "CLUSTER", "FAILOVER")
             await until(lambda: confirmed >= enough or any(task.done() for task in tasks))  # noqa: B023
@@ -198,19 +200,19 @@ def command_line(*words: object) -> str:
 
 
 @pytest.mark.reference
-def test_redis_cli_follows_redirections(trio: Trio) -> None:
-    for node in trio.nodes:
+def test_redis_cli_follows_redirections(local_cluster: LocalCluster) -> None:
+    for node in local_cluster.nodes:
         for number in range(5):
             assert "OK" in command_line(
                 "redis-cli", "-c", "-p", node.port, "SET", f"k{number}", "v"
             )
-    sizes = [node.call("DBSIZE") for node in trio.nodes]
+    sizes = [node.call("DBSIZE") for node in local_cluster.nodes]
     assert sum(sizes) == 5
 
 
 @pytest.mark.reference
-def test_redis_cli_checks_the_cluster(trio: Trio) -> None:
-    address = f"127.0.0.1:{trio.nodes[0].port}"
+def test_redis_cli_checks_the_cluster(local_cluster: LocalCluster) -> None:
+    address = f"127.0.0.1:{local_cluster.nodes[0].port}"
     healthy = "[OK] All nodes agree about slots configuration.", "[OK] All 16384 slots covered."
 
     checked = command_line("redis-cli", "--cluster", "check", address)
@@ -221,9 +223,9 @@ def test_redis_cli_checks_the_cluster(trio: Trio) -> None:
 
 
 @pytest.mark.reference
-def test_redis_benchmark_finishes_without_errors(trio: Trio) -> None:
+def test_redis_benchmark_finishes_without_errors(local_cluster: LocalCluster) -> None:
     text = command_line(
-        "redis-benchmark", "--cluster", "-p", trio.nodes[0].port,
+        "redis-benchmark", "--cluster", "-p", local_cluster.nodes[0].port,
         "-n", 1500, "-c", 12, "-P", 4, "-r", 1000, "-q", "-t", "set,get,incr,mset",
     )  # fmt: skip
     assert text.count("requests per second") == 4, text

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.simulated import SimulatedCluster, SimulatedNode
 from tests.harness.wait import wait_until
 
@@ -117,9 +117,9 @@ def lag_entries(node: LocalNode) -> list[int]:
 
 @pytest.mark.system
 def test_a_paused_follower_is_reported_as_lagging(tmp_path: Path) -> None:
-    with Trio(tmp_path, default_timeout=True) as trio:
-        node, stopped = trio.nodes[0], trio.nodes[2]
-        key = trio.key_led_by(node)
+    with LocalCluster(tmp_path, default_timeout=True) as local_cluster:
+        node, stopped = local_cluster.nodes[0], local_cluster.nodes[2]
+        key = local_cluster.key_led_by(node)
         stopped.pause()
         try:
             assert node.call("SET", key, "v") == b"OK"
@@ -129,9 +129,9 @@ def test_a_paused_follower_is_reported_as_lagging(tmp_path: Path) -> None:
             # every follower.
             wait_until(lambda: sorted(lag > 0 for lag in lag_entries(node)) == [False, True])
         finally:
-            trio.resume(stopped)
+            local_cluster.resume(stopped)
         wait_until(lambda: lag_of(node, stopped) == (0, 0))
-        assert trio.errors_logged() == []
+        assert local_cluster.errors_logged() == []
 
 
 def pongs(node: LocalNode) -> list[int]:
@@ -140,8 +140,8 @@ def pongs(node: LocalNode) -> list[int]:
 
 
 @pytest.mark.system
-def test_cluster_nodes_reports_the_last_pong_of_each_peer(trio: Trio) -> None:
-    node = trio.nodes[0]
+def test_cluster_nodes_reports_the_last_pong_of_each_peer(local_cluster: LocalCluster) -> None:
+    node = local_cluster.nodes[0]
     wait_until(lambda: pongs(node)[1])
     own, *received = pongs(node)
     assert own == 0
@@ -149,8 +149,10 @@ def test_cluster_nodes_reports_the_last_pong_of_each_peer(trio: Trio) -> None:
 
 
 @pytest.mark.system
-def test_cluster_links_reports_both_directions_and_creation_times(trio: Trio) -> None:
-    node, *others = trio.nodes
+def test_cluster_links_reports_both_directions_and_creation_times(
+    local_cluster: LocalCluster,
+) -> None:
+    node, *others = local_cluster.nodes
     ids = {other.call("CLUSTER", "MYID") for other in others}
 
     def links() -> list[dict[bytes, bytes]]:
@@ -167,8 +169,8 @@ def test_cluster_links_reports_both_directions_and_creation_times(trio: Trio) ->
 
 
 @pytest.mark.system
-def test_status_reports_each_partition(trio: Trio) -> None:
-    node = trio.nodes[0]
+def test_status_reports_each_partition(local_cluster: LocalCluster) -> None:
+    node = local_cluster.nodes[0]
     run = subprocess.run(
         [sys.executable, "-m", "respkv", "cluster", "status", "--json", "--port", str(node.port)],
         capture_output=True, text=True, timeout=30, check=True,

@@ -14,7 +14,7 @@ from respkv.network.peer.handshake import NONCE_BYTES, Dialer, Identity
 from respkv.network.peer.protocol import CHALLENGE, HELLO, PROOF, REFUSAL, WELCOME
 from respkv.wire.frames import BODY_BYTES_MAX, FrameSplitter, pack_frame
 from tests.harness.fault_proxy import RECORDED_BYTES, FaultProxy
-from tests.harness.local_cluster import LocalNode, Trio
+from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
@@ -27,7 +27,7 @@ FUZZ_CASES = 600
 class ProxiedCluster:
     """Three nodes with keys, whose peer links pass through a proxy."""
 
-    trio: Trio
+    local_cluster: LocalCluster
     proxy: FaultProxy
 
     def values(self) -> dict[bytes, bytes]:
@@ -35,7 +35,7 @@ class ProxiedCluster:
         found: dict[bytes, bytes] = {}
 
         def all_found() -> bool:
-            for node in self.trio.nodes:
+            for node in self.local_cluster.nodes:
                 keys = node.call("KEYS", "*")
                 if isinstance(keys, Exception):  # a leader has changed meanwhile
                     return False
@@ -47,7 +47,7 @@ class ProxiedCluster:
 
     def state(self) -> object:
         """Return the values of all keys, and each node's cluster file."""
-        files = [(node.directory / "cluster").read_bytes() for node in self.trio.nodes]
+        files = [(node.directory / "cluster").read_bytes() for node in self.local_cluster.nodes]
         return self.values(), files
 
 
@@ -56,19 +56,21 @@ def proxied(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ProxiedCluster
     proxy = FaultProxy(3)
     try:
         options = ("--cluster-secret", SECRET)
-        with Trio(tmp_path_factory.mktemp("trio"), *options, proxy=proxy) as trio:
-            for node in trio.nodes:
-                for key in trio.keys_led_by(node, 20):
+        with LocalCluster(
+            tmp_path_factory.mktemp("local_cluster"), *options, proxy=proxy
+        ) as local_cluster:
+            for node in local_cluster.nodes:
+                for key in local_cluster.keys_led_by(node, 20):
                     assert node.call("SET", key, b"value of " + key) == b"OK"
-            yield ProxiedCluster(trio, proxy)
-            assert trio.errors_logged() == []
+            yield ProxiedCluster(local_cluster, proxy)
+            assert local_cluster.errors_logged() == []
     finally:
         proxy.close()
 
 
-def identities(trio: Trio) -> list[Identity]:
+def identities(local_cluster: LocalCluster) -> list[Identity]:
     found = []
-    for node in trio.nodes:
+    for node in local_cluster.nodes:
         fields = json.loads((node.directory / "cluster").read_bytes())
         cluster_id = json.loads(fields["genesis"])["cluster_id"]
         found.append(Identity(fields["node_id"], cluster_id, SECRET.encode()))
@@ -107,8 +109,8 @@ def test_a_wrong_peer_is_refused_and_logged_once(
     proxied: ProxiedCluster, wrong: dict[str, object], answers: list[int], reason: str
 ) -> None:
     before = proxied.state()
-    one, two, _ = identities(proxied.trio)
-    node = proxied.trio.nodes[1]
+    one, two, _ = identities(proxied.local_cluster)
+    node = proxied.local_cluster.nodes[1]
     for _ in range(5):
         assert dial(node, replace_fields(one, wrong), two.node_id) == answers
     lines = [line for line in node.log_text().splitlines() if reason in line]
@@ -149,10 +151,10 @@ def fuzzed_input(rng: random.Random, conversations: list[bytes]) -> bytes:
 
 def test_fuzzed_input_changes_nothing(proxied: ProxiedCluster) -> None:
     """Each kind of refusal is logged once per address, so the log stays short."""
-    key = proxied.trio.key_led_by(proxied.trio.nodes[0])
+    key = proxied.local_cluster.key_led_by(proxied.local_cluster.nodes[0])
 
     def all_links_recorded() -> bool:  # each of the three dials the two others
-        assert proxied.trio.at_leader(b"SET", key, b"x" * 999) == b"OK"
+        assert proxied.local_cluster.at_leader(b"SET", key, b"x" * 999) == b"OK"
         return len(proxied.proxy.conversations) == 6
 
     wait_until(all_links_recorded)
@@ -160,7 +162,7 @@ def test_fuzzed_input_changes_nothing(proxied: ProxiedCluster) -> None:
     before = proxied.state()
     rng = random.Random(2026)
     for number in range(FUZZ_CASES):
-        node = proxied.trio.nodes[number % 3]
+        node = proxied.local_cluster.nodes[number % 3]
         address = ("127.0.0.1", node.bus_port)
         with socket.create_connection(address, WAIT_TIMEOUT_SECONDS) as connection:
             try:
@@ -171,7 +173,7 @@ def test_fuzzed_input_changes_nothing(proxied: ProxiedCluster) -> None:
             except (ConnectionError, BrokenPipeError):
                 pass
     assert proxied.state() == before
-    for node in proxied.trio.nodes:
+    for node in proxied.local_cluster.nodes:
         refusals = [line for line in node.log_text().splitlines() if " refused: " in line]
         assert 0 < len(refusals) <= 12
 
@@ -185,15 +187,15 @@ def test_bit_flips_between_nodes_close_connections_and_change_nothing(
         while proxied.proxy.flips < 50:
             # Leaders change when their connections keep closing.
             with contextlib.suppress(LookupError, OSError):
-                node = proxied.trio.nodes[written % 3]
-                key = proxied.trio.key_led_now(node, f"flipped{written}")
+                node = proxied.local_cluster.nodes[written % 3]
+                key = proxied.local_cluster.key_led_now(node, f"flipped{written}")
                 written += node.call("SET", key, b"value of " + key) == b"OK"
     finally:
         proxied.proxy.flip_bits(0)
     # A corrupt frame length is detected once that many bytes arrive, or after FRAME_SECONDS.
-    for node in proxied.trio.nodes:
+    for node in proxied.local_cluster.nodes:
         assert node.call("PUBLISH", "filler", bytes(BODY_BYTES_MAX)) == 0
-    proxied.trio.wait_settled()
+    proxied.local_cluster.wait_settled()
     assert written
     for key, value in proxied.values().items():
         assert value in (b"value of " + key, b"x" * 999)

@@ -13,7 +13,7 @@ import pytest
 from respkv.wire.run import encode_command
 from tests.commands.comparison import comparable
 from tests.commands.reference import Argv, RawConnection, Reference, Served
-from tests.harness.local_cluster import Trio, replies_of
+from tests.harness.local_cluster import LocalCluster, replies_of
 
 pytestmark = pytest.mark.system
 
@@ -221,8 +221,8 @@ def test_a_client_that_does_not_read_is_closed_at_the_output_limit(tmp_path: Pat
 
 def test_a_reply_completes_after_a_leadership_transfer(tmp_path: Path) -> None:
     items = [b"%0300d" % number for number in range(COUNT)]
-    with Trio(tmp_path, "--cluster-partitions", "2") as trio:
-        leader = trio.leader_of(b"l")
+    with LocalCluster(tmp_path, "--cluster-partitions", "2") as local_cluster:
+        leader = local_cluster.leader_of(b"l")
         with socket.socket() as reading:
             reading.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 16)
             reading.settimeout(30)
@@ -233,10 +233,10 @@ def test_a_reply_completes_after_a_leadership_transfer(tmp_path: Path) -> None:
             reading.sendall(encode_command([b"LRANGE", b"l", b"0", b"-1"]))
             head = reading.recv(10, socket.MSG_PEEK)
             assert head.startswith(b"*21000\r\n")
-            other = next(node for node in trio.nodes if node is not leader)
-            while trio.leader_of(b"l") is leader:
+            other = next(node for node in local_cluster.nodes if node is not leader)
+            while local_cluster.leader_of(b"l") is leader:
                 other.call("CLUSTER", "FAILOVER")
-            assert trio.at_leader(b"DEL", b"l") == 1
+            assert local_cluster.at_leader(b"DEL", b"l") == 1
             assert replies_of(reading, 1) == [items]
 
 

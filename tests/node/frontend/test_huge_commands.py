@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.commands.reference import Argv, Served
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 
 pytestmark = pytest.mark.system
 
@@ -122,11 +122,11 @@ def test_a_restore_payload_is_judged_by_its_element_count(server: Served) -> Non
 
 
 def test_nodes_that_refuse_huge_commands_still_apply_committed_ones(tmp_path: Path) -> None:
-    with Trio(tmp_path, "--refuse-huge-commands", "yes") as trio:
-        assert REFUSED.decode() in str(trio.at_leader(b"SADD", b"set", *ITEMS))
-        leader = trio.leader_of(b"set")
+    with LocalCluster(tmp_path, "--refuse-huge-commands", "yes") as local_cluster:
+        assert REFUSED.decode() in str(local_cluster.at_leader(b"SADD", b"set", *ITEMS))
+        leader = local_cluster.leader_of(b"set")
         assert leader.call("CONFIG", "SET", "refuse-huge-commands", "no") == b"OK"
         assert leader.call(b"SADD", b"set", *ITEMS) == COUNT
         leader.kill()
-        trio.wait_ready()
-        assert trio.at_leader(b"SCARD", b"set") == COUNT
+        local_cluster.wait_ready()
+        assert local_cluster.at_leader(b"SCARD", b"set") == COUNT

@@ -8,7 +8,7 @@ import redis
 
 from tests.commands.reference import RawConnection, Reference, split
 from tests.conftest import ServerProcess
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
@@ -91,20 +91,20 @@ def test_the_new_key_class_can_be_combined_with_all(server: ServerProcess) -> No
 
 
 def test_in_a_cluster_only_the_leader_of_a_key_notifies(tmp_path: Path) -> None:
-    with Trio(tmp_path, "--notify-keyspace-events", "KA") as trio:
-        key = trio.key_led_by(trio.nodes[1])
+    with LocalCluster(tmp_path, "--notify-keyspace-events", "KA") as local_cluster:
+        key = local_cluster.key_led_by(local_cluster.nodes[1])
         subscribers = []
-        for node in trio.nodes:
+        for node in local_cluster.nodes:
             pubsub = redis.Redis(port=node.port).pubsub()
             pubsub.psubscribe("__keyspace@0__:*")
             subscribers.append(pubsub)
             pubsub.get_message(timeout=5)
-        assert trio.at_leader(b"SET", key, b"v") == b"OK"
-        assert trio.at_leader(b"DEL", key) == 1
+        assert local_cluster.at_leader(b"SET", key, b"v") == b"OK"
+        assert local_cluster.at_leader(b"DEL", key) == 1
         for event in (b"set", b"del"):
             message = subscribers[1].get_message(timeout=5)
             assert (message["channel"], message["data"]) == (b"__keyspace@0__:" + key, event)
         # A follower has applied both writes by the time it answers a read.
-        for node, pubsub in zip(trio.nodes, subscribers, strict=True):
+        for node, pubsub in zip(local_cluster.nodes, subscribers, strict=True):
             wait_until(lambda node=node: node.call("DBSIZE") == 0)
             assert pubsub.get_message(timeout=0.1) is None

@@ -8,7 +8,7 @@ import pytest
 import redis
 
 from tests.conftest import ServerProcess
-from tests.harness.local_replicated import OneServer
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.load.usage import SNAPSHOT_PROCESS, usages
 
@@ -32,7 +32,7 @@ def signal_snapshot_process(server: ServerProcess, number: int) -> None:
 
 
 def test_a_node_with_5_mb_of_data_stays_below_100_mb(tmp_path: Path) -> None:
-    with OneServer(tmp_path) as cluster, client_of(cluster.leader()) as client:
+    with LocalReplicated(tmp_path) as cluster, client_of(cluster.leader()) as client:
         peaks = [0.0]
 
         def measure() -> None:

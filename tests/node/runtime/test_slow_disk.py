@@ -8,7 +8,7 @@ import pytest
 from respkv.log.files import DirectoryLocked
 from respkv.log.filesystem import RealFileSystem
 from tests.conftest import ServerProcess
-from tests.harness.local_cluster import Trio
+from tests.harness.local_cluster import LocalCluster
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 from tests.processes.injection.slow_disk import slow_flag
 
@@ -30,17 +30,17 @@ def server(tmp_path: Path) -> Iterator[ServerProcess]:
 
 
 def test_failover_works_while_preallocation_stalls(tmp_path: Path) -> None:
-    trio = Trio(tmp_path, program=SLOW)
-    for node in trio.nodes:
+    local_cluster = LocalCluster(tmp_path, program=SLOW)
+    for node in local_cluster.nodes:
         slow_flag(node.directory).touch()
-    with trio:
+    with local_cluster:
         try:
-            assert trio.at_leader(b"SET", b"key", b"before") == b"OK"
-            trio.leader_of(b"key").kill()
-            trio.wait_ready()
-            assert trio.at_leader(b"GET", b"key") == b"before"
+            assert local_cluster.at_leader(b"SET", b"key", b"before") == b"OK"
+            local_cluster.leader_of(b"key").kill()
+            local_cluster.wait_ready()
+            assert local_cluster.at_leader(b"GET", b"key") == b"before"
         finally:
-            for node in trio.nodes:
+            for node in local_cluster.nodes:
                 slow_flag(node.directory).unlink()
 
 
