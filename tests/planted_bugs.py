@@ -84,7 +84,7 @@ BUGS = [
             )
         ],
         test="tests/node/runtime/test_failing_fsync.py::"
-        "test_nobody_opens_a_directory_that_a_killed_server_still_writes_to",
+        "test_a_directory_stays_locked_while_a_killed_servers_helper_writes_to_it",
     ),
     PlantedBug(
         "a follower's batch is taken twice",
@@ -127,7 +127,7 @@ BUGS = [
         "node/multiraft/partitions.py",
         [("            replica.node_changed(number, up)\n", "            pass\n")],
         test="tests/cluster/test_replicated_mode.py::"
-        "test_a_client_of_a_dead_node_takes_nothing_any_more",
+        "test_a_blocked_client_of_a_dead_node_pops_nothing",
     ),
     PlantedBug(
         "a read of a lost script's writes",
@@ -140,7 +140,7 @@ BUGS = [
         "node/frontend/connection.py",
         [("            long.end_with(TryAgain())\n", "            pass\n")],
         test="tests/cluster/failover/test_dirty_reads.py::"
-        "test_a_long_sort_does_not_go_on_in_a_keyspace_that_was_lost",
+        "test_a_long_sort_does_not_resume_in_a_discarded_keyspace",
     ),
     PlantedBug(
         "an uncommitted function is called",
@@ -178,14 +178,14 @@ BUGS = [
         "replica/apply/unblock.py",
         [("0 < waiter.deadline_ms < keyspace.now_ms", "False")],
         test="tests/cluster/failover/test_gone_consumers.py::"
-        "test_a_call_whose_timeout_has_passed_takes_nothing",
+        "test_a_timed_out_call_pops_nothing",
     ),
     PlantedBug(
         "a frozen follower's calls are served",
         "replica/core/blocking.py",
         [("            self._drop_waits_of_unresponsive()\n", "            pass\n")],
         test="tests/cluster/failover/test_gone_consumers.py::"
-        "test_calls_of_a_frozen_follower_take_nothing_until_it_is_back",
+        "test_calls_of_a_frozen_follower_pop_nothing_until_it_resumes",
     ),
     PlantedBug(
         "a cancellation is lost without a leader",
@@ -199,7 +199,7 @@ BUGS = [
         "node/commands/client_list.py",
         [("node.replica.answer_after_batch(caller)", "pass")],
         test="tests/cluster/failover/test_gone_consumers.py::"
-        "test_a_killed_client_takes_nothing_once_client_kill_has_answered",
+        "test_a_killed_client_pops_nothing_after_client_kill_replies",
     ),
     PlantedBug(
         "a leader with a hung disk stays",
@@ -248,7 +248,7 @@ BUGS = [
         "node/cluster/health_monitor.py",
         [("state = CATCHING_UP", "pass")],
         test="tests/cluster/failover/test_health.py::"
-        "test_a_restarted_node_is_ready_only_once_it_has_what_it_missed",
+        "test_a_restarted_node_is_ready_only_after_catching_up",
     ),
     PlantedBug(
         "PONG before the log is applied",
