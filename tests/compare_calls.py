@@ -114,8 +114,8 @@ CLUSTER_CALLS: Final = """
 """
 
 REFUSALS: Final = (
-    *(b" is not taken here: ", b"there would be 2 nodes for 3 copies"),
-    b"modules cannot be loaded here",
+    *(b" is not supported: ", b"only 2 nodes would remain for a replication factor of 3"),
+    b"modules are not supported",
     *(b"FAILOVER requires connected replicas", b"a Redis replica cannot follow this server"),
     *(b"No scripts in execution right now", b"No samples available for event"),
 )

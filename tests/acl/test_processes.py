@@ -108,7 +108,10 @@ def test_permissions_change_during_a_tls_handshake(tmp_path: Path) -> None:
 
 def test_empty_user_name_is_refused(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
-        assert server.ask(b'ACL SETUSER "" on nopass +eval') == b"-ERR a user needs a name\r\n"
+        assert (
+            server.ask(b'ACL SETUSER "" on nopass +eval')
+            == b"-ERR the username must not be empty\r\n"
+        )
 
 
 def test_new_node_without_a_replica_enforces_the_acl_of_its_cluster(tmp_path: Path) -> None:

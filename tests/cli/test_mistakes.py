@@ -56,7 +56,7 @@ def respkv(*arguments: str) -> tuple[int, str]:
         (
             "server --cluster-enabled yes --cluster-peers a:1 --bind 0.0.0.0 --port 0 "
             "--dir /proc/nothing".split(),
-            "cluster-secret is empty: whoever reaches",
+            "cluster-secret is empty: anyone who can reach",
         ),
     ],
     ids=" ".join,
@@ -115,8 +115,8 @@ def test_every_command_has_help(command: str) -> None:
 @pytest.mark.parametrize(
     ("content", "message"),
     [
-        (b'port 0\nrequirepass "secret\n', "line 2: a quotation has no end"),
-        (b"port 0\nrequirepass secret\0\n", "line 2: there is a zero byte"),
+        (b'port 0\nrequirepass "secret\n', "line 2: unbalanced quotes"),
+        (b"port 0\nrequirepass secret\0\n", "line 2: unexpected NUL byte"),
     ],
 )
 def test_a_syntax_error_names_the_file_and_line(
@@ -134,9 +134,12 @@ def test_a_syntax_error_names_the_file_and_line(
 @pytest.mark.parametrize(
     ("options", "message"),
     [
-        (["--port", "{port}"], "that is the ordinary port already; give it a port of its own"),
-        (["--http-port", "{port}"], "that is http-port already"),
-        (["--cluster-enabled", "yes", "--cluster-port", "{port}"], "other nodes come in there"),
+        (["--port", "{port}"], "already used by port; choose another port"),
+        (["--http-port", "{port}"], "already used by http-port"),
+        (
+            ["--cluster-enabled", "yes", "--cluster-port", "{port}"],
+            "already used by the cluster bus",
+        ),
     ],
     ids=str,
 )

@@ -70,12 +70,12 @@ def test_tls_errors_give_the_next_step(server: TlsServer, tmp_path: Path) -> Non
     ca = ("--cacert", server.authority.cert)
     cases = [
         ((), "if the server requires TLS, add --tls"),
-        (("--tls",), "name its authority with --cacert"),
-        (("--tls", "--cacert", untrusted_ca.cert), "name its authority with --cacert"),
-        (("--tls", *ca), "name yours with --cert and --key"),
-        (("--tls", *ca, "--cert", untrusted.cert, "--key", untrusted.key), "the authority of --cert"),
+        (("--tls",), "specify its CA with --cacert"),
+        (("--tls", "--cacert", untrusted_ca.cert), "specify its CA with --cacert"),
+        (("--tls", *ca), "requires a client certificate: use --cert and --key"),
+        (("--tls", *ca, "--cert", untrusted.cert, "--key", untrusted.key), "the CA of --cert"),
         (("--tls", *ca, "--cert", expired.cert, "--key", expired.key), "--cert has expired"),
-        (("--tls", *ca, "--cert", untrusted.cert, "--key", expired.key), f"not the key of --cert {untrusted.cert}"),
+        (("--tls", *ca, "--cert", untrusted.cert, "--key", expired.key), f"does not match --cert {untrusted.cert}"),
         (("--tls", *ca, "--cert", untrusted.cert), "--key is missing"),
         (("--tls", "--cacert", "/nowhere"), "--cacert /nowhere: No such file"),
         (ca, "require --tls"),
@@ -92,7 +92,7 @@ def test_a_server_whose_certificate_has_expired(tmp_path: Path) -> None:
     options = ("--tls-auth-clients", "no")
     with TlsServer(tmp_path / "data", *options, authority=authority, own=own) as server:
         output = run("ping", "--port", str(server.tls_port), *tls_options(server))[1]
-    assert "certificate has expired: have a new one made for the server" in output
+    assert "certificate has expired: renew the server's certificate" in output
 
 
 @pytest.mark.usefixtures("redis_programs")  # it runs the redis-cli line that is printed
@@ -127,4 +127,4 @@ def test_a_dev_cluster_reports_missing_openssl(tmp_path: Path) -> None:
 def test_a_server_without_tls(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
         output = run("ping", "--port", str(server.port), "--tls")[1]
-    assert "speaks without TLS" in output
+    assert "that port does not use TLS" in output

@@ -176,7 +176,7 @@ def test_without_a_quorum_commands_wait_and_then_fail_with_the_reason() -> None:
         with survivor.redis() as client:
             # Commands that were in flight when the leader died have an unknown outcome.
             for call in (lambda: client.set("a", 1), lambda: client.get("a")):
-                wait_until(lambda call=call: "does not reach a majority" in error_of(call))
+                wait_until(lambda call=call: "cannot reach a majority" in error_of(call))
 
 
 def test_each_subscriber_receives_a_keyspace_notification_once(

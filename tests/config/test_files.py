@@ -55,20 +55,20 @@ def test_a_password_is_the_bytes_that_redis_reads(
 @pytest.mark.parametrize(
     ("line", "message"),
     [
-        (b"requirepass", "its value is missing"),
-        (b"requirepass my secret", "it takes one value"),
-        (b"requirepass secret # changed by Bob", "a comment in a line of its own"),
-        (b'requirepass "secret"s', "a quotation has no end, or no blank behind it"),
-        (b"requirepass it's", "a quotation has no end"),
-        (b"maxmemory=100mb", "a blank has to separate"),
-        (b"maxmemory: 100mb", "a blank has to separate"),
-        (b"maxmemory\xc2\xa0100mb", "'maxmemory\\xa0100mb': a blank has to separate"),
-        (b"maxmemroy 100mb", "'maxmemroy': it is unknown"),
-        (b"maxmemory 100 mb", "it takes one value"),
+        (b"requirepass", "the value is missing"),
+        (b"requirepass my secret", "expected one value"),
+        (b"requirepass secret # changed by Bob", "put comments on a line of their own"),
+        (b'requirepass "secret"s', "unbalanced quotes, or no space after a closing quote"),
+        (b"requirepass it's", "unbalanced quotes"),
+        (b"maxmemory=100mb", "a space must separate"),
+        (b"maxmemory: 100mb", "a space must separate"),
+        (b"maxmemory\xc2\xa0100mb", "'maxmemory\\xa0100mb': a space must separate"),
+        (b"maxmemroy 100mb", "'maxmemroy': unknown directive; did you mean 'maxmemory'?"),
+        (b"maxmemory 100 mb", "expected one value"),
         (b"protected-mode true", "argument must be 'yes' or 'no'"),
         (b"save 900", "Invalid save parameters"),
         (b"save 900 1 # often", "Invalid save parameters"),
-        (b"hz 10\0", "there is a zero byte"),
+        (b"hz 10\0", "unexpected NUL byte"),
     ],
 )
 def test_lines_that_redis_refuses_are_refused_with_file_and_line_number(
@@ -83,16 +83,19 @@ def test_lines_that_redis_refuses_are_refused_with_file_and_line_number(
 @pytest.mark.parametrize(
     ("line", "remedy"),
     [
-        (b"aclfile users.acl\nuser alice on", "move this line there"),
+        (b"aclfile users.acl\nuser alice on", "move this line to the ACL file"),
         (b"user alice on\nuser alice off", "line 1 already"),
         (b"user default on nopass ~* &* +@all\nrequirepass b", "remove one of the two"),
-        (b'rename-command FLUSHALL ""', "keep strangers out with requirepass"),
+        (b'rename-command FLUSHALL ""', "restrict access with requirepass"),
         (b"replicaof 10.0.0.1 6379", "copy the data once with MIGRATE"),
         (b"slaveof 10.0.0.1 6379", "copy the data once with MIGRATE"),
         (b"loadmodule /x.so", "remove this line if nothing needs them"),
         (b"search.timeout 5", "remove this line if nothing needs them"),
-        (b"min-replicas-to-write 1", "make this server a node of a cluster"),
-        (b"min-replicas-to-write 2\ncluster-enabled yes", "1 other nodes hold a write"),
+        (b"min-replicas-to-write 1", "run this server in a cluster"),
+        (
+            b"min-replicas-to-write 2\ncluster-enabled yes",
+            "must be at most 1, the number of other nodes",
+        ),
     ],
 )
 def test_unsupported_or_conflicting_safety_directives_are_refused_with_a_remedy(
@@ -149,9 +152,9 @@ def test_files_are_included_where_redis_finds_them(tmp_path: Path) -> None:
     ("line", "message"),
     [
         ("include {}/nowhere.conf", "nowhere.conf: No such file"),
-        ("include {}/respkv.conf", "it includes itself"),
+        ("include {}/respkv.conf", "the file includes itself"),
         ("include {}/bad.conf", "bad.conf line 2: 'hz'"),
-        ("include a b", "include takes the path of one file"),
+        ("include a b", "include takes one path"),
         ("include {}", "Is a directory"),
     ],
 )
@@ -182,9 +185,9 @@ def test_any_encoding_with_a_byte_order_mark_is_read(
 @pytest.mark.parametrize(
     ("content", "message"),
     [
-        ("requirepass x\n".encode("utf-16-le"), "line 1: there is a zero byte; save the file as UTF-8"),
-        (codecs.BOM_UTF16_LE + b"\x00\xd8", "it begins as utf-16-le text, and is none"),
-        (b"# mine\rrequirepass x\r", "save it with line feeds"),
+        ("requirepass x\n".encode("utf-16-le"), "line 1: unexpected NUL byte; save the file as UTF-8"),
+        (codecs.BOM_UTF16_LE + b"\x00\xd8", "a utf-16-le byte order mark, but is not valid utf-16-le"),
+        (b"# mine\rrequirepass x\r", "save the file with line feeds"),
     ],
 )  # fmt: skip
 def test_text_whose_encoding_would_hide_lines_is_refused(
@@ -197,8 +200,8 @@ def test_text_whose_encoding_would_hide_lines_is_refused(
     ("argument", "message"),
     [
         ("“x”".encode(), "typographic quotes"),
-        ("x\xa0".encode(), "blanks in it that separate nothing"),
-        (b"\x93x\x94", "bytes in it that are no UTF-8"),
+        ("x\xa0".encode(), "Unicode spaces in it, which do not separate arguments"),
+        (b"\x93x\x94", "invalid UTF-8 in it"),
     ],
 )
 def test_suspicious_characters_cause_a_warning(

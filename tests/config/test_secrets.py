@@ -28,7 +28,7 @@ def test_secret_file_may_have_a_newline_or_byte_order_mark(tmp_path: Path, data:
 
 @pytest.mark.parametrize(
     ("data", "message"),
-    [(b"", "it holds nothing"), (b"\n", "nothing"), (b"a\nb\n", "several lines")],
+    [(b"", "the file holds nothing"), (b"\n", "nothing"), (b"a\nb\n", "several lines")],
 )
 def test_file_without_exactly_one_secret_is_refused(
     tmp_path: Path, data: bytes, message: str

@@ -175,7 +175,7 @@ def test_shipped_file_is_accepted_with_one_log_line(tmp_path: Path, version: str
     config = read_config(str(file), [])
     assert config["client-output-buffer-limit"]["pubsub"].hard == 32 << 20
     (warning,) = config.pop_warnings()
-    names = warning.partition("these options have no meaning here: ")[2].split(", ")
+    names = warning.partition("these options are ignored: ")[2].split(", ")
     assert "appendonly" in names  # the file sets it to no
     assert "hz" not in names  # the file sets the default value
 
@@ -195,4 +195,4 @@ def test_a_server_starts_with_a_shipped_file(tmp_path: Path, version: str) -> No
         redis.Redis(port=server.port) as client,
     ):
         assert client.get("a") == b"1"
-    assert server.log.read_text().count("have no meaning here") == 2
+    assert server.log.read_text().count("these options are ignored") == 2

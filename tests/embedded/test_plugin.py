@@ -93,7 +93,12 @@ def test_failure_shows_the_last_log_lines_of_the_nodes(run):
             respkv_cluster_factory(1).kill(1)
             assert False
     """
-    lines = ["*Captured respkv log*", "node 1, port *", "*ready on*", "killed on purpose"]
+    lines = [
+        "*Captured respkv log*",
+        "node 1, port *",
+        "*ready on*",
+        "killed by the parent process",
+    ]
     run(tests).stdout.fnmatch_lines(lines)
 
 

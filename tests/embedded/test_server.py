@@ -49,12 +49,12 @@ def test_options_are_keywords_and_the_password_is_in_no_process_list(monkeypatch
             b"p@ss" not in (process / "cmdline").read_bytes() + (process / "environ").read_bytes()
         )
     assert not process.exists()
-    with pytest.raises(respkv.Error, match="does not run"):
+    with pytest.raises(respkv.Error, match="is not running"):
         server.client()
 
 
 def test_failed_start_reports_the_reason(left_behind):
-    with pytest.raises(respkv.Error, match="'max-memory': it is unknown"):
+    with pytest.raises(respkv.Error, match="unknown option --max-memory; did you mean --maxmemory"):
         respkv.Server(max_memory=1).start()
     with (
         socket.create_server(("127.0.0.1", 0)) as taken,

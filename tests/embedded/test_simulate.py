@@ -140,7 +140,7 @@ def test_failure_that_does_not_reproduce_is_still_reported():
 
 
 async def test_usage_errors_are_reported():
-    with pytest.raises(RuntimeError, match="plain `def`"):
+    with pytest.raises(RuntimeError, match="synchronous function"):
         simulate(print)
     with pytest.raises(ValueError, match="some of crashes, cuts"):
         simulate(print, troubles=["fire"])

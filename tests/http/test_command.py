@@ -40,15 +40,15 @@ def test_commands_are_routed_to_their_keys(http):
 @pytest.mark.parametrize(
     ("argv", "says"),
     [
-        (["SUBSCRIBE", "news"], "a connection that stays open"),
+        (["SUBSCRIBE", "news"], "a persistent connection"),
         (["multi"], "/upstash/multi-exec"),
-        (["BLPOP", "a", 0], "Ask again instead"),
+        (["BLPOP", "a", 0], "poll instead"),
         (["XREAD", "BLOCK", 0, "STREAMS", "a", "$"], "with BLOCK"),
-        (["CLIENT", "REPLY", "OFF"], "share theirs"),
-        (["SUBSCRIBE news"], "name of the command alone"),
+        (["CLIENT", "REPLY", "OFF"], "share connections"),
+        (["SUBSCRIBE news"], "just the command name"),
         ([], "as an array"),
         ({"SET": "a"}, "as an array"),
-        (["SET", "a", None], "An argument is"),
+        (["SET", "a", None], "An argument must be"),
         (["SET", "a", "\ud800"], "surrogate"),
     ],
 )

@@ -32,7 +32,7 @@ def test_a_node_is_killed_paused_and_started_and_no_write_is_lost() -> None:
         wait_until(lambda: http.get("/overview")["state"] == "degraded")
         wait_until(makes_progress)
         status, problem = http.ask("/dev/nodes/2/pause", "POST")
-        assert (status, "it can take start" in problem["detail"]) == (409, True)
+        assert (status, "; use start" in problem["detail"]) == (409, True)
         assert http.ask("/dev/nodes/2/start", "POST")[0] == 200
         wait_until(lambda: http.get("/overview")["state"] == "ok")
         assert http.ask("/dev/nodes/3/pause", "POST")[1]["state"] == "paused"

@@ -100,7 +100,7 @@ def test_without_a_quorum_the_status_is_503_and_nothing_is_written(tmp_path):
         wait_until(is_refused)
         refused = http.put(f"/kv/{key}", json={"value": "meanwhile"})
         assert refused.status_code == 503
-        assert "Nothing was done" in refused.json()["detail"]
+        assert "Nothing was changed" in refused.json()["detail"]
         local_cluster.start(local_cluster.nodes[0])
         assert value_of(http.get(f"/kv/{key}")) == "before"
 

@@ -271,13 +271,17 @@ def test_concurrent_patches_are_all_applied(http, served):
 @pytest.mark.parametrize(
     ("status", "says", "request_"),
     [
-        (400, "not JSON", {"content": b"{", "headers": {"Content-Type": "application/json"}}),
+        (400, "not valid JSON", {"content": b"{", "headers": {"Content-Type": "application/json"}}),
         (
             400,
-            "not JSON",
+            "not valid JSON",
             {"content": b'{"value":NaN}', "headers": {"Content-Type": "application/json"}},
         ),
-        (400, "not UTF-8", {"content": b"\xff", "headers": {"Content-Type": "application/json"}}),
+        (
+            400,
+            "not valid UTF-8",
+            {"content": b"\xff", "headers": {"Content-Type": "application/json"}},
+        ),
         (
             400,
             "nested",
@@ -286,10 +290,10 @@ def test_concurrent_patches_are_all_applied(http, served):
         (400, '{"value": ...}', {"json": {"name": "Ada"}}),
         (400, '{"value": ...}', {"json": [1]}),
         (400, "base64", {"json": {"base64": "?"}}),
-        (400, "no option 'tll'", {"json": {"value": 1}, "params": {"tll": "5"}}),
+        (400, "Unknown parameter 'tll'", {"json": {"value": 1}, "params": {"tll": "5"}}),
         (413, "32 MiB", {"content": b"x" * (33 << 20)}),
-        (400, "Nothing was sent", {}),
-        (415, "A form", {"data": {"a": "b"}}),
+        (400, "The body is empty", {}),
+        (415, "Forms are refused", {"data": {"a": "b"}}),
         (415, "Content-Encoding", {"content": b"x", "headers": {"Content-Encoding": "gzip"}}),
     ],
 )

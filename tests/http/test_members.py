@@ -63,7 +63,7 @@ def test_a_node_is_added_drained_reactivated_and_removed(
     assert http.ask("/cluster/moves", "DELETE")[0] in (200, 202)
     status, answer = http.ask("/cluster/moves", "POST", {"partition": 0, "to": node_id})
     # A replica was already moving there, so the move may finish at once, or be complete.
-    assert status in (200, 202) or "has, or will have, a copy" in answer["detail"]
+    assert status in (200, 202) or "has, or will have, a replica" in answer["detail"]
     assert settled(http, node_id)["copies"] > 0
 
     admin_request("DELETE")
@@ -86,9 +86,9 @@ def admin_requester(http: HttpServer, path: str) -> Callable[..., None]:
 @pytest.mark.parametrize(
     ("method", "path", "body", "status", "reason"),
     [
-        ("PUT", "/cluster/copies", {"copies": 4}, 409, "do not fit on 3 nodes"),
+        ("PUT", "/cluster/copies", {"copies": 4}, 409, "must be between 1 and 3,"),
         ("PUT", "/cluster/copies", {"copies": 0}, 400, "greater than or equal to 1"),
-        ("POST", "/cluster/nodes", {}, 409, "GET /cluster/nodes lists who waits"),
+        ("POST", "/cluster/nodes", {}, 409, "GET /cluster/nodes lists the nodes waiting to join"),
         ("POST", "/cluster/nodes", {"id": "0" * 40}, 409, "waiting: none"),
         ("PATCH", f"/cluster/nodes/{'0' * 40}", {"duty": "drained"}, 404, "no node of this"),
         ("POST", "/cluster/moves", {"partition": 99, "to": "0" * 40}, 404, "no node of this"),

@@ -33,7 +33,7 @@ def test_a_standalone_server_is_one_node_with_one_partition(server: ServerProces
     with HttpServer(server.port) as http:
         http.wait_healthy()
         found = http.get("/overview")
-    assert (found["state"], found["reason"]) == ("ok", "The server answers")
+    assert (found["state"], found["reason"]) == ("ok", "The server is up")
     assert not any([found[name] for name in ("is_cluster", "is_dev", "can_grow")])
     assert found["keys"] == 1
     (node,) = found["nodes"]
@@ -132,12 +132,12 @@ def test_a_killed_leader_is_reported_with_its_successor(tmp_path: Path) -> None:
                 for found in itertools.islice(events, int(WAIT_TIMEOUT_SECONDS))
                 if found["state"] == "degraded"
             )
-            assert f"127.0.0.1:{leader.port} does not answer" in after["reason"]
+            assert f"127.0.0.1:{leader.port} is unreachable" in after["reason"]
             assert [node["port"] for node in after["nodes"] if not node["up"]] == [leader.port]
             assert _leader(after, key, ports) in {node.port for node in local_cluster.running()}
             texts = [event["text"] for event in after["events"]]
-            assert f"127.0.0.1:{leader.port} is gone" in texts
-            assert any(text.endswith(f"after 127.0.0.1:{leader.port}") for text in texts)
+            assert f"127.0.0.1:{leader.port} is down" in texts
+            assert any(text.endswith(f"from 127.0.0.1:{leader.port}") for text in texts)
             owner = http.get("/cluster/owner/balance")
             assert owner["slot"] == slot_of(key)
             assert owner["owner"]["port"] != leader.port

@@ -97,7 +97,7 @@ def test_errors_name_the_wrong_tls_option(authority: Authority) -> None:
     for options, why in (
         (("--https-cert", own.cert), "--https-key is missing"),
         (("--https-cert", "/nowhere", "--https-key", own.key), "--https-cert /nowhere: No such"),
-        (("--cacert", authority.cert), "are for --tls"),
+        (("--cacert", authority.cert), "require --tls"),
     ):
         status, output = run("http", *options)
         assert status == 2

@@ -128,7 +128,7 @@ def test_closed_segments_give_the_entries_that_were_not_replaced() -> None:
     assert found == [entry(i, 1) for i in range(8, 16)] + [entry(i, 3) for i in range(16, 31)]
     with pytest.raises(LogDamaged, match="end at entry 35"):
         list(read_entries(disk, DIRECTORY, names, 0, 7, 36))
-    with pytest.raises(LogDamaged, match="batch 8 of a closed segment does not fit"):
+    with pytest.raises(LogDamaged, match="batch 8 of a closed segment is missing or corrupt"):
         list(read_entries(disk, DIRECTORY, names[:1] + names[2:], 0, 0, 10))
 
 

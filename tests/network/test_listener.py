@@ -147,7 +147,7 @@ def test_server_without_any_listener_does_not_start(tmp_path: Path, places: list
     server = ServerProcess(tmp_path / "data", *places)
     server.launch()
     assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 1
-    assert "nobody could connect: name a --port" in server.log.read_text()
+    assert "no listener is configured: set --bind with --port" in server.log.read_text()
 
 
 @pytest.mark.parametrize(("option", "mode"), [("0", 0o755), ("770", 0o770)])

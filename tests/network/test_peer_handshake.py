@@ -97,7 +97,7 @@ def test_another_cluster_is_refused_by_both_sides() -> None:
 def test_unknown_semantics_are_refused_by_both_sides_whatever_follows_them() -> None:
     dialer, acceptor = pair()
     for handle in (acceptor.challenge, dialer.proof):
-        with pytest.raises(WrongVersion, match="install a newer one here"):
+        with pytest.raises(WrongVersion, match="upgrade this node"):
             handle(b"\xff\x00 of a layout unknown today")
 
 
@@ -129,7 +129,7 @@ def test_unknown_node_id_is_refused() -> None:
 
 def test_unexpected_node_is_refused_by_both_sides() -> None:
     dialer, acceptor = pair(wanted="c")
-    with pytest.raises(ForeignNode, match="it looks for 'c', this is b"):
+    with pytest.raises(ForeignNode, match="the peer expects 'c', but this node is b"):
         acceptor.challenge(dialer.hello())
     challenge = acceptor.challenge(pair()[0].hello())
     with pytest.raises(ForeignNode, match="'b'"):
@@ -161,7 +161,7 @@ def test_reflected_challenge_and_proof_are_refused() -> None:
     with pytest.raises(WrongSecret):
         dialer.finish(proof)  # the dialer's own proof, reflected as the acceptor's
     mirror = Acceptor(Identity("b", "cluster", b"unknown"), {"a"}.__contains__, nonce(1))
-    with pytest.raises(WrongSecret, match="own challenge"):
+    with pytest.raises(WrongSecret, match="echoed our challenge"):
         dialer.proof(mirror.challenge(dialer.hello()))
 
 

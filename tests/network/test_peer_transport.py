@@ -652,7 +652,7 @@ async def test_frame_with_a_corrupted_length_times_out(
             while node.network.counters.bytes_received == received:
                 await node.network.drain()
         assert await raw.frame() is None
-    assert "a frame does not end" in cluster.monitor.lines[0]
+    assert "timed out waiting for the end of a frame" in cluster.monitor.lines[0]
 
 
 @pytest.mark.parametrize(("sender", "recipient"), [(3, 2), (1, 3)])

@@ -64,11 +64,11 @@ def test_standalone_and_cluster_directories_are_not_interchangeable(
     standalone.options = ("--cluster-enabled", "yes")
     standalone.launch()
     assert standalone.process.wait(30) == 1
-    assert "holds data, but not of a cluster's node" in standalone.log.read_text()
+    assert "contains data that does not belong to a cluster node" in standalone.log.read_text()
     member = ServerProcess(tmp_path / "member", "--cluster-enabled", "yes")
     with member:
         pass
     member.options = ()
     member.launch()
     assert member.process.wait(30) == 1
-    assert "is that of a cluster's node" in member.log.read_text()
+    assert "belongs to a cluster node" in member.log.read_text()

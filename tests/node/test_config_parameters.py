@@ -179,7 +179,7 @@ def test_ignored_options_are_logged_once(tmp_path: Path) -> None:
         client.config_set("maxmemory-samples", 6)
         client.config_set("save", "60 1", "appendonly", "no")
         client.execute_command("CONFIG REWRITE")
-    prefix = "these options have no meaning here: "
+    prefix = "these options are ignored: "
     logged = [line.partition(prefix)[2] for line in log.read_text().splitlines() if prefix in line]
     assert logged == ["replica-priority", "hz", "save, appendonly"]
     lines = file.read_text().splitlines()

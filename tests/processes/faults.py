@@ -271,7 +271,7 @@ async def fill_disk(context: FaultContext) -> None:
     flag.touch()
     try:
         async with asyncio.timeout(WAIT_TIMEOUT_SECONDS):
-            while "writes: MISCONF No room" not in full.log_text()[logged_before:]:
+            while "writes: MISCONF No disk space" not in full.log_text()[logged_before:]:
                 await _lead_and_fill_log(context, full, BULK_WRITES_MAX)
             while full.port in await asyncio.to_thread(context.local_cluster.leaders):
                 await _fill_log(context, full, BULK_PIPELINE)

@@ -106,7 +106,7 @@ async def _begin_replacement(
     """Return a replacement that is catching up, the other nodes, and the running command."""
     lost, others, old_id = await _lose(context)
     command = start_replace_command(others[0], old_id)
-    await logged(others[1], f"is in the place of {old_id}")
+    await logged(others[1], f"node {old_id} was replaced by node ")
     await asyncio.sleep(context.rng.random() * COPYING_SECONDS)
     return lost, others, command
 

@@ -101,5 +101,5 @@ def test_decode_errors_name_the_cause() -> None:
     with pytest.raises(PeerCodecError, match="entry 8 is longer"):
         decode_message(append, 0, len(append) - 1)
     beyond = b"".join(encode_message(0, SnapshotChunk(1, 2, 3, 4, 5, 10, 12, b"abc")))
-    with pytest.raises(PeerCodecError, match="behind its file of 12 bytes"):
+    with pytest.raises(PeerCodecError, match="past its file of 12 bytes"):
         decode_message(beyond, 0, len(beyond))

@@ -136,7 +136,7 @@ def test_the_sender_of_a_poison_entry_gets_an_error_and_others_succeed() -> None
     node.write(other, b"GETSET", b"key", b"other")
     first, second = node.forwarded()
     node.append(first, second, (b"%d" % (node.last[0] + 1), VOID))
-    assert poisoned.replies[0].startswith(b"-ERR this has ended the process of every node")
+    assert poisoned.replies[0].startswith(b"-ERR this command crashed every node")
     assert other.replies == [b"$-1\r\n"]
     node.elect()
     assert node.forwarded() == []

@@ -86,7 +86,7 @@ def test_nothing_runs_for_a_deleted_user(node: Leader) -> None:
     node.change(2, b"bob", b"DROP")
     node.submit(bob, b"SET", b"key", b"1")
     assert node.keys_among(b"key") == b""
-    assert bob.replies == [b"-NOPERM the user who has sent this does not exist any more\r\n"]
+    assert bob.replies == [b"-NOPERM the user that sent this command no longer exists\r\n"]
 
 
 @pytest.mark.parametrize("first", [[b"SET", b"key", b"1"], [b"EVAL", SETS, b"0", b"key"]])

@@ -202,7 +202,7 @@ def test_nodes_with_different_initial_clusters_never_bootstrap() -> None:
     boot(cluster)
     cluster.world.run_until(TIMEOUT)
     assert not any(node.booted for node in cluster.nodes.values())
-    assert "keep different geneses" in cluster.nodes[1].bootstrap_error
+    assert "have different initial clusters" in cluster.nodes[1].bootstrap_error
 
 
 def test_a_directory_wiped_before_all_have_confirmed_stops_bootstrap() -> None:
@@ -214,7 +214,7 @@ def test_a_directory_wiped_before_all_have_confirmed_stops_bootstrap() -> None:
     boot(cluster)
     cluster.world.run_until(TIMEOUT)
     assert not any(node.booted for node in cluster.nodes.values())
-    assert "at 127.0.0.1:7002 is a new node" in cluster.nodes[1].bootstrap_error
+    assert "at 127.0.0.1:7002 lost its data directory" in cluster.nodes[1].bootstrap_error
     assert "start all nodes with empty ones" in cluster.nodes[1].bootstrap_error
 
 

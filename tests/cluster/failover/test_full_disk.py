@@ -14,7 +14,7 @@ from tests.processes.injection.full_disk import full_flag, make_full
 
 pytestmark = pytest.mark.system
 
-REFUSALS = ("MISCONF No room", *NOT_RUN)  # NOT_RUN errors occur while leadership moves
+REFUSALS = ("MISCONF No disk space", *NOT_RUN)  # NOT_RUN errors occur while leadership moves
 MEGABYTE = b"x" * (1 << 20)
 FILLING_WRITES_MAX = 200  # one megabyte each, enough for several segments
 
@@ -76,7 +76,7 @@ def test_leaders_stay_and_log_a_warning_when_all_disks_are_full(
             ):  # a write may also block until there is disk space
                 answers.append(fill(node, local_cluster.key_led_now(node), seconds=2))
         return any(
-            "no follower that is reached takes over" in n.log_text() for n in local_cluster.nodes
+            "no reachable follower accepts leadership" in n.log_text() for n in local_cluster.nodes
         )
 
     wait_until(is_logged)

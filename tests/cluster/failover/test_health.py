@@ -94,7 +94,7 @@ def test_a_node_that_was_frozen_does_not_blame_its_peers(nodes: SimulatedCluster
         nodes.advance(10)
         nodes.resume(frozen)
         nodes.advance(0.5)
-        assert "not reached" not in frozen.log_text()[logged:]
+        assert "unreachable" not in frozen.log_text()[logged:]
         assert readiness(frozen) == "ready"
         assert listening.call("PING") == [b"pong", b""]
 
@@ -214,7 +214,7 @@ def test_nodes_that_reach_a_majority_stay_ready_while_some_partitions_have_no_qu
         cluster.advance(3)
         assert [readiness(node) for node in (third, *rest)] == ["ready"] * 3
         problems, tolerated = verdict([third, *rest])
-        assert "has the alarm no_leader" in problems[0]
+        assert "raised alarm no_leader" in problems[0]
         assert tolerated == 0
         third.kill()
         cluster.advance(3)
@@ -260,10 +260,10 @@ def test_the_tolerance_counts_only_nodes_that_serve(nodes: SimulatedCluster) -> 
     first, second, third = nodes.nodes
     assert verdict(nodes.nodes) == ([], 1)
     third.machine.node.alarms.set("clock", "its clock is wrong")
-    assert verdict(nodes.nodes) == ([f"{third.port} has the alarm clock: its clock is wrong"], 1)
+    assert verdict(nodes.nodes) == ([f"{third.port} raised alarm clock: its clock is wrong"], 1)
     third.machine.node.alarms.clear("clock")
     third.machine.node.alarms.set("disk", "its disk hangs", blocks_serving=True)
-    assert verdict(nodes.nodes) == ([f"{third.port} has the alarm disk: its disk hangs"], 0)
+    assert verdict(nodes.nodes) == ([f"{third.port} raised alarm disk: its disk hangs"], 0)
     assert readiness(third) == "disk"
     third.kill()
     assert verdict([first, second])[1] == 0
@@ -274,7 +274,7 @@ def test_a_broken_link_between_two_running_nodes_is_a_problem() -> None:
         _, first, second = leader_first(cluster)
         cluster._network.network.cut.add((first.machine.id, second.machine.id))
         cluster.advance(2)
-        assert verdict(cluster.nodes)[0] == [f"{second.port} does not reach {first.port}"]
+        assert verdict(cluster.nodes)[0] == [f"{second.port} cannot reach {first.port}"]
 
 
 @pytest.mark.parametrize(

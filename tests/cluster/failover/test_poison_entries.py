@@ -34,7 +34,7 @@ def test_a_server_skips_an_entry_that_crashed_it_twice(tmp_path: Path, end: str)
         server.kill()
         server.start()
         assert server.ask(b"GET key") == b"$12\r\nbefore,after\r\n"
-        assert "is left out" in server.log.read_text()
+        assert "is skipped" in server.log.read_text()
 
 
 def test_a_cluster_skips_an_entry_that_crashes_every_node(tmp_path: Path) -> None:

@@ -43,9 +43,9 @@ def test_conflicting_peer_lists_prevent_bootstrap_and_both_sides_log_it(tmp_path
     three.peers = f"127.0.0.1:{one.port} 127.0.0.1:{three.port}"
     try:
         launch(local_cluster)
-        wait_for_log(one, f"127.0.0.1:{three.port} refuses: ERR its cluster-peers are ")
-        wait_for_log(two, f"127.0.0.1:{three.port} refuses: ERR its cluster-peers are ")
-        wait_for_log(three, f"127.0.0.1:{one.port} refuses: ERR its cluster-peers are ")
+        wait_for_log(one, f"127.0.0.1:{three.port} refuses: ERR cluster-peers does not match; ")
+        wait_for_log(two, f"127.0.0.1:{three.port} refuses: ERR cluster-peers does not match; ")
+        wait_for_log(three, f"127.0.0.1:{one.port} refuses: ERR cluster-peers does not match; ")
         assert all(is_loading(node) for node in local_cluster.nodes)
         three.kill()
         three.peers = one.peers
@@ -63,8 +63,8 @@ def test_every_peer_with_a_different_list_is_logged(tmp_path: Path) -> None:
     try:
         launch(local_cluster)
         for node in (two, three):
-            wait_for_log(one, f"127.0.0.1:{node.port} refuses: ERR its cluster-peers are ")
-            wait_for_log(node, f"127.0.0.1:{one.port} refuses: ERR its cluster-peers are ")
+            wait_for_log(one, f"127.0.0.1:{node.port} refuses: ERR cluster-peers does not match; ")
+            wait_for_log(node, f"127.0.0.1:{one.port} refuses: ERR cluster-peers does not match; ")
         assert all(is_loading(node) for node in local_cluster.nodes)
     finally:
         local_cluster.__exit__()
@@ -81,7 +81,7 @@ def test_a_node_missing_from_its_own_peer_list_logs_it(tmp_path: Path) -> None:
         three.launch()
         one.launch()  # the other two cannot bootstrap before they are launched
         two.launch()
-        wait_for_log(three, "the cluster does not form: ")
+        wait_for_log(three, "cluster bootstrap is blocked: ")
         assert is_loading(three)
         for node in (one, two):
             node.wait_ready()
@@ -126,7 +126,7 @@ def test_a_peer_address_with_another_protocol_is_logged(tmp_path: Path, response
         try:
             one.launch()
             two.launch()
-            named = f"what answers at 127.0.0.1:{three.port} is no respkv"
+            named = f"the server at 127.0.0.1:{three.port} is not respkv"
 
             def is_named() -> bool:
                 with contextlib.suppress(TimeoutError):
@@ -147,7 +147,7 @@ def test_a_wrong_secret_is_refused(tmp_path: Path) -> None:
     try:
         launch(local_cluster)
         for node in local_cluster.nodes[:2]:
-            wait_for_log(node, f"127.0.0.1:{three.port} refuses: ERR its cluster-secret is another")
+            wait_for_log(node, f"127.0.0.1:{three.port} refuses: ERR cluster-secret does not match")
         assert all(is_loading(node) for node in local_cluster.nodes)
         assert "wrong" not in three.log_text()
     finally:
@@ -200,7 +200,7 @@ def test_a_directory_of_another_cluster_is_refused(tmp_path: Path) -> None:
         node.peers = old_peers
         node.launch()
         for other in second.nodes[1:]:
-            wait_for_log(other, "is not reached")
+            wait_for_log(other, "is unreachable")
             wait_for_log(other, "by the other side: wrong cluster id")
         wait_for_log(node, "refused: wrong cluster id")
         assert node.log_text().count("wrong cluster id") == 1
@@ -232,7 +232,7 @@ def test_a_lone_node_logs_the_missing_peers_and_stops_at_once(tmp_path: Path) ->
         node.launch()
         wait_until(lambda: node.ask(b"GET key").startswith(b"-LOADING "))
         missing = ", ".join(sorted(f"127.0.0.1:{other.port}" for other in others))
-        wait_for_log(node, f"the cluster does not form: it waits for {missing}: no answer yet")
+        wait_for_log(node, f"cluster bootstrap is blocked: waiting for {missing}: no answer yet")
         assert node.stop() == 0
     finally:
         local_cluster.__exit__()

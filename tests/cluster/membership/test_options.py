@@ -44,19 +44,19 @@ def test_client_listeners(text: str, ports: object, announced: object) -> None:
 @pytest.mark.parametrize(
     ("name", "text", "why"),
     [
-        ("client-listener", "7001", "it takes a port to listen on and the host:port at which"),
+        ("client-listener", "7001", "expected a port to listen on and the host:port to advertise"),
         ("client-listener", "localhost:7001 7001", "such as 7001 localhost:7001"),
         ("client-listener", "0 localhost:7001", "such as 7001 localhost:7001"),
         ("client-listener", "7001 localhost", "'localhost' is not of the form host:port"),
         ("client-listener", "7001 localhost:65536", "'localhost:65536' is not of the form"),
-        ("client-listener", "7001 ::1:7001", "an IPv6 address stands in brackets, as in [::1]"),
+        ("client-listener", "7001 ::1:7001", "an IPv6 address needs brackets, as in [::1]"),
         ("client-listener", "7001 a,b:7001", "argument must be an address"),
-        ("client-listener", "7001 a:1 7001 b:1", "7001 stands there twice"),
+        ("client-listener", "7001 a:1 7001 b:1", "7001 is listed twice"),
         ("cluster-peers", "a", "'a' is not of the form host:port"),
         ("cluster-peers", ":1", "':1' is not of the form host:port"),
         ("cluster-peers", "a:0", "'a:0' is not of the form host:port"),
         ("cluster-peers", "a:65536", "'a:65536' is not of the form host:port"),
-        ("cluster-peers", "a:1,b:2,a:1", "an address stands there twice"),
+        ("cluster-peers", "a:1,b:2,a:1", "an address is listed twice"),
         ("cluster-partitions", "48", "argument must be a power of two"),
         ("cluster-announce-hostname", "two words", "Hostnames may only contain alphanumeric "),
         ("cluster-announce-hostname", "h" * 256, "Hostnames must be less than 256 characters"),
@@ -74,12 +74,9 @@ def test_ignored_redis_directives_are_accepted_with_a_warning() -> None:
     config = Config()
     for name, text in (("cluster-require-full-coverage", "no"), ("cluster-migration-barrier", "1")):
         config.set(name, text, "here")
-    assert (
-        config.pop_warnings()
-        == [
-            "these options have no meaning here: cluster-require-full-coverage"  # the other is the default
-        ]
-    )
+    assert config.pop_warnings() == [
+        "these options are ignored: cluster-require-full-coverage"  # the other is the default
+    ]
 
 
 def test_cluster_node_timeout_is_stored_and_logged_once_as_ignored() -> None:
@@ -88,6 +85,6 @@ def test_cluster_node_timeout_is_stored_and_logged_once_as_ignored() -> None:
     for text in ("15000", "5000"):
         config.set("cluster-node-timeout", text, "here")
     assert config.text("cluster-node-timeout") == "5000"
-    assert config.pop_warnings() == ["these options have no meaning here: cluster-node-timeout"]
+    assert config.pop_warnings() == ["these options are ignored: cluster-node-timeout"]
     config.set("cluster-node-timeout", "6000", "here")
     assert config.pop_warnings() == []

@@ -79,7 +79,7 @@ def test_a_move_obeys_the_rate_limit_and_rebalance_reverts_it(four: LocalCluster
     limit(four, 1_000)
     assert f"0 to {empty}" in run_ok(first, "move", "0", "--to", empty, "--no-wait")
     unfinished = cluster_cli(first, "move", "0", "--to", empty, "--timeout", "2")
-    assert "it goes on by itself" in unfinished.stderr
+    assert "the operation continues in the background" in unfinished.stderr
     run_ok(first, "cancel")
     wait_until(lambda: members(first) == before)
 
@@ -90,7 +90,7 @@ def test_a_move_obeys_the_rate_limit_and_rebalance_reverts_it(four: LocalCluster
     assert sum(moved.values()) == 3
 
     limit(four, 0)
-    assert "1 partitions move" in run_ok(first, "rebalance", "--dry-run")
+    assert "moving 1 partition," in run_ok(first, "rebalance", "--dry-run")
     assert members(first) == moved
     run_ok(first, "rebalance")
     assert members(first) == before
@@ -111,7 +111,7 @@ def test_admin_requests_are_refused_in_transactions_and_scripts(four: LocalClust
             assert str(replies_of(client, 3)[1]) == "ERR Command not allowed inside a transaction"
         called = first.call("EVAL", "return redis.call(unpack(ARGV))", "0", *words)
         assert "from script" in str(called)
-    assert "nothing is wrong: 4 nodes" in run_ok(first, "check")
+    assert "no problems found: 4 nodes" in run_ok(first, "check")
 
 
 @pytest.mark.reference

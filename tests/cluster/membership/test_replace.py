@@ -111,7 +111,7 @@ def test_a_damaged_log_is_refused_with_recovery_instructions(tmp_path: Path) -> 
             [*salvage, "--accept-loss"], capture_output=True, text=True, check=False
         )
         assert refused.returncode == 1
-        assert "must not forget" in refused.stdout
+        assert "must not lose its Raft state" in refused.stdout
         damaged.directory.rename(tmp_path / "damaged")
         damaged.launch()
         wait_for_log(damaged, f"respkv cluster replace {old_id} --with ")
@@ -168,7 +168,7 @@ def test_an_impossible_replacement_is_refused_with_the_reason(tmp_path: Path) ->
         two.kill()
         local_cluster.wait_ready()
         alone = replace(one, old_id)
-        assert "waits to join" in alone.stderr
+        assert "is waiting to join" in alone.stderr
         two.launch()
         two.wait_ready()
         assert local_cluster.errors_logged() == []
@@ -302,7 +302,7 @@ def test_a_node_at_a_new_address_replaces_one_of_five(tmp_path: Path) -> None:
         new_node.launch()
         wait_for_log(new_node, "respkv cluster replace OLD_NODE_ID --with ")
         unnamed = replace(survivors[0], old_id)
-        assert "waits to join" in unnamed.stderr
+        assert "is waiting to join" in unnamed.stderr
         new_id = new_node.log_text().rpartition("--with ")[2].split()[0]
         done = replace(survivors[0], old_id, "--with", new_id)
         assert done.returncode == 0, done.stderr

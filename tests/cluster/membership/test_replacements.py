@@ -47,9 +47,9 @@ def test_a_replacement_can_be_replaced() -> None:
 
 def test_only_a_current_member_can_be_replaced() -> None:
     member_list = MemberList(INITIAL_CLUSTER, [Replacement("3" * 40, NEW)])
-    with pytest.raises(ValueError, match="cannot stand in"):
+    with pytest.raises(ValueError, match="cannot replace"):
         member_list.merge([Replacement("3" * 40, NEWER)])
-    with pytest.raises(ValueError, match="cannot stand in"):
+    with pytest.raises(ValueError, match="cannot replace"):
         member_list.merge([Replacement("f" * 40, NEWER)])
 
 

@@ -60,7 +60,7 @@ def test_a_node_joins_and_another_one_leaves_under_load(tmp_path: Path) -> None:
         with writing(second.port) as counted:
             added = cluster_cli(second, "add", address(new_node))
             assert added.returncode == 0, added.stderr
-            assert cluster_cli(second, "check").stdout.startswith("nothing is wrong: 4 nodes")
+            assert cluster_cli(second, "check").stdout.startswith("no problems found: 4 nodes")
             removed = cluster_cli(first, "remove", address(first))
             assert removed.returncode == 0, removed.stderr
             assert first.process.wait(30) == 0
@@ -85,7 +85,7 @@ def test_a_stalled_join_names_the_node_that_is_down(tmp_path: Path) -> None:
         wait_for_log(new_node, "respkv cluster add")
         new_node.kill()
         stalled = cluster_cli(first, "add", address(new_node), "--timeout", "3")
-        assert f"Not reached: {address(new_node)}; respkv cluster check" in stalled.stderr
+        assert f"Unreachable: {address(new_node)}; run respkv cluster check" in stalled.stderr
         new_node.launch()
         added = cluster_cli(first, "add", address(new_node))
         assert added.returncode == 0, added.stderr
@@ -139,16 +139,16 @@ def test_a_refused_joining_node_logs_the_reason(tmp_path: Path) -> None:
         try:
             stranger.launch()
             alone.launch()
-            wait_for_log(stranger, "its cluster-secret is another one")
+            wait_for_log(stranger, "cluster-secret does not match")
             wait_until(lambda: "have cluster-enabled yes" in alone.log.read_text())
         finally:
             stranger.kill()
             alone.kill()
         unknown = cluster_cli(first, "add", "127.0.0.1:1")
         assert unknown.returncode == 1
-        assert "no node 127.0.0.1:1 waits to join" in unknown.stderr
+        assert "no node 127.0.0.1:1 is waiting to join" in unknown.stderr
         too_few = cluster_cli(first, "remove", address(first))
-        assert "there would be 2 nodes for 3 copies" in too_few.stderr
+        assert "only 2 nodes would remain for a replication factor of 3" in too_few.stderr
         assert local_cluster.errors_logged() == []
 
 
@@ -159,14 +159,14 @@ def test_a_permanently_lost_node_can_be_removed(tmp_path: Path) -> None:
         lost.kill()
         local_cluster.wait_ready()
         refused = cluster_cli(first, "copies", "2")
-        assert "is not reached. Start it, or take it out" in refused.stderr
+        assert "is unreachable. Start that node, or use" in refused.stderr
         local_cluster.nodes.remove(lost)
         removed = cluster_cli(first, "remove", address(lost))
         assert removed.returncode == 0, removed.stderr
         local_cluster.wait_ready()
         for number in range(40):
             assert local_cluster.at_leader(b"SET", b"key:%d" % number, b"v") == b"OK"
-        assert "there are 2 nodes for 3 copies" in cluster_cli(second, "check").stdout
+        assert "2 active nodes for a replication factor of 3" in cluster_cli(second, "check").stdout
         assert local_cluster.errors_logged() == []
 
 

@@ -131,9 +131,11 @@ def test_replicas_stay_in_distinct_zones_after_scaling_out() -> None:
 def test_fewer_nodes_than_the_replication_factor_are_refused() -> None:
     topology = topology_of(3)
     for leave in (lambda: topology.remove(1, is_lost=False), lambda: topology.drain(1)):
-        with pytest.raises(CommandError, match="there would be 2 nodes for 3 copies"):
+        with pytest.raises(
+            CommandError, match="only 2 nodes would remain for a replication factor of 3"
+        ):
             leave()
-    with pytest.raises(CommandError, match="do not fit on 3 nodes"):
+    with pytest.raises(CommandError, match="must be between 1 and 3,"):
         topology.set_replication_factor(4)
     topology.set_replication_factor(2)
     topology.remove(1, is_lost=False)
@@ -166,7 +168,7 @@ def test_a_replica_moves_within_its_zone() -> None:
     assert topology.members[left].member.zone == topology.members[to].member.zone
     assert topology.move(0, to) == 0  # the move is already in flight
     move_all(topology)
-    with pytest.raises(CommandError, match="has, or will have, a copy"):
+    with pytest.raises(CommandError, match="has, or will have, a replica"):
         topology.move(0, to)
 
 

@@ -77,7 +77,7 @@ def test_the_upgrade_needs_every_node_and_is_permanent(local_cluster: LocalClust
     wait_until(lambda: str(three.port) in str(status_of(one)["down"]))
     refused = respkv("cluster", "upgrade", "--port", str(one.port))
     assert refused.returncode == 1
-    assert f"127.0.0.1:{three.port} is not reached" in refused.stderr
+    assert f"127.0.0.1:{three.port} is unreachable" in refused.stderr
     local_cluster.start(three)
     wait_until(lambda: respkv("cluster", "upgrade", "--port", str(two.port)).returncode == 0)
     two.stop()
@@ -98,4 +98,4 @@ def test_a_directory_that_uses_newer_semantics_is_refused(tmp_path: Path) -> Non
     node.launch()
     assert node.process.wait(30) == 1
     assert f"semantics {SEMANTICS + 1}" in node.log_text()
-    assert "a newer one wrote it" in node.log_text()
+    assert "written by a newer version" in node.log_text()

@@ -145,7 +145,7 @@ def test_manual_slot_and_epoch_commands_are_refused_with_an_alternative(
         with pytest.raises(ResponseError) as refused:
             node.client.execute_command("CLUSTER", *line.split())
         text = str(refused.value)
-        assert text.startswith(f"CLUSTER {line.split()[0]} is not taken here: ")
+        assert text.startswith(f"CLUSTER {line.split()[0]} is not supported: ")
         assert instead in text
     assert raw(node, "CLUSTER NODES") == before
 

@@ -37,7 +37,7 @@ def accepts_plain_links(node: LocalNode) -> bool:
         connection.shutdown(socket.SHUT_WR)
         while connection.recv(4096):
             pass
-    return "it speaks without TLS" not in node.log_text()
+    return "the peer connected without TLS" not in node.log_text()
 
 
 @pytest.mark.system
@@ -133,7 +133,7 @@ def test_a_node_joins_and_another_one_leaves(authority: Authority, tmp_path: Pat
 
         assert local_cluster.at_leader(b"SET", b"kept", b"yes") == b"OK"
         cluster_cli("add", f"127.0.0.1:{local_cluster.tls_ports[new_node.port]}")
-        assert cluster_cli("check").startswith("nothing is wrong: 4 nodes")
+        assert cluster_cli("check").startswith("no problems found: 4 nodes")
         cluster_cli("remove", f"127.0.0.1:{local_cluster.tls_ports[first.port]}")
         assert first.process.wait(WAIT_TIMEOUT_SECONDS) == 0
         local_cluster.nodes.remove(first)
@@ -153,8 +153,8 @@ def test_nodes_without_certificates_are_named_when_one_wants_tls(
     other.options = third.options = ()
     with local_cluster:
         assert strict.call("CONFIG", "SET", "tls-cluster", "yes") == b"OK"
-        wait_until(lambda: "it has no certificates: give it some" in strict.log_text())
-        wait_until(lambda: "it wants TLS: give this node certificates" in other.log_text())
+        wait_until(lambda: "it has no certificate: set tls-cert-file there" in strict.log_text())
+        wait_until(lambda: "requires TLS: give this node a certificate" in other.log_text())
         wait_until(lambda: local_cluster.leader_of(b"written", other) is not strict)
         assert local_cluster.at_leader(b"SET", b"written", b"by two", asked=other) == b"OK"
         assert strict.call("CONFIG", "SET", "tls-cluster", "no") == b"OK"

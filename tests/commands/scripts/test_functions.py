@@ -257,5 +257,5 @@ def test_the_libraries_of_a_cluster_fit_into_one_entry(handlers: Ours) -> None:
         for n in range(11)
     ]
     assert replies[:10] == [b"$2\r\nn%d\r\n" % n for n in range(10)]
-    assert replies[10] == b"-ERR the libraries of a cluster may have 32 MiB together\r\n"
+    assert replies[10] == b"-ERR function libraries are limited to 32 MiB in total in a cluster\r\n"
     assert handlers.call([b"FUNCTION", b"DELETE", b"n1"]) == b"+OK\r\n"

@@ -240,7 +240,7 @@ def is_accepted(client: redis.Redis) -> bool:
     try:
         return bool(client.set("key", MEGABYTE))
     except redis.ResponseError as error:
-        assert "MISCONF No room is left for the log" in str(error)
+        assert "MISCONF No disk space is left for the log" in str(error)
         return False
 
 
@@ -258,7 +258,7 @@ def test_a_log_on_a_small_disk_is_compacted_automatically(small_disk: Path) -> N
 def test_a_full_disk_refuses_writes_loses_none_and_recovers(small_disk: Path) -> None:
     with ServerProcess(small_disk / "data") as server:
         client = client_without_retries(server)
-        acknowledged = fill(client, "MISCONF No room is left for the log")
+        acknowledged = fill(client, "MISCONF No disk space is left for the log")
         assert acknowledged > 10
         with pytest.raises(redis.ResponseError, match="MISCONF"):
             client.set("more", "1")

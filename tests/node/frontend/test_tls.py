@@ -60,7 +60,7 @@ def test_port_0_leaves_only_tls(shared: TlsServer) -> None:
         pytest.raises(redis.ConnectionError),
     ):
         client.ping()
-    wait_until(lambda: "it speaks without TLS; port is for that" in shared.log.read_text())
+    wait_until(lambda: "without TLS; plaintext clients must use port" in shared.log.read_text())
 
 
 def test_a_large_pipeline_and_a_large_value_pass(shared: TlsServer) -> None:
@@ -96,7 +96,7 @@ def test_a_client_needs_a_certificate_signed_by_the_ca(shared: TlsServer, tmp_pa
         with shared.connect(**wrong) as client, pytest.raises(redis.ConnectionError):
             client.ping()
     wait_until(lambda: "set tls-auth-clients to optional or no" in shared.log.read_text())
-    wait_until(lambda: "of no authority in tls-ca-cert-file" in shared.log.read_text())
+    wait_until(lambda: "not signed by a CA in tls-ca-cert-file" in shared.log.read_text())
 
 
 def test_tls_auth_clients_decides_which_certificates_are_accepted(
@@ -166,7 +166,7 @@ def test_a_key_may_have_a_password(authority: Authority, tmp_path: Path) -> None
                 admin.config_set("tls-key-file-pass", "open barley")
             assert "barley" not in str(admin.slowlog_get())
     log = server.log.read_text()
-    assert "tls-key-file-pass is not its password" in log
+    assert "wrong password in tls-key-file-pass" in log
     assert "sesame" not in log
     assert "barley" not in log
 
@@ -205,15 +205,15 @@ def test_a_server_without_a_usable_certificate_does_not_start(
     ca = ("--tls-ca-cert-file", authority.cert)
     cases = {
         "tls-cert-file is missing": (),
-        "name one with tls-ca-cert-file": files,
+        "set tls-ca-cert-file": files,
         "tls-key-file is missing": files[:2],
         "/nowhere: No such file": (*files, "--tls-cert-file", "/nowhere"),
-        f"{own.key}: there is no certificate in it": (*files, "--tls-cert-file", own.key),
-        f"{own.cert}: there is no private key in it": (*files, "--tls-key-file", own.cert),
-        f"{authority.issue('three').key}: it is not the key of": (
+        f"{own.key}: the file contains no PEM certificate": (*files, "--tls-cert-file", own.key),
+        f"{own.cert}: the file contains no PEM private key": (*files, "--tls-key-file", own.cert),
+        f"{authority.issue('three').key}: the key does not match": (
             *(*files, *ca, "--tls-key-file", authority.issue("three").key),
         ),
-        "the key has a password; name it with tls-key-file-pass": (*files, "--tls-key-file", other.key),
+        "is encrypted; set its password with tls-key-file-pass": (*files, "--tls-key-file", other.key),
     }  # fmt: skip
     for why, options in cases.items():
         port = ("--tls-port", str(listening_port()))
@@ -293,12 +293,12 @@ def test_new_certificates_are_used_after_sighup(authority: Authority, tmp_path: 
         before.set("kept", "yes")
         Path(own.cert).write_text("no certificate")
         server.process.send_signal(signal.SIGHUP)
-        wait_until(lambda: "the certificates are those from before" in server.log.read_text())
+        wait_until(lambda: "the previous ones stay in use" in server.log.read_text())
         assert server.cli("GET", "kept") == "yes"
         Path(own.cert).write_text(Path(new.cert).read_text())
         Path(own.key).write_text(Path(new.key).read_text())
         server.process.send_signal(signal.SIGHUP)
-        wait_until(lambda: "have been read again" in server.log.read_text())
+        wait_until(lambda: "certificates reloaded" in server.log.read_text())
         assert "certificate verify failed" in server.cli("PING")
         assert before.get("kept") == "yes"  # an open connection survives
 

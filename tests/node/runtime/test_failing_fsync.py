@@ -85,7 +85,7 @@ def test_the_server_exits_when_the_sync_helper_is_killed(
             assert server.ask(b"SET unknown 1", seconds=0.2) == b""
         os.kill(helper, signal.SIGKILL)
         assert server.process.wait(WAIT_TIMEOUT_SECONDS) == 1
-        assert "the process that syncs the log has ended" in server.log.read_text()
+        assert "the process that syncs the log has exited" in server.log.read_text()
         assert "Traceback" not in server.log.read_text()
         server.start()
         assert server.ask(b"GET before") == b"$1\r\n1\r\n"
@@ -103,7 +103,7 @@ def test_a_directory_stays_locked_while_a_killed_servers_helper_writes_to_it(
         try:
             assert server.ask(b"SET unknown 1", seconds=0.2) == b""
             server.kill()
-            with pytest.raises(DirectoryLocked, match="left behind"):
+            with pytest.raises(DirectoryLocked, match="one of its children"):
                 RealFileSystem().lock(str(server.directory))
         finally:
             os.kill(helper, signal.SIGCONT)
