@@ -43,7 +43,7 @@ def test_every_tool_reports_a_paused_node_and_then_quorum_loss(
         assert status["health"] != "ok"
         assert status["failures_tolerated"] == 0
         wait_until(lambda: http.get("/status")["state"] == "degraded")
-        assert f"127.0.0.1:{paused.port} does not answer" in http.get("/status")["problems"]
+        assert f"127.0.0.1:{paused.port} is unreachable" in http.get("/status")["problems"]
         assert tool(queried, "wait-ready").returncode == 0
 
         last.pause()

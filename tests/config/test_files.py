@@ -84,7 +84,8 @@ def test_lines_that_redis_refuses_are_refused_with_file_and_line_number(
     ("line", "remedy"),
     [
         (b"aclfile users.acl\nuser alice on", "move this line to the ACL file"),
-        (b"user alice on\nuser alice off", "line 1 already"),
+        (b"user alice on\nuser alice off", "this user is already declared at"),
+        (b"user alice on\nuser alice off", "respkv.conf line 1"),
         (b"user default on nopass ~* &* +@all\nrequirepass b", "remove one of the two"),
         (b'rename-command FLUSHALL ""', "restrict access with requirepass"),
         (b"replicaof 10.0.0.1 6379", "copy the data once with MIGRATE"),

@@ -95,10 +95,10 @@ def test_a_killed_server_is_down_until_it_restarts(tmp_path: Path) -> None:
         earlier = len(http.get("/overview")["events"])
         server.kill()
         wait_until(lambda: http.get("/overview")["state"] == "down")
-        assert "does not answer" in http.get("/status")["reason"]
+        assert "is unreachable" in http.get("/status")["reason"]
         status, problem = http.ask("/health/ready")
         assert status == 503
-        assert "does not answer" in problem["detail"]
+        assert "is unreachable" in problem["detail"]
         assert http.ask("/health/live") == (200, {"status": "alive"})
         server.start()
         wait_until(lambda: http.get("/overview")["state"] == "ok")

@@ -2,13 +2,13 @@
 
 from respkv.clock import SeededRng
 from respkv.simulation.faulty_disk import FaultyDisk
-from tests.replica.one_voter import HandClient, OneVoter
+from tests.replica.one_voter import OneVoter, RecordingClient
 
 
 def size_after_three_seconds(node: OneVoter) -> bytes:
     for _ in range(30):
         node.tick()
-    client = HandClient()
+    client = RecordingClient()
     node.submit(client, b"DBSIZE")
     node.turns()
     return client.replies[0]
@@ -17,7 +17,7 @@ def size_after_three_seconds(node: OneVoter) -> bytes:
 def test_expired_keys_stay_until_active_expiry_is_switched_on() -> None:
     node = OneVoter(FaultyDisk(SeededRng(1)))
     node.replica.sweeps = False
-    node.write(HandClient(), b"SET", b"key", b"1", b"PX", b"1")
+    node.write(RecordingClient(), b"SET", b"key", b"1", b"PX", b"1")
     assert size_after_three_seconds(node) == b":1\r\n"
     node.replica.sweeps = True
     assert size_after_three_seconds(node) == b":0\r\n"

@@ -131,7 +131,7 @@ REFUSED = {
     "SETSLOT 1 STABLE": "respkv cluster rebalance",
     "BUMPEPOCH": "CLUSTER FAILOVER",
     "SET-CONFIG-EPOCH 5": "CLUSTER FAILOVER",
-    "SAVECONFIG": "on disk",
+    "SAVECONFIG": "always saved",
 }
 
 
