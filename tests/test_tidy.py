@@ -9,7 +9,10 @@ from collections import Counter
 from graphlib import TopologicalSorter
 from pathlib import Path
 
+import pytest
+
 from tests.planted_bugs import BUGS
+from tests.planted_bugs.bug import InvalidBug, PlantedBug
 
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGE = ROOT / "respkv"
@@ -203,16 +206,24 @@ def test_no_file_names_a_machine() -> None:
                 assert not machine_path.search(path.read_text()), path
 
 
-def test_planted_bugs_find_their_places_and_use_known_names(tmp_path: Path) -> None:
-    """A NameError would count as a bug that was caught."""
+def test_planted_bugs_match_the_source_and_name_existing_tests(tmp_path: Path) -> None:
+    assert len({bug.name for bug in BUGS}) == len(BUGS)
     for number, bug in enumerate(BUGS):
-        texts: dict[str, str] = {}
-        for file, old, new in bug.changes():
-            text = texts.get(file) or (PACKAGE / file).read_text()
-            assert text.count(old) == 1, f"{bug.name}: {file}"
-            texts[file] = text.replace(old, new)
-        for file, text in texts.items():
+        bug.check_test_exists()
+        for file, text in bug.patched_sources().items():
             (tmp_path / f"{number}-{file.replace('/', '-')}").write_text(text)
     command = [sys.executable, "-m", "ruff", "check", "--isolated", "--select", "F821", tmp_path]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout
+
+
+def test_planted_bugs_that_are_out_of_date_are_refused() -> None:
+    bug = PlantedBug("stale", "errors.py", [("no such text", "")], test="tests/test_tidy.py::gone")
+    with pytest.raises(InvalidBug, match="0 matches"):
+        bug.patched_sources()
+    with pytest.raises(InvalidBug, match="does not exist"):
+        bug.check_test_exists()
+    assert bug.coding_error("  (mixed) AttributeError: no 'old'\n") == "AttributeError: no 'old'"
+    assert not bug.coding_error("    except TypeError:  # source\nE   AssertionError: lost\n")
+    bug.expected_error = "TypeError"
+    assert bug.coding_error("E   TypeError: None\nE   NameError: old\n") == "NameError: old"

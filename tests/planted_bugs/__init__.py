@@ -1,0 +1,34 @@
+"""Mutation tests: known bugs that the simulator or a test must catch, grouped by subject.
+
+Each bug is a text replacement in a copy of the source. `python -m tests.planted_bugs` runs them.
+"""
+
+from tests.planted_bugs import (
+    blocking,
+    clocks,
+    consensus,
+    health,
+    log,
+    membership,
+    memory,
+    reads,
+    replica,
+    rollback,
+    scripts,
+    security,
+)
+
+BUGS = [
+    *consensus.BUGS,
+    *log.BUGS,
+    *replica.BUGS,
+    *reads.BUGS,
+    *blocking.BUGS,
+    *scripts.BUGS,
+    *membership.BUGS,
+    *clocks.BUGS,
+    *health.BUGS,
+    *rollback.BUGS,
+    *security.BUGS,
+    *memory.BUGS,
+]

@@ -1,0 +1,147 @@
+"""Planted bugs in blocking commands: serving, timeouts and cancellation."""
+
+from tests.planted_bugs.bug import PlantedBug
+
+BUGS = [
+    PlantedBug(
+        "blocked calls of a dead node are kept",
+        "node/multiraft/partitions.py",
+        [("            replica.node_changed(number, up)\n", "            pass\n")],
+        test="tests/cluster/test_replicated_mode.py::"
+        "test_a_blocked_client_of_a_dead_node_pops_nothing",
+    ),
+    PlantedBug(
+        "in-flight blocking call is not cancelled",
+        "replica/core/blocking.py",
+        [("replica.log_internal(self._cancel_command, call.token, reason)", "pass")],
+        share="waiting",
+    ),
+    PlantedBug(
+        "blocked call served after its timeout",
+        "replica/apply/unblock.py",
+        [("0 < call.deadline_ms < keyspace.now_ms", "False")],
+        test="tests/cluster/failover/test_gone_consumers.py::test_a_timed_out_call_pops_nothing",
+    ),
+    PlantedBug(
+        "blocked calls of a frozen follower are served",
+        "replica/core/blocking.py",
+        [("self._drop_calls_of_unresponsive(replica)", "pass")],
+        test="tests/cluster/failover/test_gone_consumers.py::"
+        "test_calls_of_a_frozen_follower_pop_nothing_until_it_resumes",
+    ),
+    PlantedBug(
+        "cancellation lost while there is no leader",
+        "replica/core/blocking.py",
+        [("self._unlogged_unblocks.append((command, argvs[0]))", "pass")],
+        test="tests/cluster/failover/test_gone_consumers.py::"
+        "test_calls_that_a_follower_closed_without_a_leader_end_when_that_leader_is_back",
+    ),
+    PlantedBug(
+        "CLIENT KILL replies before the cancellation",
+        "node/commands/client_list.py",
+        [("node.replica.answer_after_batch(caller)", "pass")],
+        test="tests/cluster/failover/test_gone_consumers.py::"
+        "test_a_killed_client_pops_nothing_after_client_kill_replies",
+    ),
+    PlantedBug(
+        "blocked call served once per key",
+        "keyspace/blocked.py",
+        [
+            (
+                "        for key in call.keys:\n            _remove_from(",
+                "        for key in call.keys[:1]:\n            _remove_from(",
+            )
+        ],
+        # Otherwise the leftover call would time out again and again, in an endless loop.
+        elsewhere=("replica/apply/unblock.py", "0 < call.deadline_ms < keyspace.now_ms", "False"),
+        share="waiting",
+    ),
+    PlantedBug(
+        "newest blocked call served first",
+        "keyspace/blocked.py",
+        [
+            (
+                "list(islice(waiting.values(), skip, skip + count))",
+                "list(islice(reversed(waiting.values()), skip, skip + count))",
+            )
+        ],
+        share="waiting",
+    ),
+    PlantedBug(
+        "blocking timeout decided at proposal",
+        "replica/core/blocking.py",
+        [
+            (
+                "            self._closed_calls.append(call.call_id)\n",
+                """\
+            self._closed_calls.append(call.call_id)
+        elif replica.leading_term and self._calls.pop(call.call_id, None):
+            call.client.is_blocked = False
+            replica.reply_all(call.client, [None])
+            call.reason = b"GONE"
+""",
+            )
+        ],
+        share="waiting",
+    ),
+    PlantedBug(
+        "held blocking call counts as answered",
+        "node/frontend/dispatch.py",
+        [
+            (
+                "encode_command(argv))\n            if not self.is_waiting:",
+                "encode_command(argv))\n            if True:",
+            )
+        ],
+        share="waiting",
+    ),
+    PlantedBug(
+        "blocked XREADGROUP does not advance the group",
+        "commands/streams/reads.py",
+        [
+            (
+                "    return PairMap([(key, _read_new(keyspace, key, stream, group, options))])\n",
+                """\
+    last_id = group.last_id
+    entries = _read_new(keyspace, key, stream, group, options)
+    group.last_id = last_id
+    return PairMap([(key, entries)])
+""",
+            )
+        ],
+        share="waiting",
+    ),
+    PlantedBug(
+        "unblocked client is still served",
+        "commands/common/blocking.py",
+        [
+            (
+                """\
+    else:
+        keyspace.blocked.answer(call, unblock_reply(reason))
+""",
+                """\
+    elif reason == b"ERROR":
+        keyspace.blocked.answered.append(((call.index, call.position), unblock_reply(reason)))
+    else:
+        keyspace.blocked.answer(call, unblock_reply(reason))
+""",
+            )
+        ],
+        share="waiting",
+    ),
+    PlantedBug(
+        "acknowledged stream entry is claimed",
+        "commands/streams/pending.py",
+        [
+            (
+                """\
+        if delivery is None and not options.force:
+            continue
+""",
+                "",
+            )
+        ],
+        share="waiting",
+    ),
+]

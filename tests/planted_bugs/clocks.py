@@ -1,0 +1,58 @@
+"""Planted bugs in log time and clock correction."""
+
+from tests.planted_bugs.bug import PlantedBug
+
+BUGS = [
+    PlantedBug(
+        "clock: node trusts its own without a quorum",
+        "node/cluster/clock_monitor.py",
+        [("readings.values())) >= quorum", "readings.values())) >= 1")],
+        profile="clocks",
+    ),
+    PlantedBug(
+        "clock: new leader uses its own",
+        "replica/core/log_clock.py",
+        [
+            (
+                "self._set(self.now_ms())\n\n    def lead",
+                "self._set(self._clock.now_ms())\n\n    def lead",
+            )
+        ],
+        profile="clocks",
+    ),
+    PlantedBug(
+        "clock: backward correction is not logged",
+        "replica/core/log_clock.py",
+        [("abs(jump_ms) > SLEW_MAX_MS", "jump_ms > SLEW_MAX_MS")],
+        test="tests/replica/test_clock_corrections.py",
+    ),
+    PlantedBug(
+        "clock: snapshot omits the offset",
+        "keyspace/keyspace.py",
+        [("        if self.clock_offset_ms:\n", "        if False:\n")],
+        test="tests/replica/test_clock_corrections.py",
+    ),
+    PlantedBug(
+        "clock: small lead is never slewed away",
+        "replica/core/log_clock.py",
+        [
+            (
+                "max(-elapsed_ms, min(elapsed_ms, behind_tenths))",
+                "max(0, min(elapsed_ms, behind_tenths))",
+            )
+        ],
+        test="tests/replica/test_clock_corrections.py",
+    ),
+    PlantedBug(
+        "clock: jump counts as downtime after a restart",
+        "replica/core/log_clock.py",
+        [("= max(0, now_ms - self._monotonic_ms)", "= 0")],
+        test="tests/cluster/failover/test_clocks.py",
+    ),
+    PlantedBug(
+        "clock: jump counts as downtime after a reboot",
+        "replica/cluster_time.py",
+        [("self.now_ms() - self.recent_jump_ms", "self.now_ms()")],
+        test="tests/cluster/failover/test_clocks.py",
+    ),
+]

@@ -1,0 +1,91 @@
+"""Planted bugs in Raft: elections, replication, commitment and leadership transfer."""
+
+from tests.planted_bugs.bug import PlantedBug
+
+BUGS = [
+    PlantedBug(
+        "vote granted before fsync",
+        "consensus/raft.py",
+        [
+            (
+                "self._send(VOTE_REPLY, message.sender, reject=not granted, after_sync=True)",
+                "self._send(VOTE_REPLY, message.sender, reject=not granted)",
+            )
+        ],
+    ),
+    PlantedBug(
+        "presumed leader treated as confirmed",
+        "consensus/raft.py",
+        [
+            (
+                "                self.leader_id = message.sender\n",
+                "                self._follow(message.sender)\n",
+            )
+        ],
+        # Only a few seeds in a hundred catch this bug.
+        test="tests/consensus/elections/test_transfer.py::"
+        "test_a_voter_follows_the_winner_when_the_target_that_it_voted_for_loses",
+    ),
+    PlantedBug(
+        "log truncated without a conflict",
+        "consensus/raft.py",
+        [
+            (
+                "if self.log.term_at(entry.index) == entry.term:",
+                "if entry.index <= self.commit_index:",
+            )
+        ],
+    ),
+    PlantedBug(
+        "entry of an older term committed by counting",
+        "consensus/raft.py",
+        [
+            (
+                "if index > self.commit_index and self.log.term_at(index) == self.term:",
+                "if index > self.commit_index:",
+            )
+        ],
+        # Only a few seeds in a thousand catch this bug.
+        test="tests/consensus/test_log_conflicts.py::"
+        "test_figure_8_an_entry_of_an_older_term_is_not_committed_by_counting",
+    ),
+    PlantedBug(
+        "lease kept during a leadership transfer",
+        "consensus/raft.py",
+        [("            self.read_rounds.revoke_lease()\n", "")],
+        profile="mixed",
+    ),
+    PlantedBug(
+        "heartbeat keeps a leaderless partition quiet",
+        "consensus/pair_heartbeat.py",
+        [
+            (
+                "            agreeing = self._followed(sender)\n            if",
+                "            agreeing = self._followed(sender)\n"
+                "            for raft in self._rafts.values():\n"
+                "                if raft.leader_id == sender:\n"
+                "                    raft.note_leader_alive()\n"
+                "            if",
+            )
+        ],
+    ),
+    PlantedBug(
+        "leadership transfer loses an entry",
+        "consensus/raft.py",
+        [
+            (
+                "            is_due = last_index == self._campaign_index and self.log.last_term == self.term\n",
+                "            is_due = True\n",
+            ),
+            (
+                "        if self._campaign_index and last_index >= self._campaign_index:\n",
+                "        if self._campaign_index:\n",
+            ),
+            (
+                "        granted = up_to_date and self.vote in (0,",
+                "        granted = (up_to_date or message.context) and self.vote in (0,",
+            ),
+        ],
+        profile="amnesia",
+    ),
+]

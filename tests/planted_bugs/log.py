@@ -1,0 +1,162 @@
+"""Planted bugs in the write-ahead log: fsync, segment recycling and recovery."""
+
+from tests.planted_bugs.bug import PlantedBug
+
+BUGS = [
+    PlantedBug(
+        "acknowledgement before fsync",
+        "replica/log_writer.py",
+        [
+            (
+                """\
+            self._in_flight = written
+            self._runtime.start_sync(written.lsn)
+""",
+                """\
+            self._in_flight = _Written()
+            self._in_flight.lsn = written.lsn
+            self._complete(written)
+            self._runtime.start_sync(written.lsn)
+""",
+            )
+        ],
+    ),
+    PlantedBug(
+        "fsync process without the directory lock",
+        "node/runtime/fsync_process.py",
+        [
+            (
+                "fds = [file.fd] if self.lock_descriptor < 0 else [file.fd, self.lock_descriptor]",
+                "fds = [file.fd]",
+            )
+        ],
+        test="tests/node/runtime/test_failing_fsync.py::"
+        "test_a_directory_stays_locked_while_a_killed_servers_helper_writes_to_it",
+    ),
+    PlantedBug(
+        "stale record read from a recycled segment",
+        "log/segment.py",
+        [
+            (
+                """\
+        batch = unpack_batch(data, segment.end, segment.salt)
+        if batch is None or batch.lsn != expected_lsn:
+            break
+        yield batch
+        segment.end = batch.end
+        expected_lsn += 1
+""",
+                """\
+        at = segment.end + SALT_AT
+        salt = _SALT.unpack_from(data, at)[0] if at + _SALT.size <= len(data) else 0
+        batch = unpack_batch(data, segment.end, salt)
+        if batch is None:
+            break
+        yield batch
+        segment.end = batch.end
+        expected_lsn = batch.lsn + 1
+""",
+            )
+        ],
+    ),
+    PlantedBug(
+        "vote lost by segment recycling",
+        "log/partition.py",
+        [
+            (
+                "            self.partition,\n"
+                "            self.term,\n"
+                "            self.vote,\n"
+                "            self.snapshot_index,",
+                "            self.partition,\n"
+                "            self.term,\n"
+                "            0,\n"
+                "            self.snapshot_index,",
+            ),
+            (
+                "        if expected != found:\n",
+                "        if expected[0] != found[0] or expected[2:] != found[2:]:\n",
+            ),
+        ],
+        profile="mixed",
+    ),
+    PlantedBug(
+        "voter restarts without its log",
+        "log/directory.py",
+        [
+            (
+                "    names = fs.names(directory)\n    if identity or any(",
+                "    return\n    names = fs.names(directory)\n    if identity or any(",
+            )
+        ],
+        profile="disks",
+    ),
+    PlantedBug(
+        "recovery from the page cache",
+        "log/segment.py",
+        [
+            (
+                "    data = fs.read_disk(path)\n    segment = Segment(name, len(data))\n    if len",
+                "    file = fs.open(path)\n"
+                "    data = file.read_at(0, file.size())\n"
+                "    segment = Segment(name, len(data))\n"
+                "    if len",
+            )
+        ],
+        profile="disks",
+    ),
+    PlantedBug(
+        "stale fsync completion after truncation",
+        "consensus/raft.py",
+        [
+            (
+                "if self.log.term_at(index) != term or index <= self._persisted_index:",
+                "if index <= self._persisted_index:",
+            )
+        ],
+        elsewhere=(
+            "replica/log_writer.py",
+            "if promised is not None and promised[2] >= first_index:",
+            "if False:",
+        ),
+        profile="amnesia",
+    ),
+    PlantedBug(
+        "small batch acknowledged before fsync",
+        "replica/log_writer.py",
+        [
+            (
+                """\
+            self._in_flight = written
+            self._runtime.start_sync(written.lsn)
+""",
+                """\
+            self._in_flight = written
+            if len(written.persisted) == 1 and not written.messages:
+                self._in_flight = _Written()
+                self._in_flight.lsn = written.lsn
+                self._complete(written)
+            self._runtime.start_sync(written.lsn)
+""",
+            )
+        ],
+    ),
+    PlantedBug(
+        "appendfsync everysec without a warning",
+        "node/host/option_warnings.py",
+        [('if policy != "always":', 'if policy == "no":')],
+        test="tests/cluster/membership/test_option_warnings.py::"
+        "test_config_set_appendfsync_logs_what_is_lost",
+    ),
+    PlantedBug(
+        "overwritten entry is read back from disk",
+        "log/entry_index.py",
+        [(" and self._offset_of(index) == offset:", ":")],
+        test="tests/log/test_reading_back.py",
+    ),
+    PlantedBug(
+        "entry evicted before it is durable",
+        "consensus/raft.py",
+        [("evict(min(self._persisted_index, self.commit_index),", "evict(self.last_index,")],
+    ),
+]

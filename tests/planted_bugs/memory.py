@@ -1,0 +1,37 @@
+"""Planted bugs in cache eviction and in snapshots under memory or CPU pressure."""
+
+from tests.planted_bugs.bug import PlantedBug
+
+BUGS = [
+    PlantedBug(
+        "log cache is never evicted",
+        "replica/replica.py",
+        [("if self.raft.log.cached_bytes > share:", "if False:")],
+        test="tests/cluster/test_caches.py",
+    ),
+    PlantedBug(
+        "entries applied during a live snapshot",
+        "replica/replica.py",
+        [(" or self.is_paused:", ":")],
+    ),
+    PlantedBug(
+        "EVAL scripts are never evicted",
+        "scripts/cache.py",
+        [("if len(self._evictable) > EVAL_SCRIPTS_MAX:", "if False:")],
+        test="tests/cluster/test_caches.py",
+    ),
+    PlantedBug(
+        "killed snapshot process is restarted",
+        "node/runtime/snapshot_scheduler.py",
+        [("if self._lacks_memory(managers):", "if False:")],
+        test="tests/node/runtime/test_process_memory.py::"
+        "test_the_server_writes_snapshots_itself_once_their_process_is_killed",
+    ),
+    PlantedBug(
+        "starved snapshot process is not replaced",
+        "node/runtime/snapshot_scheduler.py",
+        [("is_starved = niceness > 0 and await", "is_starved = False and await")],
+        test="tests/node/runtime/test_process_memory.py::"
+        "test_save_replaces_an_automatic_snapshot_that_gets_no_cpu",
+    ),
+]

@@ -1,0 +1,74 @@
+"""Planted bugs in linearizable reads: ReadIndex, leases and uncommitted state."""
+
+from tests.planted_bugs.bug import PlantedBug
+
+BUGS = [
+    PlantedBug(
+        "follower read before the read index is applied",
+        "replica/core/read_index_queue.py",
+        [("confirmed.read_index = read_index", "confirmed.read_index = 0")],
+    ),
+    PlantedBug(
+        "follower reads answered out of order",
+        "replica/core/read_index_queue.py",
+        [
+            (
+                "while self._open and self._open[0].number <= number:\n"
+                "            confirmed = self._open.pop(0)",
+                "for confirmed in [each for each in self._open if each.number == number]:\n"
+                "            self._open.remove(confirmed)",
+            )
+        ],
+        # The workload fails to parse a reply that belongs to another command.
+        expected_error="TypeError",
+    ),
+    PlantedBug(
+        "ReadIndex read of uncommitted script writes",
+        "replica/core/reads.py",
+        [("while not self.is_ahead:", "while self.speculative_run is None:")],
+        share="scripts",
+    ),
+    PlantedBug(
+        "streamed reply reads a discarded keyspace",
+        "node/frontend/connection.py",
+        [("            long.end_with(TryAgain())\n", "            pass\n")],
+        test="tests/cluster/failover/test_dirty_reads.py::"
+        "test_a_long_sort_does_not_resume_in_a_discarded_keyspace",
+    ),
+    PlantedBug(
+        "read joins an already proposed batch",
+        "replica/core/reads.py",
+        [
+            (
+                "        elif client.batch_serial == self.proposals.current.serial:\n",
+                """\
+        elif client.batch_serial in [batch.serial for batch in self.proposals.sealed]:
+            for batch in self.proposals.sealed:
+                if batch.serial == client.batch_serial:
+                    batch.items.append((client, handler, argvs, client.db, READ, client.principal))
+        elif client.batch_serial == self.proposals.current.serial:
+""",
+            )
+        ],
+        profile="stalls",
+    ),
+    PlantedBug(
+        "lease read of uncommitted script writes",
+        "replica/core/reads.py",
+        [
+            (
+                """\
+            not self.serving
+            or self.is_ahead
+            or not self.is_idle(client)
+""",
+                """\
+            not self.serving
+            or not self.is_idle(client)
+""",
+            )
+        ],
+        profile="clocks",
+        share="scripts",
+    ),
+]

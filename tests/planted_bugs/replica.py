@@ -1,0 +1,136 @@
+"""Planted bugs in the replicated state machine: forwarding, proposing and applying writes."""
+
+from tests.planted_bugs.bug import PlantedBug
+
+BUGS = [
+    PlantedBug(
+        "forwarded batch accepted twice",
+        "replica/protocol/forward.py",
+        [("message.number != last + 1", "message.number > last + 1")],
+    ),
+    PlantedBug(
+        "forwarded batch accepted in a later term",
+        "replica/core/forwarding.py",
+        [
+            (
+                """\
+        if message.term != replica.leading_term:
+            return
+""",
+                "",
+            ),
+            (
+                "if message.term != replica.leading_term:\n                continue",
+                "if False:\n                continue",
+            ),
+        ],
+    ),
+    PlantedBug(
+        "WATCH evaluated at proposal",
+        "replica/core/writes.py",
+        [
+            (
+                "        for watched in transaction.watches:\n            batch.log(",
+                "        if not transaction._watch_broken(self.keyspace):\n"
+                "            transaction.watches = []\n"
+                "        for watched in transaction.watches:\n"
+                "            batch.log(",
+            )
+        ],
+    ),
+    PlantedBug(
+        "expiry by the wall clock",
+        "replica/replica.py",
+        [
+            (
+                "            self._executor.run_items(self, batch.items)\n",
+                """\
+            log_ms = self.keyspace.now_ms
+            self.keyspace.now_ms = self.runtime.now_ms()
+            self._executor.run_items(self, batch.items)
+            self.keyspace.now_ms = log_ms
+""",
+            )
+        ],
+    ),
+    PlantedBug(
+        "active expiry logs DEL instead of SWEEP",
+        "replica/replica.py",
+        [
+            (
+                "from respkv.replica.core.forwarding import Forwarder\n",
+                """\
+from respkv.replica.batch import LOGGED
+from respkv.replica.core.forwarding import Forwarder
+from respkv.wire.run import encode_command
+""",
+            ),
+            (
+                '            self.log_internal(self._sweep_command, b"%d" % SWEEP_KEYS)\n',
+                """\
+            now_ms, batch = self.log_clock.now_ms(), self.proposals.current
+            for db, database in enumerate(self.keyspace.databases):
+                expired = [key for key, at in database.deadlines.by_key.items() if at < now_ms]
+                if expired:
+                    argv = [b"DEL", *expired]
+                    batch.select(db)
+                    batch.log(encode_command(argv))
+                    handler = internal_command(b"DEL").handler
+                    self.join_batch(None, handler, [argv], LOGGED, db)
+                    batch.items[-1] = (None, handler, [argv], db, LOGGED, batch.principal)
+""",
+            ),
+        ],
+        profile="expiry",
+    ),
+    PlantedBug(
+        "one rng seed for a whole entry",
+        "keyspace/keyspace.py",
+        [("seed_of(self._term, self.index, self.position)", "seed_of(self._term, self.index, 0)")],
+    ),
+    PlantedBug(
+        "poison entry skipped on some replicas only",
+        "replica/apply/poison_entries.py",
+        [
+            (
+                "            self.skipped.add(index)\n",
+                """\
+            self.skipped.add(index)
+            if index != self.halted_before:
+                return entry
+""",
+            )
+        ],
+        share="fatal",
+    ),
+    PlantedBug(
+        "appended batch is proposed again",
+        "replica/replica.py",
+        [
+            (
+                "            self.proposals.begin_leading()\n",
+                """\
+            self.proposals.has_older_term = False
+            for batch in self.proposals.sealed:
+                if batch.index:
+                    again = self.raft.propose(self.log_clock.now_ms(), b"".join(batch.payload))
+                    batch.mark_proposed(again.term, again.index)
+""",
+            )
+        ],
+    ),
+    PlantedBug(
+        "pipelined write overtakes a read",
+        "replica/core/writes.py",
+        [
+            (
+                """\
+        if client.barriers:
+            client.hold(partial(self.submit_write, client, command, argvs, raw))
+            return
+""",
+                "",
+            )
+        ],
+    ),
+]

@@ -1,0 +1,102 @@
+"""Planted bugs in scripts, functions and their speculative execution."""
+
+from tests.planted_bugs.bug import PlantedBug
+
+BUGS = [
+    PlantedBug(
+        "uncommitted function is callable",
+        "node/node.py",
+        [("replica.committed_libraries", "replica.keyspace.libraries")],
+        test="tests/cluster/failover/test_dirty_reads.py::"
+        "test_a_function_that_is_not_committed_cannot_be_called",
+    ),
+    PlantedBug(
+        "script replies before its commit",
+        "replica/core/execution.py",
+        [
+            (
+                "        items = run.pop_rest()\n",
+                """\
+        items = run.pop_rest()
+        self.deliver(replica, run)
+        run.outcomes = []
+""",
+            )
+        ],
+        share="scripts",
+    ),
+    PlantedBug(
+        "script publishes before its commit",
+        "replica/core/execution.py",
+        [
+            (
+                "        items = run.pop_rest()\n",
+                """\
+        items = run.pop_rest()
+        for outcome in run.outcomes:
+            for message in outcome.messages:
+                self._runtime.notifier.publish(*message)
+""",
+            )
+        ],
+        share="scripts",
+    ),
+    PlantedBug(
+        "deposed leader keeps its speculative state",
+        "replica/replica.py",
+        [
+            (
+                """\
+        self.speculative_run = None
+        self.lost_state = self.raft.lost_state = True
+""",
+                "        self.speculative_run = None\n",
+            )
+        ],
+        share="scripts",
+    ),
+    PlantedBug(
+        "script effects logged without MULTI",
+        "replica/apply/effects_log.py",
+        [
+            (
+                """\
+        self._put(_MULTI)
+        self.payload += called
+        self._put(_EXEC)
+""",
+                "        self.payload += called\n",
+            )
+        ],
+        share="scripts",
+    ),
+    PlantedBug(
+        "script calls share a log position",
+        "scripts/redis_call.py",
+        [
+            (
+                """\
+            keyspace.applying = False
+            keyspace.position += 1
+""",
+                "            keyspace.applying = False\n",
+            )
+        ],
+        share="scripts",
+    ),
+    PlantedBug(
+        "effects of a failed script are not logged",
+        "replica/apply/speculative_run.py",
+        [
+            (
+                "            if type(reply) is BlockedReply:\n",
+                """\
+            if kind == COMPOSED and isinstance(reply, CommandError):
+                effects._called = []
+            if type(reply) is BlockedReply:
+""",
+            )
+        ],
+        share="scripts",
+    ),
+]
