@@ -96,7 +96,7 @@ class ControlHandler:
 
     async def stop(self) -> None:
         """Shut down gracefully: finish pending work, sync, and exit with status 0."""
-        self._node.stop()
+        self._node.process.stop()
 
     async def partition_of(self, key_hex: str) -> int:
         """Return a key's partition."""

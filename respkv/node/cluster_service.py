@@ -1,9 +1,80 @@
-"""The interface through which commands reach the cluster: `node.cluster`, None if standalone."""
+"""The interfaces through which a node and its commands reach the cluster.
 
+`node.mode` has the operations that exist in every mode. `node.cluster` has those that need peers,
+and is None in standalone mode.
+"""
+
+from collections.abc import Callable
 from typing import Protocol
 
 from respkv.cluster.view import ClusterView
+from respkv.commands.table import Command
 from respkv.keyspace.keyspace import Keyspace
+from respkv.node.clients.session import Session
+from respkv.replica.replica import Replica
+from respkv.replica.snapshots.manager import SnapshotManager
+from respkv.wire.run import Argv
+
+
+class Mode(Protocol):
+    """The operations that differ between `Standalone` and `ClusterCoordinator`."""
+
+    def replicas(self) -> list[Replica]:
+        """Return the local data replicas."""
+
+    def snapshot_managers(self) -> list[SnapshotManager]:
+        """Return the snapshot manager of each local replica."""
+
+    def intercept_command(self, client: Session, command: Command, argv: Argv) -> bool:
+        """Take over a command that involves the other nodes. Return False for any other command."""
+
+    def confirm_acl(self, done: Callable[[bool], None]) -> None:
+        """Bring the local ACL up to date. `done` receives False if no leader confirmed it."""
+
+    def sync_acl_to_peers(self, then: Callable[[], None]) -> None:
+        """Make the reachable peers load the current ACL, and then call `then`."""
+
+    def readiness_fields(self) -> dict[str, object]:
+        """Return the INFO fields that describe the peers and the quorums."""
+
+
+class Standalone:
+    """The `Mode` of a node without peers."""
+
+    def __init__(
+        self,
+        replicas: list[Replica],
+        managers: list[SnapshotManager],
+        read_barrier: Callable[[Callable[[bool], None]], None],
+    ) -> None:
+        """Each list has one item, or none in a new `Node`. `read_barrier` confirms the ACL."""
+        self._replicas = replicas
+        self._managers = managers
+        self._read_barrier = read_barrier
+
+    def replicas(self) -> list[Replica]:
+        """Return the only replica."""
+        return self._replicas.copy()
+
+    def snapshot_managers(self) -> list[SnapshotManager]:
+        """Return the only replica's snapshot manager."""
+        return self._managers.copy()
+
+    def intercept_command(self, client: Session, command: Command, argv: Argv) -> bool:
+        """Return False: every command runs locally."""
+        return False
+
+    def confirm_acl(self, done: Callable[[bool], None]) -> None:
+        """Confirm the ACL with a read on the local replica."""
+        self._read_barrier(done)
+
+    def sync_acl_to_peers(self, then: Callable[[], None]) -> None:
+        """Call `then` at once: there are no peers."""
+        then()
+
+    def readiness_fields(self) -> dict[str, object]:
+        """Return no fields."""
+        return {}
 
 
 class Link:

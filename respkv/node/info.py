@@ -386,6 +386,7 @@ def _respkv(node: Node) -> Fields:
         "publications_received": published.received,
         "publications_dropped": published.dropped,
         **node.readiness.info_fields(node.loading),
+        **node.mode.readiness_fields(),
         **node.alarms.info_fields(),
         **{
             f"follower_{found.node}": f"partitions={found.partitions},"

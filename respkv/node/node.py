@@ -1,12 +1,11 @@
 """Server state shared by connections and commands: configuration, clients, counters, services."""
 
 import logging
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Iterator
 from itertools import count
 from typing import Any, Final
 
 from respkv.acl.commands import NEED_UPGRADE, SEMANTICS
-from respkv.cluster.redirect import ClientEndpoint
 from respkv.commands.table import (
     LOADING,
     Command,
@@ -30,9 +29,10 @@ from respkv.node.clients.session import Session
 from respkv.node.clients.streamed_replies import StreamedReplyScheduler
 from respkv.node.clients.tracking import TrackingTable
 from respkv.node.clients.wait import ReplicationWaits
-from respkv.node.cluster_service import ClusterService
+from respkv.node.cluster_service import ClusterService, Mode, Standalone
 from respkv.node.host.certificates import Certificates
 from respkv.node.host.loading_progress import LoadingProgress
+from respkv.node.process_service import ProcessService
 from respkv.node.pubsub.broker import Notifier, PubSub
 from respkv.node.pubsub.keyspace_notifications import Notifications
 from respkv.node.routing.keyless_scripts import KeylessScripts
@@ -83,15 +83,11 @@ LOADING_ERROR: Final = b"LOADING Redis is loading the dataset in memory"
 class Node:
     """The state of one server, which command handlers reach as `session.node`.
 
-    `Process` supplies the replicas, the router and the operations that need the operating system.
+    `process` has the operations that need the operating system, and `mode` those that depend on
+    whether the node has peers.
     """
 
     # Set by `Process`.
-    listen: Callable[[], None]  # open the configured listeners
-    stop: Callable[[], None]  # shut down gracefully: finish, sync, exit 0
-    spawn: Callable[[Coroutine[object, object, None]], None]  # run a background task
-    grow: Callable[[], None]  # turn this standalone server into the first node in replicated mode
-    ask_sentinel: Callable[[list[bytes], ClientEndpoint], Reply]
     snapshots: SnapshotScheduler
     replica: Replica  # the only replica, except in cluster mode
     router: "Replica | ClusterRouter"
@@ -99,6 +95,7 @@ class Node:
     def __init__(
         self,
         config: Config,
+        process: ProcessService,
         loop: Loop,
         runtime: NodeRuntime,
         run_id: str,
@@ -106,6 +103,7 @@ class Node:
     ) -> None:
         """`run_id` identifies this process. `clock` returns seconds, and times commands."""
         self.config = config
+        self.process = process
         self.runtime = runtime
         self.cluster_time = ClusterTime(runtime)
         self.limits = Limits()  # shared by all keyspaces, including those opened later
@@ -128,14 +126,7 @@ class Node:
         self.cluster: ClusterService | None = None  # None in standalone mode
         self.progress: LoadingProgress | None = None
         self.recovered_index = 0
-        self.replicas: Callable[[], list[Replica]] = list  # the local replicas
-        self.snapshot_managers: Callable[[], list[SnapshotManager]] = list  # one for each replica
-        self.on_config_changed: Callable[[], None] = lambda: None
-        # Makes reachable peers load the current ACL, then calls back.
-        self.sync_acl_to_peers: Callable[[Callable[[], None]], None] = lambda then: then()
-        self.on_leader_changed: Callable[[], None] = lambda: None  # called in replicated mode only
-        # Replicated mode: returns True if the command is handled together with the other nodes.
-        self.intercept_command: Callable[[Session, Command, Argv], bool] = lambda *_: False
+        self.mode: Mode = Standalone([], [], self.confirm_users)
         self._browser_warning_ms = 0
         self.client_ids: Iterator[int] = count(1)
         self._closing_when_answered: list[Session] = []
@@ -158,17 +149,17 @@ class Node:
             config,
             runtime,
             self.clients,
-            lambda: self.replicas(),
+            self.replicas,
             self._drain,
             self.notifications,
         )
         self.users = AccessControl(
             config,
             self.clients,
-            lambda: self.replicas(),
+            self.replicas,
             loop,
             runtime.now_ms,
-            self.confirm_users,
+            self._confirm_acl,
             self.change_users,
             self.close_soon,
             self.update_guard,
@@ -186,13 +177,21 @@ class Node:
             lambda: self.users.rules,
         )
         self.long_replies = StreamedReplyScheduler(loop, runtime, runtime.fail)
-        self.memory = MemoryGuard(lambda: self.replicas(), runtime.rng, runtime)
+        self.memory = MemoryGuard(self.replicas, runtime.rng, runtime)
         runtime.notifier = Notifier(self.pubsub, self._keys_changed)
 
     @property
     def in_cluster_mode(self) -> bool:
         """Whether the keyspace is sharded by slots. False in standalone and replicated mode."""
         return bool(self.config["cluster-enabled"])
+
+    def replicas(self) -> list[Replica]:
+        """Return the local data replicas."""
+        return self.mode.replicas()
+
+    def snapshot_managers(self) -> list[SnapshotManager]:
+        """Return the snapshot manager of each local replica."""
+        return self.mode.snapshot_managers()
 
     # --- services for connections ------------------------------------------------------------
 
@@ -312,6 +311,9 @@ class Node:
         else:
             router.submit_write(client, resolve_logged(argv), [argv], encode_command(argv))
 
+    def _confirm_acl(self, done: Callable[[bool], None]) -> None:
+        self.mode.confirm_acl(done)
+
     def confirm_users(self, done: Callable[[bool], None]) -> None:
         """Run a linearizable read as a barrier, so that the local ACL is current afterwards.
 
@@ -369,7 +371,7 @@ class Node:
         self._apply_memory_config()
         for replica in self.replicas():
             self._configure(replica)
-        self.on_config_changed()
+        self.process.on_config_changed()
 
     def _configure(self, replica: Replica) -> None:
         """Apply the options that CONFIG SET may change to a replica."""

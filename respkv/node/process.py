@@ -13,6 +13,7 @@ from typing import Any
 
 import respkv.node.commands  # noqa: F401 - registers the command handlers
 from respkv import is_compiled
+from respkv.cluster.redirect import ClientEndpoint
 from respkv.config import Config
 from respkv.consensus.raft import Raft
 from respkv.errors import LogFailed
@@ -26,6 +27,7 @@ from respkv.network.acceptor import SocketAcceptor
 from respkv.network.listener import listen_at_path
 from respkv.node.acl.files import UsersFile
 from respkv.node.cluster.coordinator import ClusterCoordinator
+from respkv.node.cluster_service import Standalone
 from respkv.node.disk_watch import DiskWatch
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.timeouts import close_due
@@ -52,6 +54,8 @@ from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.steps import Result, Steps
 from respkv.system import system
+from respkv.wire.reply import Reply
+from respkv.wire.run import Argv
 
 logger = logging.getLogger("respkv")
 
@@ -76,7 +80,10 @@ LOG_FULL_ERROR = (
 
 
 class Process:
-    """The life cycle of a server: load, listen, tick, shut down. `node` holds its state."""
+    """The life cycle of a server: load, listen, tick, shut down.
+
+    `node` holds the server's state, and calls this class through the `ProcessService` protocol.
+    """
 
     def __init__(
         self,
@@ -109,16 +116,13 @@ class Process:
         wal = Wal(fs, self._directory, SEGMENT_BYTES)
         self._runtime = NodeRuntime(self._loop, wal, syncer)
         self.node = node = Node(
-            config, self._loop, self._runtime, secrets.token_hex(20), time.perf_counter
+            config, self, self._loop, self._runtime, secrets.token_hex(20), time.perf_counter
         )
         self._ports = ClientPorts(self._connection, config, node.certificates.tls_server)
-        node.listen, node.stop, node.spawn = self.listen, self.stop, self.spawn
-        node.grow = self._grow
-        node.on_config_changed = self._config_changed
         node.snapshots = SnapshotScheduler(
             config,
             self._runtime,
-            lambda: node.snapshot_managers(),
+            node.snapshot_managers,
             self.spawn,
             fs,
             snapshot_child,
@@ -126,8 +130,6 @@ class Process:
         )
         self._disk_watch = DiskWatch(node)
         self._sentinel = Sentinel(node)
-        node.on_leader_changed = self._sentinel.leader_changed
-        node.ask_sentinel = self._sentinel.answer
         self._install_wal(wal)
         raft = Raft(1, [1], 0, 0, 0, 0, [], self._runtime.rng)
         keyspace = Keyspace(config["databases"])
@@ -152,8 +154,7 @@ class Process:
         self._adopt(replica)
         node = self.node
         node.replica = node.router = replica
-        node.replicas = lambda: [replica]
-        node.snapshot_managers = lambda: [manager]
+        node.mode = Standalone([replica], [manager], node.confirm_users)
         node.tracking.update_watching()
 
     def _adopt(self, replica: Replica) -> None:
@@ -163,13 +164,26 @@ class Process:
         replica.script_marks = ScriptMarks(replica.partition, self._script_mark)
         self.node.adopt(replica)
 
-    def _config_changed(self) -> None:
+    def on_config_changed(self) -> None:
+        """Apply the log level, the fsync policy, the announced addresses and the HTTP options."""
         apply_log_level(self._config)
         if self._log_open:
             self._log_writer.wait_for_sync = self._config["appendfsync"] == "always"
         if self._cluster is not None:
             self._cluster.announce_changes()
         self._http.changed()
+
+    def on_leader_changed(self) -> None:
+        """Notify Sentinel clients of a new leader."""
+        self._sentinel.leader_changed()
+
+    def on_cut_off(self) -> None:
+        """Close the Sentinel subscribers, because the node has lost its quorum."""
+        self._sentinel.close_subscribers()
+
+    def answer_sentinel(self, argv: Argv, client_endpoint: ClientEndpoint) -> Reply:
+        """Answer a SENTINEL command that arrived on a client port."""
+        return self._sentinel.answer(argv, client_endpoint)
 
     def stop(self) -> None:
         """Request a graceful shutdown: finish, sync, exit 0."""
@@ -296,7 +310,7 @@ class Process:
         self._runtime.on_end_of_turn = cluster.end_turn
         return cluster
 
-    def _grow(self) -> None:
+    def grow(self) -> None:
         """Turn this standalone server into the first node in replicated mode."""
         manager = self.node.snapshot_managers()[0]
         cluster = self._begin_cluster()

@@ -1,9 +1,10 @@
 """The simulated `Runtime` of a real `Node`: clocks, turns and fsyncs on virtual time."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from typing import Any
 
 from respkv.clock import SeededRng
+from respkv.cluster.redirect import ClientEndpoint
 from respkv.config import Config
 from respkv.log.apply_marks import ApplyMarks
 from respkv.log.wal import Wal
@@ -16,6 +17,8 @@ from respkv.replica.runtime import Runtime
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.simulation.world import MILLISECOND, SECOND, World
 from respkv.steps import Steps
+from respkv.wire.reply import Reply
+from respkv.wire.run import Argv
 
 WALL_AT_START_MS = 1_700_000_000_000
 PORT_BASE = 7000  # a node's port is this plus its number
@@ -57,6 +60,42 @@ class SimulatedStreamedReplies(StreamedReplyScheduler):
         return self._host.world.happens(900)
 
 
+class SimulatedProcess:
+    """The `ProcessService` of a simulated node, which has no listeners, tasks or Sentinel."""
+
+    def __init__(self, host: "Host") -> None:
+        self._host = host
+
+    def listen(self) -> None:
+        """Do nothing: simulated clients and peers need no listener."""
+
+    def stop(self) -> None:
+        """Exit the simulated process."""
+        self._host.retire()
+
+    def spawn(self, work: Coroutine[object, object, None]) -> None:
+        """Fail: a simulated node has no asyncio loop."""
+        work.close()
+        raise NotImplementedError("background tasks are not simulated")
+
+    def grow(self) -> None:
+        """Fail: a simulated node always has peers."""
+        raise NotImplementedError("standalone mode is not simulated")
+
+    def answer_sentinel(self, argv: Argv, client_endpoint: ClientEndpoint) -> Reply:
+        """Fail: a simulated node has no Sentinel."""
+        raise NotImplementedError("Sentinel is not simulated")
+
+    def on_config_changed(self) -> None:
+        """Do nothing: the options of the process are not simulated."""
+
+    def on_leader_changed(self) -> None:
+        """Do nothing: there are no Sentinel clients."""
+
+    def on_cut_off(self) -> None:
+        """Do nothing: there are no Sentinel clients."""
+
+
 class Host(Runtime):
     """One simulated server process. Subclasses implement its life cycle."""
 
@@ -89,9 +128,8 @@ class Host(Runtime):
         self._ready_clients: list[Client] = []
         self.send_messages: Callable[[], None] = lambda: None
         host: Any = self  # implements the parts of `NodeRuntime` that the node uses
-        self.node = Node(self.config, host, host, f"{self.id}", float)
+        self.node = Node(self.config, SimulatedProcess(self), host, host, f"{self.id}", float)
         self.node.config_changed()
-        self.node.stop = self.retire
         self.node.long_replies = SimulatedStreamedReplies(self)
 
     def retire(self) -> None:

@@ -120,7 +120,6 @@ class ScenarioCluster(Machines[Machine]):
         """Set up the parts of a node that only client commands need."""
         super().node_joined(node)
         inside = node.node
-        inside.listen = lambda: None
         inside.snapshots = NoSnapshots(node)
         inside.tracking.update_watching()
 

@@ -116,7 +116,6 @@ class _Network(Machines[_Machine]):
 
     def node_joined(self, node: _Machine) -> None:
         super().node_joined(node)
-        node.node.listen = lambda: None
         node.node.snapshots = NoSnapshots(node)
         node.node.tracking.update_watching()
 

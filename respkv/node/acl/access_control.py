@@ -107,7 +107,7 @@ class AccessControl:
         self._replicas = replicas
         self._loop = loop
         self._now_ms = now_ms
-        self.confirm = confirm
+        self._confirm_acl = confirm
         self._change = change
         self._on_unverified_changed = on_unverified_changed
         self._close = close
@@ -378,7 +378,7 @@ class AccessControl:
                 self._logins_confirmed = max(logins, self._logins_confirmed)
             done(are_current and not self.acl_unverified)
 
-        self.confirm(confirmed)
+        self._confirm_acl(confirmed)
 
     def must_wait(self, client: Session) -> bool:
         """Return whether a client must wait until the ACL is confirmed; it is resumed then."""

@@ -30,16 +30,15 @@ class AclSync:
             lambda: answered(OK)
         )
         calls.handlers[GET_USERS] = self._handle_users_request
-        node.sync_acl_to_peers = self._notify_peers
-        node.users.confirm = self._confirm
         if has_joined:
             node.users.mark_unverified_if_new()
 
-    def _notify_peers(self, then: Callable[[], None]) -> None:
+    def notify_peers(self, then: Callable[[], None]) -> None:
+        """Make the reachable peers load the current ACL, and then call `then`."""
         others = self._view.reachable_peers() if self._view.semantics >= SEMANTICS else []
         self._calls.call(others, [REFRESH_USERS], lambda _: then())
 
-    def _confirm(self, done: Callable[[bool], None]) -> None:
+    def confirm(self, done: Callable[[bool], None]) -> None:
         """Confirm that the ACL is current, through a local replica or else through a remote leader.
 
         A new node may wait a long time for its first replica.

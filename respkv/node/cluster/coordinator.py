@@ -28,6 +28,7 @@ from respkv.cluster.view import (
     bus_port,
     has_tls_links,
 )
+from respkv.commands.table import Command
 from respkv.errors import InvariantViolation
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.damage import ForeignDirectory
@@ -35,6 +36,7 @@ from respkv.log.files import FileSystem
 from respkv.log.snapshot import remove_strays
 from respkv.network.peer.link import link_grace_ms
 from respkv.network.peer.transport import PeerNetwork
+from respkv.node.clients.session import Session
 from respkv.node.cluster.acl_sync import AclSync
 from respkv.node.cluster.bootstrap import run_bootstrap
 from respkv.node.cluster.clock_monitor import ClockMonitor
@@ -57,6 +59,7 @@ from respkv.replica.replica import Replica
 from respkv.replica.snapshots.consistency_check import ConsistencyChecker
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.steps import Steps
+from respkv.wire.run import Argv
 
 logger = logging.getLogger("respkv")
 
@@ -69,7 +72,7 @@ NO_REPLICA = (
 class ClusterCoordinator:
     """Wires up the components of a node with peers, in replicated or cluster mode.
 
-    This is `node.cluster`. Command handlers use it through the `ClusterService` protocol.
+    This is `node.mode` and `node.cluster`: it implements the protocols `Mode` and `ClusterService`.
     """
 
     network: PeerNetwork
@@ -99,14 +102,14 @@ class ClusterCoordinator:
         self._seen_at: dict[str, str] = {}  # by node id: the host that the peer last connected from
         self._disconnect_tasks: set[asyncio.Task[None]] = set()
         self._has_network = False
+        self._acl_sync: AclSync | None = None  # None until `start`
         self._broadcaster: Broadcaster | None = None  # only in replicated mode
         if not node.in_cluster_mode:
             node.client_ids = client_ids(self.membership.node_id)
         view = ClusterView(1, 1, 1)  # a placeholder until the initial cluster is known
         view.nodes[1] = NodeInfo(self.membership.node_id, "", node.config["port"])
         self._set_view(view)
-        node.replicas = lambda: list(self.partitions.replicas.values())
-        node.snapshot_managers = lambda: list(self.partitions.snapshot_managers.values())
+        node.mode = self
 
     def _set_view(self, view: ClusterView) -> None:
         self.view = view
@@ -353,7 +356,7 @@ class ClusterCoordinator:
                 return False
         if not topology.number_of(self.membership.node_id):
             logger.warning("this node was removed from its cluster; shutting down")
-            self.node.stop()
+            self.node.process.stop()
             return True
         for old_id in topology.removed.keys() - self.topology.removed.keys():
             new_id = topology.removed[old_id]
@@ -392,7 +395,7 @@ class ClusterCoordinator:
         self.leadership_transfer = LeadershipTransfer(partitions, node.runtime)
         calls = NodeRpc(node, self.view.own_number, partitions.send, self.membership.starts)
         has_joined = self.view.own_number > len(self.member_list.initial_cluster.members)
-        AclSync(node, self.view, calls, has_joined)
+        self._acl_sync = AclSync(node, self.view, calls, has_joined)
         self._clocks = ClockMonitor(node, self.view, calls)
         partitions.handle_node_call = calls.handle_message
         self.health = HealthMonitor(node, partitions, calls)
@@ -504,6 +507,38 @@ class ClusterCoordinator:
         """Close the peer connections."""
         if self._has_network:
             await self.network.close()
+
+    # --- Mode --------------------------------------------------------------------------------
+
+    def replicas(self) -> list[Replica]:
+        """Return the local data replicas."""
+        return list(self.partitions.replicas.values())
+
+    def snapshot_managers(self) -> list[SnapshotManager]:
+        """Return the snapshot manager of each local replica, including the metadata group's."""
+        return list(self.partitions.snapshot_managers.values())
+
+    def intercept_command(self, client: Session, command: Command, argv: Argv) -> bool:
+        """Take over a command that replicated mode broadcasts, or that needs a peer's script."""
+        return self._broadcaster is not None and self._broadcaster.intercept(client, command, argv)
+
+    def confirm_acl(self, done: Callable[[bool], None]) -> None:
+        """Confirm that the ACL is current. Before `start`, no peer is asked."""
+        if self._acl_sync is None:
+            self.node.confirm_users(done)
+        else:
+            self._acl_sync.confirm(done)
+
+    def sync_acl_to_peers(self, then: Callable[[], None]) -> None:
+        """Make the reachable peers load the current ACL. Before `start`, none is reachable."""
+        if self._acl_sync is None:
+            then()
+        else:
+            self._acl_sync.notify_peers(then)
+
+    def readiness_fields(self) -> dict[str, object]:
+        """Return the INFO fields on unreachable peers and voter sets; none before `start`."""
+        return {} if self.early_replacement is None else self.health.info_fields()
 
     # --- ClusterService ----------------------------------------------------------------------
 

@@ -50,7 +50,6 @@ class HealthMonitor:
         self._behind = set(partitions.replicas)  # not yet shown to have caught up
         self._reads: dict[int, InternalClient] = {}  # by partition: the linearizable read in flight
         self._ticked_ms = node.runtime.monotonic_ms()
-        node.readiness.cluster_fields = self._info_fields
         self._update_readiness()
 
     def tick(self) -> None:
@@ -148,7 +147,7 @@ class HealthMonitor:
         for client in list(node.clients.values()):
             if client.subscriptions is not None:
                 node.close_soon(client)
-        node.readiness.on_cut_off()
+        node.process.on_cut_off()
 
     def _update_alarms(self) -> None:
         alarms, view = self._node.alarms, self._view
@@ -225,7 +224,7 @@ class HealthMonitor:
             state = CATCHING_UP
         self._node.readiness.replication = state
 
-    def _info_fields(self) -> dict[str, object]:
+    def info_fields(self) -> dict[str, object]:
         """Return, by node numbers, the unreachable peers and the distinct sets of voters."""
         view = self._view
         unreachable = view.nodes.keys() - {view.own_number, *view.reachable_peers()}

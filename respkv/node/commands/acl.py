@@ -84,7 +84,7 @@ def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Rep
     is_load = argv[0] == b"RESPKV.LOADUSERS"
 
     def refresh_all(then: Callable[[], None]) -> None:
-        node.call_soon(lambda: node.users.refresh(lambda: node.sync_acl_to_peers(then)))
+        node.call_soon(lambda: node.users.refresh(lambda: node.mode.sync_acl_to_peers(then)))
 
     def submit() -> None:
         if session.id in node.clients:  # otherwise the client's own user may be gone by now

@@ -199,6 +199,6 @@ def grow(session: Connection, argv: Argv) -> str:
         check_can_listen(node.config["bind"].split()[0], port, "--cluster-port or --bind")
     except OSError as error:
         raise CommandError(to_bytes(f"ERR {error}")) from None
-    node.grow()
+    node.process.grow()
     warn_of_empty_secret(node.config, node.users.requires_password)
     return OK

@@ -117,7 +117,7 @@ def migrate(session: Connection, argv: Argv) -> Reply:
     if replica is None:
         return LATER  # the command waits for a leader, and is run again then
     task = MigrationTask(session, replica, options)
-    session.block_when_answered(lambda: session.node.spawn(task.run()))
+    session.block_when_answered(lambda: session.node.process.spawn(task.run()))
     return LATER
 
 

@@ -142,14 +142,14 @@ def _apply(session: Connection, names: list[str], before: list[tuple[Option, str
     node = session.node
     reasons = _NOT_LISTENING
     try:
-        node.listen()
+        node.process.listen()
         if any([name.startswith("tls-") for name in names]):
             reasons = dict.fromkeys([name for name in names if name.startswith("tls-")], _NO_TLS)
             node.certificates.read()
     except OSError as error:
         logger.warning("CONFIG SET: %s", error)
         node.config.apply(before)
-        node.listen()
+        node.process.listen()
         failed = next(name for name in names if name in reasons)
         raise _not_set(failed, reasons[failed]) from None
 
@@ -228,7 +228,7 @@ def role(session: Connection, argv: Argv) -> Reply:
 @command(arity=-1, flags=CONNECTION | INTERNAL | LOADING | STALE, group="server")
 def sentinel(session: Connection, argv: Argv) -> Reply:
     """Answer as Redis Sentinel would; clients without a password use `sentinel-port` instead."""
-    return session.node.ask_sentinel(argv, session.endpoint)
+    return session.node.process.answer_sentinel(argv, session.endpoint)
 
 
 @command(name="COMMAND|INFO", arity=-2, flags=_ALWAYS, group="server", categories=_CATEGORIES,
@@ -337,5 +337,5 @@ def shutdown(session: Connection, argv: Argv) -> Reply:
     if aborts:
         raise CommandError(b"ERR No shutdown in progress.")
     session.wait()
-    session.node.call_soon(session.node.stop)
+    session.node.call_soon(session.node.process.stop)
     return LATER

@@ -246,7 +246,7 @@ class Dispatcher(Session):
 
     def _run(self, command: Command, argv: Argv) -> None:
         node, flags = self.node, command.flags
-        if flags & (CONNECTION | SCRIPT) and node.intercept_command(self, command, argv):
+        if flags & (CONNECTION | SCRIPT) and node.mode.intercept_command(self, command, argv):
             return
         if flags & SCRIPT and self.transaction is None:
             command, argv = node.scripts.with_source(command, argv)

@@ -266,7 +266,7 @@ class Partitions:
         elif leader:
             self._node.call_soon(self._retry_held)
         if self.router is None:
-            self._node.call_soon(self._node.on_leader_changed)
+            self._node.call_soon(self._node.process.on_leader_changed)
         elif leader != self.view.own_number:
             self._node.call_soon(self._end_shard_channels)
 

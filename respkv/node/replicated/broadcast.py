@@ -138,7 +138,6 @@ class Broadcaster:
         self._gossip = SubscriberGossip(
             node.pubsub, self._view.reachable_peers, node.call_soon, self._send_subscribers, starts
         )
-        node.intercept_command = self.intercept
         pubsub = node.pubsub
         pubsub.to_other_nodes = lambda channel, message: publish(CHANNEL_MARK + channel, message)
         pubsub.to_other_shards = lambda channel, message: publish(SHARD_MARK + channel, message)

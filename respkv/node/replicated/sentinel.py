@@ -47,9 +47,8 @@ class Sentinel:
             lambda: SentinelSession(self),  # type: ignore[arg-type,return-value]
             "--sentinel-port or --bind",
         )
-        node.readiness.on_cut_off = self._close_subscribers
 
-    def _close_subscribers(self) -> None:
+    def close_subscribers(self) -> None:
         """Close subscribers so that they try another node: this one would miss a failover."""
         for session in list(self.sessions):
             session.close_if_subscribed()

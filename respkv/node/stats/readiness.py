@@ -1,6 +1,5 @@
 """Readiness: whether a node should receive clients, as INFO reports it to probes and tools."""
 
-from collections.abc import Callable
 from typing import Final
 
 from respkv.node.runtime.alarms import Alarms
@@ -19,8 +18,6 @@ class Readiness:
     def __init__(self, alarms: Alarms) -> None:
         self.is_replaying = False  # the last phase of loading: a member applies its own log
         self.replication = ""  # NO_LEADER, NO_QUORUM or CATCHING_UP; empty if healthy
-        self.on_cut_off: Callable[[], None] = lambda: None  # closes subscribers of other ports
-        self.cluster_fields: Callable[[], dict[str, object]] = dict
         self._alarms = alarms
 
     def reason(self, is_loading: bool) -> str:
@@ -32,5 +29,4 @@ class Readiness:
     def info_fields(self, is_loading: bool) -> dict[str, object]:
         """Return the readiness fields of INFO."""
         reason = self.reason(is_loading)
-        state: dict[str, object] = {"ready": 0, "not_ready": reason} if reason else {"ready": 1}
-        return {**state, **self.cluster_fields()}
+        return {"ready": 0, "not_ready": reason} if reason else {"ready": 1}

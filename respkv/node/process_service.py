@@ -1,0 +1,40 @@
+"""The interface through which a node reaches the process that runs it: `node.process`."""
+
+from collections.abc import Coroutine
+from typing import Protocol
+
+from respkv.cluster.redirect import ClientEndpoint
+from respkv.wire.reply import Reply
+from respkv.wire.run import Argv
+
+
+class ProcessService(Protocol):
+    """The operations that need the operating system. `Process` and the simulator implement them."""
+
+    def listen(self) -> None:
+        """Open the configured listeners for clients and peers.
+
+        Raises:
+            OSError: an address cannot be bound.
+        """
+
+    def stop(self) -> None:
+        """Request a graceful shutdown: finish, sync, exit 0."""
+
+    def spawn(self, work: Coroutine[object, object, None]) -> None:
+        """Run a background task. An exception in the task stops the node."""
+
+    def grow(self) -> None:
+        """Turn this standalone server into the first node in replicated mode."""
+
+    def answer_sentinel(self, argv: Argv, client_endpoint: ClientEndpoint) -> Reply:
+        """Answer a SENTINEL command, with the addresses that suit `client_endpoint`."""
+
+    def on_config_changed(self) -> None:
+        """Apply the options that concern the process, such as the log level."""
+
+    def on_leader_changed(self) -> None:
+        """Notify Sentinel clients of a new leader. Called in replicated mode only."""
+
+    def on_cut_off(self) -> None:
+        """Close the Sentinel subscribers, because the node has lost its quorum."""
