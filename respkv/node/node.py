@@ -161,6 +161,7 @@ class Node:
             runtime.now_ms,
             self._confirm_acl,
             self.change_users,
+            process.persist_users,
             self.close_soon,
             self.update_guard,
         )
@@ -307,7 +308,7 @@ class Node:
         if self.cluster is not None and self.cluster.view.semantics < SEMANTICS:
             client.reply(CommandError(NEED_UPGRADE))
         elif isinstance(router, ClusterRouter):
-            router.calls.change_users(argv, client)
+            router.users.submit(argv, client)
         else:
             router.submit_write(client, resolve_logged(argv), [argv], encode_command(argv))
 

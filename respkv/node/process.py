@@ -106,6 +106,7 @@ class Process:
         self._syncer = syncer
         self._fs = fs
         self._directory = str(config["dir"])
+        self._users_file = UsersFile(fs, self._directory)
         self._script_mark = ScriptMark(fs, self._directory, IN_SERVER)
         self._apply_marks: ApplyMarks | None = None  # set once the directory is locked
         self._refused_at_bytes = 0  # WAL size when writes were first refused for log-bytes-max
@@ -180,6 +181,10 @@ class Process:
     def on_cut_off(self) -> None:
         """Close the Sentinel subscribers, because the node has lost its quorum."""
         self._sentinel.close_subscribers()
+
+    def persist_users(self, rules: dict[bytes, bytes]) -> None:
+        """Store the users' rules for the next start."""
+        self._users_file.write(rules)
 
     def answer_sentinel(self, argv: Argv, client_endpoint: ClientEndpoint) -> Reply:
         """Answer a SENTINEL command that arrived on a client port."""
@@ -269,9 +274,7 @@ class Process:
             self._begin_cluster()
         warn_at_start(self._fs, self._directory)
         self._apply_marks = ApplyMarks(self._fs, self._directory)
-        users = UsersFile(self._fs, self._directory)
-        self.node.users.load_at_startup(users.read())
-        self.node.users.persist = users.write
+        self.node.users.load_at_startup(self._users_file.read())
         watch(self._loop)
         self.node.progress = LoadingProgress(self._directory)
         for number in (signal.SIGTERM, signal.SIGINT):

@@ -27,6 +27,13 @@ class ProcessService(Protocol):
     def grow(self) -> None:
         """Turn this standalone server into the first node in replicated mode."""
 
+    def persist_users(self, rules: dict[bytes, bytes]) -> None:
+        """Store the users' rules, which the next start enforces until it has loaded the log.
+
+        Raises:
+            OSError: the file cannot be written.
+        """
+
     def answer_sentinel(self, argv: Argv, client_endpoint: ClientEndpoint) -> Reply:
         """Answer a SENTINEL command, with the addresses that suit `client_endpoint`."""
 

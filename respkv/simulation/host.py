@@ -82,6 +82,9 @@ class SimulatedProcess:
         """Fail: a simulated node always has peers."""
         raise NotImplementedError("standalone mode is not simulated")
 
+    def persist_users(self, rules: dict[bytes, bytes]) -> None:
+        """Do nothing: a simulated node accepts no clients until it has loaded its log."""
+
     def answer_sentinel(self, argv: Argv, client_endpoint: ClientEndpoint) -> Reply:
         """Fail: a simulated node has no Sentinel."""
         raise NotImplementedError("Sentinel is not simulated")

@@ -82,13 +82,16 @@ class AccessControl:
         now_ms: Callable[[], int],
         confirm: Callable[[Callable[[bool], None]], None],
         change: Callable[[Argv, Client], None],
+        persist: Callable[[dict[bytes, bytes]], None],
         close: Callable[[Session], None],
         on_unverified_changed: Callable[[], None],
     ) -> None:
-        """`confirm` calls back once a local replica has applied everything committed so far."""
+        """`confirm` calls back once a local replica has applied everything committed so far.
+
+        `persist` stores the rules for the next start.
+        """
         self.rules: dict[bytes, bytes] = {}
         self.log = AclLog()
-        self.persist: Callable[[dict[bytes, bytes]], None] = lambda _: None  # for the next start
         self.acl_unverified = False  # `rules` not yet checked against the log: even `default` waits
         self._marker = b""
         self._file: AclFile | None = None  # read at startup; None once the log has recorded it
@@ -109,6 +112,7 @@ class AccessControl:
         self._now_ms = now_ms
         self._confirm_acl = confirm
         self._change = change
+        self._persist = persist
         self._on_unverified_changed = on_unverified_changed
         self._close = close
 
@@ -281,7 +285,7 @@ class AccessControl:
             self._apply(newest)
         if not (self._is_persisted or self.acl_unverified):
             with suppress(OSError):  # perhaps a full disk: the next poll retries
-                self.persist({**self.rules, MARKER: self._marker or NO_FILE})
+                self._persist({**self.rules, MARKER: self._marker or NO_FILE})
                 self._is_persisted = True
 
     def _apply(self, users: Users) -> None:

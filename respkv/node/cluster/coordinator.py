@@ -50,7 +50,6 @@ from respkv.node.cluster.version_gate import VERSION_INFO, VersionGate
 from respkv.node.cluster_service import Follower, Link, PublishCounters
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.multiraft.leadership_transfer import LeadershipTransfer
-from respkv.node.multiraft.node_rpc import NodeRpc
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.node.replicated.broadcast import Broadcaster
@@ -393,11 +392,10 @@ class ClusterCoordinator:
         self._guard.start()
         partitions.start()
         self.leadership_transfer = LeadershipTransfer(partitions, node.runtime)
-        calls = NodeRpc(node, self.view.own_number, partitions.send, self.membership.starts)
+        calls = partitions.node_calls
         has_joined = self.view.own_number > len(self.member_list.initial_cluster.members)
         self._acl_sync = AclSync(node, self.view, calls, has_joined)
         self._clocks = ClockMonitor(node, self.view, calls)
-        partitions.handle_node_call = calls.handle_message
         self.health = HealthMonitor(node, partitions, calls)
         self.metadata = MetadataGroup(
             self.topology, partitions, calls, node.config, self.learn_topology, self.joining_nodes

@@ -23,6 +23,7 @@ from respkv.node.cluster_service import Follower
 from respkv.node.multiraft.cluster_file import DeletedReplicaState
 from respkv.node.multiraft.election_log import ElectionLog
 from respkv.node.multiraft.failure_detector import FailureDetector
+from respkv.node.multiraft.node_rpc import NodeRpc
 from respkv.node.node import Node
 from respkv.node.routing.leader_rpc import LeaderRpc
 from respkv.node.routing.propagation import LibraryPropagator, Propagator
@@ -74,15 +75,14 @@ class Partitions:
         self.detector = FailureDetector(self._set_reachable, self._probe)
         self._senders: set[int] = set()  # the peers that have sent a message since the last tick
         self._elections = ElectionLog(view)
-        self.calls = LeaderRpc(view, self.replicas, self.send, node.runtime, starts)
+        self.calls = LeaderRpc(
+            view, self.replicas, self.send, self._handle_change_request, node.runtime, starts
+        )
+        self.node_calls = NodeRpc(node, view.own_number, self.send, starts)
         parts = view, self.replicas, self.calls, node.runtime.monotonic_ms
         self._libraries = LibraryPropagator(*parts)
         self._users = Propagator(lambda keyspace: keyspace.users, b"RESPKV.USERS", *parts)
-        self.calls.change_libraries = self._libraries.submit_command
-        self.calls.change_users = self._users.submit
-        self.calls.handle_change = self._handle_change_request
         self.router: ClusterRouter | None = None
-        self.handle_node_call: Callable[[RpcMessage], None] = lambda _: None
         # During CLIENT PAUSE: the nodes that have paused their clients, and the batches that other
         # nodes have forwarded. The key (sender, term, start, number) deduplicates retransmissions.
         self._paused_nodes: set[int] = set()
@@ -161,8 +161,8 @@ class Partitions:
             self._runtime.log_writer.touch(replica)
         if self._node.config["cluster-enabled"]:
             self.router = ClusterRouter(
-                self.view, self.replicas, self.calls, self._node.keyless_scripts, self._runtime,
-                self._node.loop, self._node.config,
+                self.view, self.replicas, self.calls, self._users, self._libraries,
+                self._node.keyless_scripts, self._runtime, self._node.loop, self._node.config,
             )  # fmt: skip
         else:
             self.replicas[0].enable_forwarding(self._starts)
@@ -352,7 +352,7 @@ class Partitions:
             return
         if isinstance(message, RpcMessage):
             if message.kind in NODE_KINDS:
-                self.handle_node_call(message)
+                self.node_calls.handle_message(message)
             else:
                 self.calls.handle_message(partition, message)
             return

@@ -9,6 +9,7 @@ from respkv.commands.table import WRITE, Command
 from respkv.errors import CommandError, LeadersChanged
 from respkv.node.routing.keys_fan_out import all_or_error
 from respkv.node.routing.leader_rpc import LeaderRpc
+from respkv.node.routing.propagation import LibraryPropagator
 from respkv.replica.client import Client
 from respkv.replica.replica import Replica
 from respkv.steps import Steps
@@ -53,6 +54,7 @@ class FanOut:
         replicas: dict[int, Replica],
         wanted: list[int],
         calls: LeaderRpc,
+        libraries: LibraryPropagator,
         command: Command,
         argv: Argv,
         combine: Combine,
@@ -61,6 +63,7 @@ class FanOut:
         self.has_unknown = False  # a partition may or may not have run the command
         self._replicas = replicas
         self._calls = calls
+        self._libraries = libraries
         self._command = command
         self._argv = argv
         self._combine = combine
@@ -78,7 +81,7 @@ class FanOut:
         if name in CHANGES_LIBRARIES:
             self._wanted = [0]
             part = self.parts[0] = PartitionCall(self, 0)
-            self._calls.change_libraries(self._argv, part)
+            self._libraries.submit_command(self._argv, part)
             return
         if name in SHOWS_LIBRARIES:  # every partition has all libraries
             leading = [number for number, replica in self._replicas.items() if replica.leads]

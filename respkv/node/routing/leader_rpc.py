@@ -52,22 +52,21 @@ class LeaderRpc:
         view: ClusterView,
         replicas: dict[int, Replica],
         send: Callable[[int, RpcMessage], None],
+        handle_change: Callable[[Argv, bool, Client], None],
         clock: Clock,
         starts: int,
     ) -> None:
+        """`handle_change` serves the cluster-wide changes that peers request with `change`."""
         self._view = view
         self._replicas = replicas
         self._send = send
+        self._handle_change = handle_change
         self._clock = clock
         self._number = starts << 32  # above every request number of earlier runs
         self._unanswered: dict[int, PendingCall] = {}
         self._behind: list[PendingCall] = []
         # By sender and partition: the last write's number.
         self._last_write: dict[tuple[int, int], int] = {}
-        # Cluster-wide changes: two hooks for local clients, and one for requests from peers.
-        self.change_libraries: Callable[[Argv, Client], None] = lambda *_: None
-        self.change_users: Callable[[Argv, Client], None] = lambda *_: None
-        self.handle_change: Callable[[Argv, bool, Client], None] = lambda *_: None
 
     # --- calling -----------------------------------------------------------------------------
 
@@ -200,7 +199,7 @@ class LeaderRpc:
         self._last_write[key] = request.number
         ((argvs, raw),) = RequestParser().feed(request.payload)
         if argvs[0][0] == CHANGE:
-            self.handle_change(argvs[0][2:], argvs[0][1] == b"1", client)
+            self._handle_change(argvs[0][2:], argvs[0][1] == b"1", client)
         else:
             replica.submit_write(client, resolve_logged(argvs[0]), argvs, raw)
 

@@ -28,6 +28,7 @@ from respkv.node.routing.fan_out import FAN_OUT_COMMANDS, FanOut
 from respkv.node.routing.keyless_scripts import KeylessScripts
 from respkv.node.routing.keys_fan_out import KeysReplyBuilder, copy_keys
 from respkv.node.routing.leader_rpc import LEADER_RPC_SEMANTICS, LeaderRpc
+from respkv.node.routing.propagation import LibraryPropagator, Propagator
 from respkv.node.routing.reply_order import PartitionClient, ReplyOrder
 from respkv.node.routing.stale_slot_maps import ClientKey, StaleSlotMaps
 from respkv.node.runtime.loop import Loop
@@ -51,6 +52,8 @@ class ClusterRouter:
         view: ClusterView,
         replicas: dict[int, Replica],
         calls: LeaderRpc,
+        users: Propagator,
+        libraries: LibraryPropagator,
         keyless: KeylessScripts,
         runtime: Runtime,
         loop: Loop,
@@ -64,6 +67,8 @@ class ClusterRouter:
         self._config = config
         self.replicas = replicas
         self.calls = calls
+        self.users = users
+        self._libraries = libraries
         self._stale_maps = StaleSlotMaps()
         self.redirections = 0  # MOVED replies sent
         self._reply_orders: dict[int, ReplyOrder] = {}
@@ -512,6 +517,7 @@ class ClusterRouter:
             self.replicas,
             wanted,
             self.calls,
+            self._libraries,
             command.with_handler(copy_keys) if copies_keys else command,
             argvs[0],
             FAN_OUT_COMMANDS[command.name],
