@@ -42,6 +42,7 @@ OTHERS = {
     "node/": ("node",),
     "node/clients/": ("internal_client", "wait"),
     "node/commands/": ("connection",),
+    "node/frontend/": ("streamed_output",),
     "node/multiraft/": ("partitions",),
     "node/replicated/": ("remote_session",),
     "node/routing/": ("fan_out", "reply_order", "router"),

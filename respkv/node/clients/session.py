@@ -64,9 +64,7 @@ class Session(Client):
         self.transaction: Transaction | None = None  # the commands queued since MULTI
         self.tracking: ClientTracking | None = None
         self.subscriptions: Subscriptions | None = None
-        self.blocked: BlockedCallHandle | None = (
-            None  # the blocking command that the client waits in
-        )
+        self.blocked: BlockedCallHandle | None = None  # the call that the client is blocked in
         self.monitors = False  # the client has sent MONITOR
         self.user_name = b"default"
         self.permissions: User | None = None  # None: unrestricted

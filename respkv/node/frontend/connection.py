@@ -13,8 +13,8 @@ from respkv.network.socket_writer import SocketWriter
 from respkv.node.clients.session import UNKNOWN
 from respkv.node.frontend.dispatch import Dispatcher
 from respkv.node.frontend.query_buffer import CHUNK_BYTES, QueryBuffer
+from respkv.node.frontend.streamed_output import StreamedOutput
 from respkv.node.node import Node
-from respkv.replica.apply.transaction import error_reply
 from respkv.wire.reply import (
     BULK_HEADERS,
     CRLF,
@@ -30,7 +30,13 @@ from respkv.wire.reply import (
 )
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, Run, encode_command
-from respkv.wire.streamed_reply import Encoded, StreamedReply, encode_or_begin
+from respkv.wire.streamed_reply import Encoded, encode_or_begin
+
+# The states of request processing; node/DESIGN.md has the diagram. `resume` returns to RUNNING.
+RUNNING: Final = 0  # requests are dispatched as they arrive
+DEFERRED: Final = 1  # the next request needs an earlier reply, a leader, or the end of a pause
+BLOCKED: Final = 2  # in a command that may wait forever, such as BLPOP: EOF is handled at once
+STREAMING: Final = 3  # requests wait until the streamed replies have been sent
 
 # backpressure: unanswered request bytes at which reading pauses
 UNANSWERED_BYTES_MAX: Final = 4 << 20
@@ -52,17 +58,13 @@ class Connection(Dispatcher):
         self._transport: Any = None
         self._writer: SocketWriter | None = None
         self._reads_slowly = False  # the transport's write buffer is above its high-water mark
-        self._long: StreamedReply | None = None  # the streamed reply that is being sent
-        self._has_long = False  # a streamed reply is being sent, or is queued in `replies`
-        self._keyspaces_replaced = 0  # the node's counter when the first streamed reply was queued
-        self._waits_for_long = False  # requests are suspended behind a streamed reply
-        self._long_is_due = False  # the streamed reply continues in `resume_writing`
+        self._streamed = StreamedOutput(node)
         self._over_soft_since = 0.0  # when the output exceeded the soft limit; 0 while below it
-        self._waiting: list[Run] | None = None  # parsed requests that wait for `resume`
+        self._state = RUNNING
+        self._waiting: list[Run] | None = None  # parsed requests; None exactly while RUNNING
         self._backlog = QueryBuffer()  # unparsed bytes that follow `_waiting`
         self._read_pause_reasons: set[str] = set()  # why reading is paused: ANSWERS, BACKLOG
         self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
-        self._defers_eof = False  # EOF is handled only after the requests in `_waiting`
         self._has_eof = False  # EOF has arrived, and its handling is deferred
         self._when_answered: Callable[[], None] | None = None
 
@@ -193,24 +195,27 @@ class Connection(Dispatcher):
 
     def wait(self) -> None:
         """Suspend the client's next requests, and the handling of its EOF, until `resume`."""
+        self._suspend(DEFERRED)
+
+    def _suspend(self, state: int) -> None:
+        """Leave RUNNING. If the connection is already suspended, it keeps its state."""
         if self._waiting is None:
             self._waiting = []
-            self._defers_eof = True
+            self._state = state
 
     def block_when_answered(self, call: Callable[[], None]) -> None:
         """Suspend the next requests, and invoke `call` once all earlier ones are answered.
 
         `call` must arrange for `resume`. EOF is not deferred, so a disconnect is detected at once.
         """
-        if self._waiting is None:
-            self._waiting = []
+        self._suspend(BLOCKED)
         self._when_answered = call
         self._check_answered()
 
     def resume(self) -> None:
         """Run the suspended requests, until one of them suspends the connection again."""
         waiting, self._waiting = self._waiting, None
-        self._defers_eof = self._waits_for_long = False
+        self._state = RUNNING
         if waiting is None or self.closing:
             return
         self.begin_input()
@@ -237,7 +242,7 @@ class Connection(Dispatcher):
 
         False while a streamed reply is being sent: a half-closed client still receives that reply.
         """
-        if not self._has_eof or self._waiting is None or self._long is not None:
+        if not self._has_eof or self._waiting is None or self._streamed.current is not None:
             return False
         is_late = self.node.turn_time - self.last_input > HALF_CLOSED_SECONDS_MAX
         return is_late or self.blocked is not None
@@ -245,7 +250,7 @@ class Connection(Dispatcher):
     @property
     def is_answered(self) -> bool:
         """Whether every command has been answered, and no streamed reply is outstanding."""
-        return not self._has_long and self.node.router.is_idle(self)
+        return not self._streamed.is_pending and self.node.router.is_idle(self)
 
     def requests_waiting(self) -> list[Run] | None:
         """Return the requests that wait for `resume`, or None if none are suspended."""
@@ -255,7 +260,7 @@ class Connection(Dispatcher):
         """Handle a half-close. Return True to stay open until all requests are answered."""
         self.send_replies()
         self.node.end_blocking(self)
-        if self._defers_eof or BACKLOG in self._read_pause_reasons:
+        if self._state in (DEFERRED, STREAMING) or BACKLOG in self._read_pause_reasons:
             self._has_eof = True
             self.last_input = self.node.turn_time
             return True
@@ -268,10 +273,7 @@ class Connection(Dispatcher):
         """Clean up after the socket has closed. Writes already proposed may still commit."""
         self.closing = True
         self.replies.clear()
-        long, self._long = self._long, None
-        if long is not None:
-            self.node.runtime.run_steps(long.discard())
-        self._has_long = False
+        self._streamed.discard()
         self.node.forget(self)
         if self.blocked is not None:
             self.unblocked()
@@ -284,8 +286,8 @@ class Connection(Dispatcher):
         """Continue a paused streamed reply, now that the write buffer has drained."""
         if self._reads_slowly:
             self._reads_slowly = False
-            if self._long_is_due:
-                self._long_is_due = False
+            if self._streamed.is_stalled:
+                self._streamed.is_stalled = False
                 self.node.long_replies.add(self)
 
     # --- replies -----------------------------------------------------------------------------
@@ -333,12 +335,8 @@ class Connection(Dispatcher):
     def _append(self, reply: Encoded) -> None:
         self.replies.append(reply)
         if type(reply) is not bytes:
-            if not self._has_long:
-                self._keyspaces_replaced = self.node.keyspaces_replaced()
-            self._has_long = True
-            if self._waiting is None:  # otherwise more replies would pile up behind this one
-                self.wait()
-                self._waits_for_long = True
+            self._streamed.note_queued()
+            self._suspend(STREAMING)  # otherwise more replies would pile up behind this one
 
     def count_error(self, error: CommandError) -> None:
         """Count an error inside the reply to a transaction."""
@@ -348,7 +346,7 @@ class Connection(Dispatcher):
         """Write `replies` to the socket, and enforce the output buffer limit."""
         if self._when_answered is not None:
             self._check_answered()
-        if self._has_long:
+        if self._streamed.is_pending:
             self._begin_long()
             return
         if not self.replies:
@@ -373,64 +371,40 @@ class Connection(Dispatcher):
 
     def _begin_long(self) -> None:
         """Send the replies before the first streamed reply, and start it unless one is active."""
-        if self._long is not None:
+        if self._streamed.current is not None:
             return
-        before: Any = []
-        for reply in self.replies:
-            if isinstance(reply, StreamedReply):
-                self._long = reply
-                break
-            before.append(reply)
-        del self.replies[: len(before) + 1]
+        before = self._streamed.begin(self.replies)
         if before:
             self._write(b"".join(before))
         self.node.long_replies.add(self)
 
     def send_some(self) -> bool:
         """Send one slice of the streamed reply. Return whether more can be sent at once."""
-        long = self._long
+        streamed = self._streamed
+        long = streamed.current
         if long is None or self._transport.is_closing():
             return False
         if not long.is_computed and self.node.is_ahead():
             return True
-        if long.looks_up and not long.is_computed and self._reads_old_keyspace():
+        if long.looks_up and not long.is_computed and streamed.reads_old_keyspace():
             long.end_with(TryAgain())
-        parts: list[bytes] = []
-        part: bytes | None = b""
-        while part is not None and self.node.long_replies.has_time():
-            try:
-                part = long.next_part()
-            except Exception as error:
-                answer = error_reply(error, [])
-                self.node.count_error(answer)
-                long.end_with(answer)
-                part = b""
-            if part:
-                parts.append(part)
-        if parts:
-            self._write(b"".join(parts))
-        if part is None:
+        data, has_more = streamed.next_slice(long)
+        if data:
+            self._write(data)
+        if not has_more:
             self._long_sent()
         elif self._reads_slowly:
-            self._long_is_due = True
-        return part is not None and not self._reads_slowly
-
-    def _reads_old_keyspace(self) -> bool:
-        """Return whether a keyspace was replaced. The old one may hold uncommitted writes.
-
-        The old keyspace is also being freed, so a streamed reply must not read from it.
-        """
-        return self._keyspaces_replaced != self.node.keyspaces_replaced()
+            streamed.is_stalled = True
+        return has_more and not self._reads_slowly
 
     def _long_sent(self) -> None:
-        self._long = None
-        self._has_long = any([type(reply) is not bytes for reply in self.replies])
+        self._streamed.finish(self.replies)
         self.send_replies()
-        if self._waits_for_long and not self._has_long:
+        if self._state == STREAMING and not self._streamed.is_pending:
             self.node.call_soon(self._resume_after_long)
 
     def _resume_after_long(self) -> None:
-        if self._waits_for_long:
+        if self._state == STREAMING:
             self.resume()
 
     def check_output(self) -> None:
@@ -502,7 +476,8 @@ class Connection(Dispatcher):
     def output_bytes(self) -> int:
         """Return the size of the unsent output. A streamed reply's share is an estimate."""
         waiting = int(self._transport.get_write_buffer_size())
-        return waiting if self._long is None else waiting + self._long.bytes_left
+        long = self._streamed.current
+        return waiting if long is None else waiting + long.bytes_left
 
     # --- commands ----------------------------------------------------------------------------
 

@@ -1,0 +1,75 @@
+"""The streamed replies of one connection: which one is being sent, and its next slice."""
+
+from respkv.node.node import Node
+from respkv.replica.apply.transaction import error_reply
+from respkv.wire.streamed_reply import Encoded, StreamedReply
+
+
+class StreamedOutput:
+    """Takes a connection's streamed replies from its reply buffer, one at a time and in order.
+
+    Invariants:
+    - `is_pending` is true exactly if there is a `current` reply, or the buffer holds a streamed
+      one. Otherwise the buffer holds only bytes, and can be sent with one write.
+    - While there is a `current` reply, nothing is sent from the buffer.
+    """
+
+    def __init__(self, node: Node) -> None:
+        self.is_pending = False
+        self.current: StreamedReply | None = None  # the reply that is being sent
+        self.is_stalled = False  # `current` is not scheduled until the write buffer has drained
+        self._node = node
+        self._keyspaces_replaced = 0  # the node's counter when `is_pending` became true
+
+    def note_queued(self) -> None:
+        """Record that a streamed reply was appended to the buffer."""
+        if not self.is_pending:
+            self._keyspaces_replaced = self._node.keyspaces_replaced()
+        self.is_pending = True
+
+    def begin(self, buffer: list[Encoded]) -> list[bytes]:
+        """Make the first streamed reply `current`. Remove and return the replies before it."""
+        before: list[bytes] = []
+        for reply in buffer:
+            if isinstance(reply, StreamedReply):
+                self.current = reply
+                break
+            before.append(reply)
+        del buffer[: len(before) + 1]
+        return before
+
+    def reads_old_keyspace(self) -> bool:
+        """Return whether a keyspace was replaced. The old one may hold uncommitted writes.
+
+        The old keyspace is also being freed, so a streamed reply must not read from it.
+        """
+        return self._keyspaces_replaced != self._node.keyspaces_replaced()
+
+    def next_slice(self, reply: StreamedReply) -> tuple[bytes, bool]:
+        """Encode `reply` for one time slice. Return the bytes, and whether more will follow."""
+        node = self._node
+        parts: list[bytes] = []
+        part: bytes | None = b""
+        while part is not None and node.long_replies.has_time():
+            try:
+                part = reply.next_part()
+            except Exception as error:
+                answer = error_reply(error, [])
+                node.count_error(answer)
+                reply.end_with(answer)
+                part = b""
+            if part:
+                parts.append(part)
+        return b"".join(parts), part is not None
+
+    def finish(self, buffer: list[Encoded]) -> None:
+        """Record that `current` has been sent completely."""
+        self.current = None
+        self.is_pending = any([type(reply) is not bytes for reply in buffer])
+
+    def discard(self) -> None:
+        """Free `current` incrementally. The connection has closed, and has cleared its buffer."""
+        reply, self.current = self.current, None
+        if reply is not None:
+            self._node.runtime.run_steps(reply.discard())
+        self.is_pending = False
