@@ -5,14 +5,13 @@ Nodes of earlier releases lack most of these fields, and are evaluated on the fi
 
 from typing import Final, TypeAlias
 
-from respkv.cluster.info_parser import parse_info_value
+from respkv.cluster.info_parser import ALARM_PREFIX, parse_info_value
 
 Fields: TypeAlias = dict[str, str]  # INFO fields by name
 Problem: TypeAlias = dict[str, str]  # "what": the description; "do": the remedy
 
 SECTIONS: Final = ("persistence", "respkv", "partitions")  # the INFO sections read here
 
-_ALARM: Final = "alarm_"
 _NOT_READY: Final = {
     "loading": "the node is still loading its data",
     "replaying": "the node is still loading its data",
@@ -24,13 +23,15 @@ _NOT_READY: Final = {
 def not_ready_reason(fields: Fields) -> str:
     """Return why a node is not ready, as a lower-case clause; empty if the node is ready."""
     code = fields.get("not_ready", "loading" if fields.get("loading") == "1" else "")
-    return fields.get(_ALARM + code) or _NOT_READY.get(code, code)
+    return fields.get(ALARM_PREFIX + code) or _NOT_READY.get(code, code)
 
 
 def alarms_of(fields: Fields) -> dict[str, str]:
     """Return the messages of a node's active alarms, by alarm name."""
     return {
-        name.removeprefix(_ALARM): text for name, text in fields.items() if name.startswith(_ALARM)
+        name.removeprefix(ALARM_PREFIX): text
+        for name, text in fields.items()
+        if name.startswith(ALARM_PREFIX)
     }
 
 

@@ -1,6 +1,8 @@
 """Parsers for the replies to INFO, CLUSTER INFO and CLUSTER NODES."""
 
-from typing import Any
+from typing import Any, Final
+
+ALARM_PREFIX: Final = "alarm_"  # of the INFO field that holds an alarm's message
 
 
 def parse_info(info: str) -> dict[str, str]:

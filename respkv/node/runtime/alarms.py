@@ -5,11 +5,10 @@ node as a problem.
 """
 
 import logging
-from typing import Final
+
+from respkv.cluster.info_parser import ALARM_PREFIX
 
 logger = logging.getLogger("respkv")
-
-INFO_PREFIX: Final = "alarm_"
 
 
 class Alarms:
@@ -41,5 +40,5 @@ class Alarms:
 
     def info_fields(self) -> dict[str, object]:
         """Return the INFO fields: `alarms` is the count, and `alarm_NAME` is each message."""
-        messages = {INFO_PREFIX + name: message for name, message in sorted(self.active.items())}
+        messages = {ALARM_PREFIX + name: message for name, message in sorted(self.active.items())}
         return {"alarms": len(messages), **messages}
