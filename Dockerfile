@@ -11,8 +11,8 @@ RUN apt-get update \
     && groupadd --gid 999 respkv && useradd --uid 999 --gid 999 --no-create-home respkv \
     && mkdir /data && chown respkv:respkv /data
 COPY --from=build /opt/respkv /opt/respkv
-# Ports are reached from outside only where somebody publishes them, so that protected mode, which
-# would refuse those clients, is off, as in Redis' image. Files and command lines may say otherwise.
+# Protected mode is off, as in Redis' image: it would refuse every client of a published port.
+# A configuration file, RESPKV_* variables and the command line override these defaults.
 ENV PATH=/opt/respkv/bin:$PATH \
     RESPKV_DEFAULTS="--bind * -::* --protected-mode no --dir /data"
 USER respkv
@@ -20,7 +20,7 @@ WORKDIR /data
 VOLUME /data
 EXPOSE 6379
 STOPSIGNAL SIGTERM
-# While the data load, however long, it is "starting" and not "unhealthy".
+# The long start period keeps the container "starting", not "unhealthy", while it loads data.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=1h CMD ["respkv", "healthcheck"]
 ENTRYPOINT ["tini", "--", "respkv"]
 CMD ["server"]

@@ -1,15 +1,15 @@
-# Three nodes that form one cluster by themselves. Programs in other containers reach them by service
-# name, as node-1:6379, node-2:6379 and node-3:6379. Clients on this machine reach them at 127.0.0.1,
-# ports 6379 to 6381, which lead to each node's client-listener: who comes in there is told those.
+# Three nodes in cluster mode, which bootstrap automatically. Other containers connect to node-1:6379,
+# node-2:6379 and node-3:6379. Clients on the host connect to 127.0.0.1, ports 6379 to 6381. These map
+# to each node's client-listener, which advertises the host's addresses.
 x-node: &node
   build: .
   image: respkv
-  # Published on the loopback interface only, so that protected mode may be off inside.
+  # Protected mode is off, so the ports below are published on the host's loopback interface only.
   command: ["server", "--bind", "0.0.0.0", "--protected-mode", "no", "--dir", "/data", "--cluster-enabled", "yes", "--cluster-peers", "node-1:6379 node-2:6379 node-3:6379"]
   restart: unless-stopped
 
-# Three nodes that look like one server: docker compose up one-1 one-2 one-3. Any client can use any of
-# them, at one-1:6379 and so on, and on this machine at 127.0.0.1, ports 6389 to 6391.
+# Three nodes in replicated mode: docker compose up one-1 one-2 one-3. Any client can use any node, at
+# one-1:6379 and so on, or from the host at 127.0.0.1, ports 6389 to 6391.
 x-one: &one
   <<: *node
   profiles: ["one-server"]
@@ -21,8 +21,8 @@ services:
   node-1:
     <<: *node
     environment:
-      RESPKV_CLUSTER_ANNOUNCE_IP: "node-1" # told to programs in other containers
-      RESPKV_CLIENT_LISTENER: "7000 127.0.0.1:6379" # told to clients on this machine
+      RESPKV_CLUSTER_ANNOUNCE_IP: "node-1" # advertised to other containers
+      RESPKV_CLIENT_LISTENER: "7000 127.0.0.1:6379" # advertised to clients on the host
       RESPKV_CLUSTER_SECRET: "${RESPKV_CLUSTER_SECRET:-respkv}"
     ports:
       - "127.0.0.1:6379:7000"

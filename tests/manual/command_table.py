@@ -20,7 +20,7 @@ from tests.commands.reference import Reference
 from tests.manual.generated import ROOT, print_or_write
 
 PAGE: Final = ROOT / "docs" / "commands.md"
-TESTS: Final = (ROOT / "tests" / "commands", ROOT / "tests" / "node", ROOT / "tests" / "cluster")
+TESTS: Final = [ROOT / "tests" / name for name in ("acl", "cluster", "commands", "node")]
 BEGIN: Final = "<!-- commands begin: python -m tests.manual.command_table --write -->"
 END: Final = "<!-- commands end -->"
 GROUPS: Final = (
@@ -63,7 +63,7 @@ def compared_names() -> set[str]:
     """Return all words, and pairs of adjacent words, in the tests that use redis-server."""
     found: set[str] = set()
     for folder in TESTS:
-        for path in (*folder.glob("test_*.py"), *folder.glob("*_scripts.txt")):
+        for path in (*folder.rglob("test_*.py"), *folder.rglob("*_scripts.txt")):
             text = path.read_text().replace("pytest.mark.reference", "").upper()
             if path.suffix == ".py" and "REFERENCE" not in text:
                 continue

@@ -15,14 +15,14 @@ def between(page: Path, begin: str, end: str) -> str:
 
 
 def print_or_write(
-    description: str | None, page: Path, begin: str, made: Callable[[], str], end: str
+    description: str | None, page: Path, begin: str, generate: Callable[[], str], end: str
 ) -> int:
     """Print a section, or with --write store it in its page; return the exit status."""
     parser = argparse.ArgumentParser(description=description)
     parser.add_argument("--write", action="store_true")
     if parser.parse_args().write:
-        return replace_between(page, begin, made(), end)
-    print(made())
+        return replace_between(page, begin, generate(), end)
+    print(generate())
     return 0
 
 

@@ -62,7 +62,7 @@ REFUSED_VALUES: Final = {
 }
 
 
-def _complaint(option: Option, text: str) -> str:
+def _parse_error(option: Option, text: str) -> str:
     """Return the option's error message for a value, or "" if the value is valid."""
     try:
         option.parse(text)
@@ -73,16 +73,16 @@ def _complaint(option: Option, text: str) -> str:
 
 def values_of(option: Option) -> str:
     """Return the unit and range, or the keywords, that an option accepts; "" if unknown."""
-    words = _complaint(option, "no such word")
-    if "one of the following: " in words:
-        return words.partition("one of the following: ")[2]
-    if words == "argument must be 'yes' or 'no'":
+    message = _parse_error(option, "no such word")
+    if "one of the following: " in message:
+        return message.partition("one of the following: ")[2]
+    if message == "argument must be 'yes' or 'no'":
         return "yes, no"
-    if words == "argument must be a memory value":
+    if message == "argument must be a memory value":
         return "bytes"
     kind = KINDS.get(option.name, "path" if option.name.endswith(PATH_SUFFIXES) else "")
-    limits = _complaint(option, "-1").partition(" between ")[2].split()
-    if "integer" not in words or not limits:
+    limits = _parse_error(option, "-1").partition(" between ")[2].split()
+    if "integer" not in message or not limits:
         return kind
     low, high = int(limits[0]), int(limits[2])
     return f"{kind} {low} to {high}" if high < INT32_MAX else f"{kind} from {low}"
@@ -144,7 +144,7 @@ def tables() -> str:
             "",
             "| directive | error message |",
             "|---|---|",
-            *(f"| `{name}` | {answer} |" for name, answer in REFUSED.items()),
+            *(f"| `{name}` | {message} |" for name, message in REFUSED.items()),
             "",
             "These parameters are refused with some values, at startup and by CONFIG SET.",
             "",

@@ -1,4 +1,4 @@
-"""The container files' own commands, run without a container."""
+"""Runs the commands of the Dockerfile and docker-compose.yml, without a container engine."""
 
 import asyncio
 import contextlib
@@ -28,11 +28,11 @@ from tests.processes.injection.full_disk import full_flag, make_full
 pytestmark = pytest.mark.system
 
 ROOT = Path(__file__).resolve().parents[2]
-WRITES_MAX = 200  # of a megabyte: several segments of the log
+WRITES_MAX = 200  # of 1 MiB each, which spans several WAL segments
 
 
 class Image:
-    """The Dockerfile's own words, with a directory of this machine for /data."""
+    """The Dockerfile's settings, with a local directory in place of /data."""
 
     def __init__(self, directory: Path) -> None:
         self.text = (ROOT / "Dockerfile").read_text()
@@ -45,7 +45,7 @@ class Image:
         return found[1].replace("/data", str(self._directory))
 
     def command(self, name: str) -> list[str]:
-        """Return the words of CMD or ENTRYPOINT."""
+        """Return the arguments of CMD or ENTRYPOINT."""
         found = re.search(rf"^{name} (\[.*\])", self.text, re.MULTILINE)
         assert found is not None
         words: list[str] = json.loads(found[1])
@@ -62,7 +62,7 @@ class Image:
     ],
     ids=str,
 )
-def test_the_image_answers_other_machines_whatever_it_is_started_with(
+def test_the_image_serves_remote_clients_with_any_arguments(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, arguments: list[str]
 ) -> None:
     """`docker run -p 6379:6379 respkv ARGUMENTS`; the client's address is not 127.0.0.1."""
@@ -87,7 +87,9 @@ def test_the_image_answers_other_machines_whatever_it_is_started_with(
         assert server.wait(WAIT_TIMEOUT_SECONDS) == 0
 
 
-def test_a_file_says_more_than_the_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_config_file_overrides_the_image_defaults(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     file = tmp_path / "respkv.conf"
     file.write_text("bind 127.0.0.1\nprotected-mode yes\n")
     monkeypatch.setenv("RESPKV_DEFAULTS", Image(tmp_path).defaults())
@@ -96,13 +98,13 @@ def test_a_file_says_more_than_the_image(tmp_path: Path, monkeypatch: pytest.Mon
     assert config["dir"] == str(tmp_path)
 
 
-def test_a_password_that_the_health_check_does_not_know_is_no_illness(tmp_path: Path) -> None:
+def test_the_health_check_passes_without_the_password(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data", "--requirepass", "secret") as server:
         assert respkv("healthcheck", "--port", str(server.port)).returncode == 0
         assert respkv("ping", "--port", str(server.port)).returncode == 1
 
 
-def test_the_health_check_says_when_there_is_no_room_for_writes(tmp_path: Path) -> None:
+def test_the_health_check_reports_a_full_disk(tmp_path: Path) -> None:
     program = ("tests.processes.injection.faulty_server",)
     with ServerProcess(tmp_path / "data", program=program) as server:
         check = ("healthcheck", "--port", str(server.port))
@@ -114,22 +116,22 @@ def test_the_health_check_says_when_there_is_no_room_for_writes(tmp_path: Path) 
                     client.set("a", bytes(1 << 20))
             assert client.info("persistence")["aof_last_write_status"] == "err"
             done = respkv(*check)
-            assert "refuses writes, as its log has no room" in done.stdout
-            assert done.returncode == 0  # a new start would not help
+            assert "refusing writes because the WAL cannot be written" in done.stdout
+            assert done.returncode == 0  # a restart would not help
             full_flag(server.directory).unlink()
             wait_until(lambda: client.info("persistence")["aof_last_write_status"] == "ok")
         assert respkv(*check).stdout == "ready\n"
 
 
 class Composed:
-    """docker-compose.yml's services as processes.
+    """Runs the services of docker-compose.yml as processes.
 
-    A service's name becomes an address of its own, where nobody else listens, and a volume a
-    directory. Ports become free ones: those in the containers, and those of this machine.
+    Each service gets its own loopback address, and each volume becomes a directory. Container ports
+    and host ports are replaced with free ports.
     """
 
     def __init__(self, directory: Path, profiles: list[str] | None = None) -> None:
-        """The services that have exactly these profiles; without any, those that always start."""
+        """Select the services with exactly these profiles, or by default those without a profile."""
         described = yaml.safe_load((ROOT / "docker-compose.yml").read_text())["services"]
         self.services: dict[str, Any] = {
             name: service
@@ -141,7 +143,7 @@ class Composed:
         self._addresses = {name: f"127.0.1.{n}" for n, name in enumerate(self.services, 1)}
         first = free_ports(3)
         self._inner_ports = {6379: first, 7000: first + 1, 8080: first + 2}
-        self._published = {  # port of this machine → service and its port, as the file says
+        self._published = {  # host port → service and container port, as written in the file
             int(port): (name, int(inner))
             for name, service in self.services.items()
             for _, port, inner in [mapping.split(":") for mapping in service["ports"]]
@@ -149,18 +151,18 @@ class Composed:
         self._outer_ports = {port: listening_port() for port in self._published}
 
     def inside(self, name: str, port: int) -> tuple[str, int]:
-        """Return where a program in another container reaches a service."""
+        """Return a service's address as seen from another container."""
         return self._addresses[name], self._inner_ports[port]
 
     def outside(self, host: str, port: int) -> tuple[str, int]:
-        """Return where a published port of this machine is."""
+        """Return the address that replaces a published host port."""
         return host, self._outer_ports[port]
 
-    def _here(self, name: str, text: str) -> str:
-        """Return a text of a service with what stands here for its addresses, ports and volume."""
+    def _localize(self, name: str, text: str) -> str:
+        """Replace the addresses, ports and volume in a service's setting with local ones."""
         known = {
             **self._addresses,
-            **{str(port): str(here) for port, here in self._inner_ports.items()},
+            **{str(port): str(local) for port, local in self._inner_ports.items()},
             "0.0.0.0": self._addresses[name],
             "/data": str(self._directory / name),
         }
@@ -168,8 +170,8 @@ class Composed:
         for word in text.split(" "):
             host, colon, port = word.partition(":")
             if colon and port.isdigit():
-                there = self.inside if host in self._addresses else self.outside
-                words.append("{}:{}".format(*there(host, int(port))))
+                locate = self.inside if host in self._addresses else self.outside
+                words.append("{}:{}".format(*locate(host, int(port))))
             else:
                 words.append(known.get(word, word))
         return " ".join(words)
@@ -179,23 +181,23 @@ class Composed:
         return {
             **environment(),
             "RESPKV_PORT": str(self._inner_ports[6379]),
-            **{variable: self._here(name, text) for variable, text in given.items()},
+            **{variable: self._localize(name, text) for variable, text in given.items()},
             "RESPKV_CLUSTER_SECRET": "respkv",
         }
 
     def start(self) -> None:
         for name, service in self.services.items():
-            verb, *words = service["command"]
-            words = [self._here(name, word) for word in words]
+            subcommand, *words = service["command"]
+            words = [self._localize(name, word) for word in words]
             with (self._directory / f"{name}.log").open("wb") as log:
                 self._running[name] = subprocess.Popen(
-                    [sys.executable, "-m", "respkv", verb, *words],
+                    [sys.executable, "-m", "respkv", subcommand, *words],
                     stdout=log, stderr=log, env=self.environment(name),
                 )  # fmt: skip
 
     @contextlib.asynccontextmanager
     async def published(self) -> AsyncIterator[None]:
-        """Forward each published port of this machine to its container's."""
+        """Forward each published host port to its container port."""
         async with contextlib.AsyncExitStack() as stack:
             for port, service in self._published.items():
                 forward = forward_to(*self.inside(*service))
@@ -217,8 +219,8 @@ class Composed:
         else:
             line = re.search(r"HEALTHCHECK .* CMD (\[.*\])", (ROOT / "Dockerfile").read_text())
             assert line is not None
-            verb = json.loads(line[1])[1:]
-            check = ["-m", "respkv", *verb, "--host", self._addresses[name]]
+            subcommand = json.loads(line[1])[1:]
+            check = ["-m", "respkv", *subcommand, "--host", self._addresses[name]]
         command = [sys.executable, *check]
         done = subprocess.run(command, env=self.environment(name), check=False, capture_output=True)
         return done.returncode == 0
@@ -254,10 +256,10 @@ def forward_to(host: str, port: int):  # type: ignore[no-untyped-def]
     return forward
 
 
-async def test_composes_nodes_serve_clients_in_other_containers_and_on_this_machine(
+async def test_compose_cluster_serves_other_containers_and_the_host(
     tmp_path: Path,
 ) -> None:
-    """From outside only published ports lead to a node, as each client is told its own addresses."""
+    """The host can reach only published ports, so each network gets its own advertised addresses."""
     composed = Composed(tmp_path)
     composed.start()
     inside = {composed.inside(f"node-{number}", 6379) for number in (1, 2, 3)}
@@ -279,15 +281,15 @@ async def test_composes_nodes_serve_clients_in_other_containers_and_on_this_mach
                 status = httpx.get(page, timeout=WAIT_TIMEOUT_SECONDS).json()
                 return status.get("nodes_up"), status.get("keys")
 
-            # Leaders may still move. In a thread, as this loop forwards the port.
+            # Leaders may still move. Poll in a thread, because this event loop forwards the port.
             await asyncio.to_thread(
                 wait_until, lambda: counted() == (3, 30), lambda: f"{counted()}"
             )
     finally:
-        assert composed.stop()[:3] == [0, 0, 0]  # and HTTP ends by the signal
+        assert composed.stop()[:3] == [0, 0, 0]  # the HTTP process is terminated by the signal
 
 
-async def test_composes_other_nodes_look_like_one_server(tmp_path: Path) -> None:
+async def test_compose_replicated_nodes_share_all_keys(tmp_path: Path) -> None:
     composed = Composed(tmp_path, ["one-server"])
     composed.start()
     try:
