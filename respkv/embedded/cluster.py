@@ -1,4 +1,4 @@
-"""`respkv.ClusterCoordinator`: several nodes on this machine, with fault injection."""
+"""`respkv.Cluster`: several nodes on this machine, with fault injection."""
 
 import json
 import os
@@ -22,7 +22,7 @@ PER_NODE_PORTS: Final = ("tls_port", "sentinel_port")
 
 
 class Node:
-    """A node of a `ClusterCoordinator`. The object stays valid when the node is killed and restarted."""
+    """A node of a `Cluster`. The object stays valid when the node is killed and restarted."""
 
     def __init__(
         self, number: int, child: Child, client: Callable[[dict[str, Any]], "redis.Redis"]

@@ -1,4 +1,4 @@
-"""The base class of `Server` and `ClusterCoordinator`: life cycle, addresses and clients."""
+"""The base class of `Server` and `Cluster`: life cycle, addresses and clients."""
 
 import os
 from abc import ABC, abstractmethod

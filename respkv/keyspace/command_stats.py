@@ -97,7 +97,7 @@ class CommandStats:
     ) -> float:
         """Record `calls` calls that started at clock time `began`; return the current time.
 
-        `ends` is the list from `parse_expiries`, filled with each call's end time.
+        `ends` is the list from `ends_of`, filled with each call's end time.
         """
         now = self.clock()
         spent = self._by_handler.get(handler)

@@ -129,7 +129,7 @@ class Node:
         self.mode: Mode = Standalone([], [], self.confirm_users)
         self._browser_warning_ms = 0
         self.client_ids: Iterator[int] = count(1)
-        self._closing_when_answered: list[Session] = []
+        self._closing_when_answered: dict[int, Session] = {}  # by client id
         self.loop = loop
         self.alarms = Alarms()
         self.readiness = Readiness(self.alarms)
@@ -246,6 +246,7 @@ class Node:
         self.pause.forget(client)
         self.monitors.forget(client)
         self.replication_waits.forget(client)
+        self._closing_when_answered.pop(client.id, None)
         self.clients.pop(client.id, None)
 
     def update_guard(self) -> None:
@@ -455,16 +456,14 @@ class Node:
 
     def close_when_answered(self, client: Session) -> None:
         """Close a connection once its outstanding commands have been answered."""
-        self._closing_when_answered.append(client)
+        self._closing_when_answered[client.id] = client
 
     def close_answered(self) -> None:
         """Close the connections passed to `close_when_answered` that have all their replies."""
-        waiting, self._closing_when_answered = self._closing_when_answered, []
-        for client in waiting:
+        for client in list(self._closing_when_answered.values()):
             if client.is_answered:
+                self._closing_when_answered.pop(client.id, None)
                 client.close_now()
-            else:
-                self._closing_when_answered.append(client)
 
     def reset_statistics(self) -> None:
         """Reset the counters, for CONFIG RESETSTAT."""

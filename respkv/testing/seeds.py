@@ -40,7 +40,7 @@ def simulate(
     """Run an `async` scenario once per seed, against a simulated cluster on virtual time.
 
     The faults named in `troubles` are injected during the first `seconds`. `nodes`, `one_server`
-    and `options` are as for `respkv.ClusterCoordinator`. Seeds run in `jobs` forked processes, by default one
+    and `options` are as for `respkv.Cluster`. Seeds run in `jobs` forked processes, by default one
     per core, and a failing seed is rerun in this process. The environment variable RESPKV_SEED
     overrides `seeds`.
 

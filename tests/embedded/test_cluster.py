@@ -1,4 +1,4 @@
-"""`respkv.ClusterCoordinator`: every injected fault is visible to a client, and `with` heals it."""
+"""`respkv.Cluster`: every injected fault is visible to a client, and `with` heals it."""
 
 import select
 import socket

@@ -22,7 +22,7 @@ NOT_RUN = ("MOVED ", "CLUSTERDOWN ", "MASTERDOWN ", "TRYAGAIN ", "LOADING ")
 
 
 class Node(ABC):
-    """One node of a cluster. `launch` and `resume` return at once; those of `ClusterCoordinator` wait."""
+    """One node of a cluster. `launch` and `resume` return at once; those of `Cluster` wait."""
 
     port: int
 

@@ -57,7 +57,7 @@ def elements_of(keyspace: Keyspace, value: object, options: Options) -> list[byt
 def copy_incrementally(
     keyspace: Keyspace, value: object, options: Options, held: list[list[Any]]
 ) -> Steps[list[bytes]]:
-    """Return steps that produce the current result of `estimate_elements`, and add that list to `held`.
+    """Return steps that produce the current result of `elements_of`, and add that list to `held`.
 
     Raises:
         WrongType: `value` is not a list, set or sorted set.

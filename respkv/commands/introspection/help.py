@@ -36,7 +36,7 @@ def declare_help(
 
 def help_lines(container: str) -> list[str]:
     """Return the reply of HELP: a heading, the text's lines, and those about HELP itself."""
-    from respkv.commands.docs.help import HELP  # imported lazily, as in `source_of`
+    from respkv.commands.docs.help import HELP  # imported lazily, as in `text_of`
 
     return [
         f"{container} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",

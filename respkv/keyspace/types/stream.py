@@ -295,7 +295,7 @@ class Stream(Container):
 
 
 def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Stream:
-    """Return the stream that `PartitionClient.dump` described."""
+    """Return the stream that `Stream.dump` described."""
     stream = Stream()
     first, last, deleted, stream.entries_added, nodes, groups = _HEADER.unpack_from(dumped)
     stream.first_id = int.from_bytes(first, "big")

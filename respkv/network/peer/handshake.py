@@ -218,7 +218,7 @@ class Dialer:
 class Acceptor:
     """The accepting side of a handshake; `is_peer` checks that a node id is a member's.
 
-    `is_peer` may raise a more specific `AclLogEntry`.
+    `is_peer` may raise a more specific `Refused`.
     """
 
     def __init__(self, identity: Identity, is_peer: Callable[[str], bool], nonce: bytes) -> None:

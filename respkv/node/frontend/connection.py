@@ -270,8 +270,14 @@ class Connection(Dispatcher):
         return True
 
     def connection_lost(self, error: Exception | None) -> None:
-        """Clean up after the socket has closed. Writes already proposed may still commit."""
+        """Clean up after the socket has closed. Writes already proposed may still commit.
+
+        No reference cycle may remain, as the server never collects old objects. A blocked call
+        is cancelled without a reply, so nothing may go on waiting for the client to be answered.
+        """
         self.closing = True
+        self._when_answered = None
+        self.end_transaction()
         self.replies.clear()
         self._streamed.discard()
         self.node.forget(self)

@@ -67,7 +67,7 @@ class FanOut:
         self._command = command
         self._argv = argv
         self._combine = combine
-        self._done = done
+        self._done: Callable[[Reply], None] | None = done
         self._replies: dict[int, Reply] = {}
         self.parts: dict[int, PartitionCall] = {}
         self._wanted = wanted
@@ -90,7 +90,7 @@ class FanOut:
         if name == b"RANDOMKEY":
             self._wanted = sorted(self._wanted, key=lambda _: rng.below(1 << 30))
         if not self._wanted:
-            self._done(self._combine([]))
+            self._finish(self._combine([]))
         for partition in list(self._wanted):
             self._submit(partition, self._argv)
 
@@ -116,7 +116,16 @@ class FanOut:
             reply = LeadersChanged()
         self._replies[partition] = reply
         if len(self._replies) == len(self._wanted):
-            self._done(self._combine([(number, self._replies[number]) for number in self._wanted]))
+            self._finish(
+                self._combine([(number, self._replies[number]) for number in self._wanted])
+            )
+
+    def _finish(self, reply: Reply) -> None:
+        """Deliver the reply, and break the reference cycles through `parts` and the callback."""
+        done, self._done = self._done, None
+        if done is not None:
+            done(reply)
+        self.parts.clear()
 
     def _scan(self, partitions: int) -> None:
         """Run one SCAN call on the partition that the cursor selects.
@@ -128,7 +137,7 @@ class FanOut:
         try:
             cursor = parse_cursor(self._argv[1])
         except CommandError as error:
-            self._done(error)
+            self._finish(error)
             return
         first_partition = cursor % partitions
         inner_cursor = cursor // partitions
@@ -139,7 +148,7 @@ class FanOut:
             else:
                 inner_cursor = 0
         if not rest:
-            self._done([b"0", []])
+            self._finish([b"0", []])
             return
         partition = rest[0]
         self._wanted = [partition]

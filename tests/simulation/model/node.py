@@ -48,7 +48,7 @@ class RecordingNotifier(Notifier):
 
 
 class SimulatedNode(Machine):
-    """One node of a simulated `ClusterCoordinator`."""
+    """One node of a simulated `Cluster`."""
 
     def __init__(self, cluster: "Cluster", number: int) -> None:
         self.simulation = cluster
