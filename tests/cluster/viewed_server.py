@@ -59,7 +59,7 @@ class FakeCluster:
     def ring_id(self, number: int) -> str:
         return self.view.nodes[number].node_id
 
-    def heard_ms(self, number: int) -> int:
+    def last_received_ms(self, number: int) -> int:
         return 0
 
     def links(self) -> list[Link]:
