@@ -251,7 +251,7 @@ class Machine(Host):
         except StopIteration as end:
             self.bootstrap_error = "; ".join(end.value)
             if self.bootstrap_error:
-                self.world.count("forming refused")
+                self.world.count("bootstraps refused")
             if self.member.bootstrapper.store.is_confirmed:
                 self._bootstrap()
             else:

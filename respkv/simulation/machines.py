@@ -144,7 +144,7 @@ class Machines(Generic[Kind]):
             else:
                 transmit(number, origin.id, lambda: back(None))
 
-        world.count("forming questions")
+        world.count("bootstrap requests")
         transmit(origin.id, number, arrive)
 
     def _deliver(self, frame: Addressed) -> None:

@@ -21,6 +21,18 @@ BUGS = [
         test="tests/cluster/test_caches.py",
     ),
     PlantedBug(
+        "closed blocked client is never freed",
+        "node/node.py",
+        [
+            (
+                "        self._closing_when_answered.pop(client.id, None)\n        self.clients.pop(",
+                "        self.clients.pop(",
+            )
+        ],
+        test="tests/node/frontend/test_closed_connections.py::"
+        "test_a_closed_connection_is_freed[leader-blocked]",
+    ),
+    PlantedBug(
         "killed snapshot process is restarted",
         "node/runtime/snapshot_scheduler.py",
         [("if self._lacks_memory(managers):", "if False:")],

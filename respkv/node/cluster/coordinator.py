@@ -135,7 +135,7 @@ class ClusterCoordinator:
         """Load the members and the partition placement; create the components that use them."""
         initial_cluster, node_id = self.membership.initial_cluster, self.membership.node_id
         if initial_cluster is None:
-            raise InvariantViolation("a confirmed membership without a genesis")
+            raise InvariantViolation("a confirmed membership without an initial cluster")
         self.member_list = MemberList(initial_cluster, self.membership.replacements)
         if self.membership.topology:
             topology = Topology.decode(self.membership.topology)

@@ -296,7 +296,7 @@ def test_a_node_at_a_new_address_replaces_one_of_five(tmp_path: Path) -> None:
         *survivors, lost = five.nodes
         old_id = node_id(lost)
         lost.kill()
-        new_node = LocalNode(tmp_path / "newcomer")
+        new_node = LocalNode(tmp_path / "joining")
         new_node.peers = lost.peers.replace(f":{lost.port}", f":{new_node.port}")
         five.nodes = [*survivors, new_node]
         new_node.launch()

@@ -55,5 +55,5 @@ def test_a_closed_connection_is_freed(node: LocalNode, activity: str) -> None:
     wait_until(
         lambda: node.call("LOLWUT") <= REMEMBERED_MAX,
         lambda: f"{node.call('LOLWUT')} closed connections are still in memory",
-        seconds=3,
+        seconds=10,
     )

@@ -141,14 +141,14 @@ class WatchedReplica(Replica):
         super()._lose_state()
 
     def _replace_keyspace(self, keyspace: Keyspace, index: int, term: int) -> None:
-        self._host.world.count("states made anew", self.lost_state)
+        self._host.world.count("states rebuilt", self.lost_state)
         super()._replace_keyspace(keyspace, index, term)
 
     # --- failover of forwarded batches -------------------------------------------------------
 
     def _requeue_lost(self, term: int) -> None:
         lost = [batch for batch in self.proposals.sealed if batch.number and batch.term < term]
-        self._host.world.count("batches of a lost leader handed on", len(lost))
+        self._host.world.count("batches of a lost leader forwarded", len(lost))
         super()._requeue_lost(term)
 
 
@@ -167,8 +167,8 @@ class WatchedExecutor(Executor):
     def deliver(self, replica: ReplicaBase, run: SpeculativeRun) -> None:
         """Count the committed run."""
         world = _host_of(replica).world
-        world.count("batches that ran first")
-        world.count("batches cut in two", run.has_rest)
+        world.count("speculative batches")
+        world.count("batches split", run.has_rest)
         super().deliver(replica, run)
 
 
@@ -194,5 +194,5 @@ class WatchedBlockedClients(BlockedClients):
         super().answer_unblocked(replica)
 
     def _reblock(self, replica: ReplicaBase, call: BlockedClientCall, left_ms: int) -> None:
-        _host_of(replica).world.count("waits that another leader took over")
+        _host_of(replica).world.count("calls blocked again")
         super()._reblock(replica, call, left_ms)
