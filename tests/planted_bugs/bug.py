@@ -64,7 +64,7 @@ class PlantedBug:
         """Raise InvalidBug if `test` names a file or a test function that does not exist."""
         if not self.test:
             return
-        file, _, function = self.test.partition("::")
+        file, _, function = self.test.partition("[")[0].partition("::")
         path = ROOT / file
         if not path.is_file() or (function and f"def {function}(" not in path.read_text()):
             raise InvalidBug(f"'{self.name}': the test {self.test} does not exist")
