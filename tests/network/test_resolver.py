@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from respkv.network.resolver import ASKED_AT_ONCE_MAX, NameResolver
+from respkv.network.resolver import CONCURRENT_LOOKUPS_MAX, NameResolver
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, until
 
 
@@ -50,9 +50,9 @@ async def test_concurrent_lookups_are_bounded_including_cancelled_ones() -> None
     names = NameResolver(resolve)
     slow = [
         asyncio.create_task(names.addresses(f"{number}.example", 1))
-        for number in range(ASKED_AT_ONCE_MAX)
+        for number in range(CONCURRENT_LOOKUPS_MAX)
     ]
-    await until(lambda: len(asked) == ASKED_AT_ONCE_MAX)
+    await until(lambda: len(asked) == CONCURRENT_LOOKUPS_MAX)
     for task in slow:
         task.cancel()
     last = asyncio.create_task(names.addresses("last.example", 1))

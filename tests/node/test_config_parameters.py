@@ -121,7 +121,7 @@ def test_a_parameter_accepts_and_refuses_the_same_values_as_in_redis(pair: Pair,
         assert ours.call([b"CONFIG", b"GET", known]) != b"*0\r\n"
         return
     default = before.split(b"\r\n")[4]
-    if OPTIONS[ALIASES.get(name, name)].is_kept and name != "appendonly":
+    if OPTIONS[ALIASES.get(name, name)].is_inert and name != "appendonly":
         assert ours.call([b"CONFIG", b"GET", known]) == before
     for text in VALUES:
         argv = [b"CONFIG", b"SET", known, text]

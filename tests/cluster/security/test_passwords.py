@@ -31,7 +31,7 @@ def shake_hands(cluster: SimulatedCluster) -> None:
     for dialer, acceptor in itertools.permutations(
         [n.machine.member for n in cluster.running()], 2
     ):
-        acceptor._take_introduction(dialer.membership.node_id, dialer._introduction(), b"", "")
+        acceptor._handle_introduction(dialer.membership.node_id, dialer._introduction(), b"", "")
     cluster.advance(1)
 
 
