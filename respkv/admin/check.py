@@ -1,11 +1,13 @@
 """Diagnosis for `respkv cluster check`: a cluster's problems, each with a remedy."""
 
-from typing import Any
+from typing import Any, Final
 
 from respkv.admin.client import Refused
 from respkv.admin.formatting import plural
 from respkv.admin.health import Problem
 from respkv.admin.target import Target
+
+QUORUM_PAGE: Final = "docs/cluster.md#loss-of-quorum"
 
 
 def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]) -> list[Problem]:
@@ -23,18 +25,11 @@ def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]
 
     members = membership["members"]
     down = [node for node in members if not node["up"]]
-    without_quorum = membership["without_majority"]
-    if without_quorum:
-        report(
-            f"{plural(without_quorum, 'partition')} cannot accept writes: quorum is lost",
-            "start the nodes that are down",
-        )
+    problems += quorum_problems(membership)
     for node in down:
         report(
             f"node {node['id']} at {node['address']} is unreachable",
-            "start the node, or restart it if it is hung. If its data is permanently lost, start a "
-            f"node with an empty directory and run respkv cluster replace {node['id']}, or run "
-            f"respkv cluster remove {node['id']}",
+            _unreachable_advice(node, membership),
         )
     problems += reported
     active = [node for node in members if node["duty"] == "holding"]
@@ -52,8 +47,8 @@ def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]
         )
     for node in membership["waiting"]:
         report(
-            f"node {node['id']} at {node['address']} waits to join",
-            f"run respkv cluster add {node['id']}",
+            f"node {node['id']} at {node['address']} is waiting to join",
+            joining_advice(node, membership),
         )
     if not membership["version"]:
         report("the new features of this release are not enabled", "run respkv cluster upgrade")
@@ -63,6 +58,62 @@ def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]
             "preview the moves with respkv cluster rebalance --dry-run",
         )
     return problems
+
+
+def quorum_problems(membership: dict[str, Any]) -> list[Problem]:
+    """Return one problem if any partitions have lost their quorum."""
+    count = membership["without_majority"]
+    if not count:
+        return []
+    verb, their = ("has", "its") if count == 1 else ("have", "their")
+    return [
+        {
+            "what": f"{plural(count, 'partition')} {verb} no quorum: {their} keys cannot be read "
+            "or written",
+            "do": f"start the nodes that are down on their data directories; see {QUORUM_PAGE}",
+        }
+    ]
+
+
+def joining_advice(node: dict[str, Any], membership: dict[str, Any]) -> str:
+    """Return the next step for a node that is waiting to join."""
+    if membership["without_majority"]:
+        return f"restore the quorum first; see {QUORUM_PAGE}"
+    lost = unreachable_at(node["address"], membership)
+    if lost:
+        return _replacement_advice(lost[0], node["id"])
+    return f"run respkv cluster add {node['id']}"
+
+
+def unreachable_at(address: str, membership: dict[str, Any]) -> list[str]:
+    """Return the ids of the unreachable members that have this address."""
+    members = membership["members"]
+    return [each["id"] for each in members if each["address"] == address and not each["up"]]
+
+
+def _replacement_advice(old_id: str, new_id: str) -> str:
+    return (
+        "if the data of the member at this address is permanently lost, run "
+        f"respkv cluster replace {old_id} --with {new_id}"
+    )
+
+
+def _unreachable_advice(node: dict[str, Any], membership: dict[str, Any]) -> str:
+    if membership["without_majority"]:  # replace and remove need a quorum
+        return "start the node on its data directory, or restart it if it is hung"
+    for joining in membership["waiting"]:
+        if joining["address"] == node["address"]:
+            return _replacement_advice(node["id"], joining["id"])
+    if any(each["up"] and each["address"] == node["address"] for each in membership["members"]):
+        return (
+            "another member now has its address. If its data is permanently lost, run "
+            f"respkv cluster remove {node['id']}"
+        )
+    return (
+        "start the node, or restart it if it is hung. If its data is permanently lost, start a "
+        f"node with an empty directory and run respkv cluster replace {node['id']}, or run "
+        f"respkv cluster remove {node['id']}"
+    )
 
 
 def _planned_moves(target: Target) -> int:

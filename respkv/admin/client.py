@@ -24,6 +24,10 @@ class Unreachable(Exception):
     """The server did not respond, or did not speak RESP."""
 
 
+class TlsFailure(Unreachable):
+    """The server accepted the connection, but the TLS settings of the two sides do not match."""
+
+
 class RespClient:
     """A connection to one server, over TLS if `tls` is given. Use it as a context manager.
 
@@ -90,11 +94,11 @@ class RespClient:
             from respkv.network.tls.client import failure_of
 
             if isinstance(error, SSLError):
-                return Unreachable(f"TLS connection to {self.address} failed: {failure_of(error)}")
-        hint = ""
+                return TlsFailure(f"TLS connection to {self.address} failed: {failure_of(error)}")
+        message = f"no response from {self.address}: {error}"
         if isinstance(error, EOFError) and not (self._has_tls or self._has_received):
-            hint = "; if the server requires TLS, add --tls"
-        return Unreachable(f"no response from {self.address}: {error}{hint}")
+            return TlsFailure(f"{message}; if the server requires TLS, add --tls")
+        return Unreachable(message)
 
     def call_text(self, *argv: str) -> str:
         """Send a command and return its reply, which must be a string."""

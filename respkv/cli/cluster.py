@@ -1,23 +1,26 @@
 """`respkv cluster`: inspects and administers a cluster through any of its nodes."""
 
 import argparse
+import contextlib
 import json
 import sys
 from typing import Any
 
-from respkv.admin.client import Refused, RespClient, Unreachable
+from respkv.admin.check import joining_advice, quorum_problems
+from respkv.admin.client import Refused, RespClient, TlsFailure, Unreachable
 from respkv.admin.cluster_health import collect_health
 from respkv.admin.health import tolerance_text
 from respkv.admin.replace import OperationTimeout, replace_node
 from respkv.admin.target import Target
 from respkv.admin.upgrade import COMMAND, finalize_upgrade
 from respkv.cli import members
-from respkv.cli.connection_options import add_options, tls_context
+from respkv.cli.connection_options import add_options, tls_context, with_next_step
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import parse_options
 from respkv.cluster.info_parser import parse_cluster_nodes, parse_info, parse_partitions
 
 SLOTS = 16384
+UNANNOUNCED_RELEASE = "0.1.0"  # reported for any node that has not announced its release
 
 
 def fetch_nodes(client: RespClient) -> list[dict[str, Any]]:
@@ -27,6 +30,22 @@ def fetch_nodes(client: RespClient) -> list[dict[str, Any]]:
         Refused, Unreachable: the query failed.
     """
     return parse_cluster_nodes(str(client.cluster("NODES")))
+
+
+def fetch_leaders(client: RespClient) -> list[dict[str, Any]]:
+    """Return the nodes as `fetch_nodes` does, but without slots for a node that leads nothing.
+
+    CLUSTER NODES lists a slot that has no live leader under a node that clients can retry at.
+
+    Raises:
+        Refused, Unreachable: the query failed.
+    """
+    nodes = fetch_nodes(client)
+    if int(parse_info(str(client.cluster("INFO")))["cluster_slots_fail"]):
+        for node in nodes:
+            if not (node["up"] and node["term"]):
+                node.update(slots=0, ranges=[])
+    return nodes
 
 
 def fetch_owner(client: RespClient, key: str) -> dict[str, Any]:
@@ -62,7 +81,7 @@ def fetch_status(client: RespClient) -> dict[str, Any]:
         "nodes": len(nodes),
         "nodes_up": up,
         "slots": SLOTS,
-        "slots_led": led,
+        "slots_led": min(led, int(fields["cluster_slots_ok"])),
         "term": int(fields["cluster_current_epoch"]),
         "down": [f"{node['host']}:{node['port']}" for node in nodes if not node["up"]],
         "partitions": fetch_partitions(client),
@@ -77,9 +96,14 @@ def fetch_health(target: Target, status: dict[str, Any]) -> dict[str, Any]:
     """
     report = collect_health(target)
     health = "degraded" if report.problems or status["down"] else "ok"
+    problems = report.problems
+    if status["state"] != "ok":
+        health = "down"
+        with contextlib.suppress(Refused):  # an older release
+            problems = quorum_problems(target.call_json("RESPKV.MEMBERS")) + problems
     return {
-        "health": health if status["state"] == "ok" else "down",
-        "problems": report.problems,
+        "health": health,
+        "problems": problems,
         "failures_tolerated": report.failures_tolerated,
     }
 
@@ -93,8 +117,10 @@ def fetch_partitions(client: RespClient) -> list[dict[str, Any]]:
     return parse_partitions(client.call_text("INFO", "partitions"))
 
 
-def fetch_semantics(client: RespClient) -> dict[str, Any]:
+def fetch_semantics(client: RespClient) -> tuple[dict[str, Any], set[str]]:
     """Return each node's release and the semantics version, which older releases do not report.
+
+    The second result holds the addresses of the unreachable nodes that never announced a release.
 
     Raises:
         Unreachable: the node does not respond.
@@ -102,22 +128,28 @@ def fetch_semantics(client: RespClient) -> dict[str, Any]:
     try:
         report = json.loads(client.call_text("RESPKV.SEMANTICS"))
     except Refused:
-        return {"releases": {}, "semantics": None, "upgrade": None}
+        return {"releases": {}, "semantics": None, "upgrade": None}, set()
     in_use, newest = report["semantics"], report["newest"]
+    nodes = {node["address"]: node for node in report["nodes"]}
+    unknown = {
+        address
+        for address, node in nodes.items()
+        if node["release"] == UNANNOUNCED_RELEASE and not node["up"]
+    }
     return {
-        "releases": {node["address"]: node["release"] for node in report["nodes"]},
+        "releases": {address: node["release"] for address, node in nodes.items()},
         "semantics": in_use,
         "upgrade": COMMAND if in_use < newest else None,
-    }
+    }, unknown
 
 
-def _format_semantics(report: dict[str, Any]) -> str:
+def _format_semantics(report: dict[str, Any], unknown: set[str]) -> str:
     """Format the status lines for node releases and the semantics version."""
     if report["semantics"] is None:
         return "runs   an older release that does not report its version"
     nodes_of: dict[str, list[str]] = {}
     for address, release in sorted(report["releases"].items()):
-        nodes_of.setdefault(release, []).append(address)
+        nodes_of.setdefault("unknown" if address in unknown else release, []).append(address)
     if len(nodes_of) == 1:
         runs = f"{next(iter(nodes_of))} on all nodes"
     else:
@@ -131,7 +163,7 @@ def _format_semantics(report: dict[str, Any]) -> str:
     return f"runs   {runs}\nuses   {uses}"
 
 
-def _format_status(status: dict[str, Any]) -> str:
+def _format_status(status: dict[str, Any], unknown_releases: set[str]) -> str:
     lines = [
         f"state  {status['state']}, as seen by {status['asked']}",
         f"nodes  {status['nodes_up']} of {status['nodes']} up",
@@ -140,10 +172,10 @@ def _format_status(status: dict[str, Any]) -> str:
     ]
     lines += [f"down   {address}" for address in status["down"]]
     health = f"health {status['health']}"
-    if status["failures_tolerated"] is not None:
+    if status["failures_tolerated"] is not None and status["health"] != "down":
         health += f", tolerates {tolerance_text(status['failures_tolerated'])}"
     lines += [health, *[f"       {problem['what']}" for problem in status["problems"]]]
-    return "\n".join([*lines, _format_semantics(status)])
+    return "\n".join([*lines, _format_semantics(status, unknown_releases)])
 
 
 def _format_nodes(nodes: list[dict[str, Any]]) -> str:
@@ -165,11 +197,12 @@ def _format_nodes(nodes: list[dict[str, Any]]) -> str:
 def _format_joining(client: RespClient) -> str:
     """Format one line for each node that is waiting to join."""
     try:
-        waiting = json.loads(client.call_text("RESPKV.MEMBERS"))["waiting"]
+        membership = json.loads(client.call_text("RESPKV.MEMBERS"))
     except Refused:
         return ""  # an older release, or a standalone server
     lines = [
-        f"\n{each['address']} waits to join: respkv cluster add {each['id']}" for each in waiting
+        f"\n{each['address']} waits to become a member: {joining_advice(each, membership)}"
+        for each in membership["waiting"]
     ]
     return "".join(lines)
 
@@ -242,11 +275,13 @@ def cluster(arguments: list[str]) -> int:
     try:
         with target.connect() as client:
             if options.subcommand == "status":
-                result = {**fetch_status(client), **fetch_semantics(client)}
+                result = fetch_status(client)
+                semantics, unknown = fetch_semantics(client)
+                result.update(semantics)
                 result.update(fetch_health(target, result))
-                output, is_ok = _format_status(result), result["state"] == "ok"
+                output, is_ok = _format_status(result, unknown), result["state"] == "ok"
             elif options.subcommand == "nodes":
-                result = fetch_nodes(client)
+                result = fetch_leaders(client)
                 output, is_ok = _format_nodes(result) + _format_joining(client), True
             else:
                 result = fetch_owner(client, options.key)
@@ -255,8 +290,8 @@ def cluster(arguments: list[str]) -> int:
                     bool(result["owner"] and result["owner"]["up"]),
                 )
     except (Refused, Unreachable) as error:
-        print(f"respkv cluster: {error}", file=sys.stderr)
-        if isinstance(error, Unreachable):
+        print(f"respkv cluster: {with_next_step(str(error))}", file=sys.stderr)
+        if isinstance(error, Unreachable) and not isinstance(error, TlsFailure):
             print("Specify a running node with --host and --port.", file=sys.stderr)
         return 1
     print(json.dumps(result) if options.json else output)
@@ -278,7 +313,7 @@ def _run_operation(options: argparse.Namespace, target: Target) -> int:
         else:
             result = replace_node(target, options.old, options.new, options.timeout, show)
     except (Refused, Unreachable, OperationTimeout) as error:
-        print(f"respkv cluster {options.subcommand}: {error}", file=sys.stderr)
+        print(f"respkv cluster {options.subcommand}: {with_next_step(str(error))}", file=sys.stderr)
         return 1
     if options.json:
         print(json.dumps(result))

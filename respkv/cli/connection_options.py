@@ -1,6 +1,7 @@
 """Connection options shared by the tools; the TLS options have redis-cli's names."""
 
 import os
+import sys
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:  # the probes start faster without these
@@ -33,8 +34,25 @@ def password_from_environment() -> str:
     path = secrets.secret_file("requirepass", password_file)
     try:
         return secrets.read_secret(path) if path else ""
-    except ConfigError:  # perhaps readable only by the server, which will reply NOAUTH
+    except ConfigError as error:  # not fatal: the file may be readable only by the server
+        print(f"respkv: warning: cannot use the password file {error}", file=sys.stderr)
         return ""
+
+
+def with_next_step(error: str) -> str:
+    """Append advice to a server's error reply, if the reply alone does not suggest a next step."""
+    if error.startswith("NOAUTH "):
+        advice = "set RESPKV_REQUIREPASS_FILE or pass --password"
+    elif error.startswith("LOADING "):
+        advice = "the node is loading, bootstrapping or waiting to join; see its log"
+    elif "cluster support disabled" in error:
+        advice = (
+            "the server is standalone; check it with respkv healthcheck --ready, or convert it to "
+            "replicated mode with respkv cluster grow"
+        )
+    else:
+        return error
+    return f"{error} ({advice})"
 
 
 def defaults() -> dict[str, Any]:

@@ -1,11 +1,12 @@
 """The `respkv cluster` subcommands that change or check membership and replica placement."""
 
 import argparse
+import sys
 import time
 from collections.abc import Callable
 from typing import Any
 
-from respkv.admin.check import diagnose
+from respkv.admin.check import diagnose, unreachable_at
 from respkv.admin.cluster_health import collect_health
 from respkv.admin.formatting import megabytes, plural
 from respkv.admin.health import tolerance_text
@@ -84,7 +85,10 @@ def run_subcommand(
         return plan
     deadline = time.monotonic() + getattr(options, "timeout", 10.0)
     plan = submit_change(target, deadline, *_request(options))
-    _show_plan(plan, fetch_membership(target), show)
+    membership = fetch_membership(target)
+    if subcommand == "add":
+        _warn_of_shared_address(plan["new"], membership)
+    _show_plan(plan, membership, show)
     if subcommand == "cancel" or options.no_wait:
         return plan
     if subcommand == "remove":
@@ -108,6 +112,20 @@ def _grow(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
             "as a node without a password. Restart it with --cluster-secret before you add nodes"
         )
     return {"join": join}
+
+
+def _warn_of_shared_address(new_id: str, membership: dict[str, Any]) -> None:
+    """Warn if an added node has the address of an unreachable member, which still votes."""
+    nodes = [*membership["waiting"], *membership["members"]]
+    address = next((each["address"] for each in nodes if each["id"] == new_id), "")
+    for old_id in unreachable_at(address, membership):
+        if old_id != new_id:
+            print(
+                f"warning: the unreachable member {old_id} also has the address {address}. It "
+                "still counts as a failed node, so another failure may lose the quorum. If its "
+                f"data is permanently lost, run respkv cluster remove {old_id}",
+                file=sys.stderr,
+            )
 
 
 def _request(options: argparse.Namespace) -> list[str]:
@@ -151,15 +169,15 @@ def _show_plan(
 
 
 def _check(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
+    health = collect_health(target)  # first, because its refusal identifies a standalone server
     membership = target.call_json("RESPKV.MEMBERS")
-    health = collect_health(target)
     problems = diagnose(target, membership, health.problems)
     for problem in problems:
         show(f"{problem['what']}.\n  {problem['do']}")
     if not problems:
         nodes = plural(len(membership["members"]), "node")
         show(f"no problems found: {nodes}, replication factor {membership['copies']}")
-    if health.failures_tolerated is not None:
+    if health.failures_tolerated is not None and not membership["without_majority"]:
         show(f"the cluster tolerates {tolerance_text(health.failures_tolerated)}")
     return {
         "ok": not problems,

@@ -5,7 +5,13 @@ import time
 
 from respkv.admin.client import Refused, RespClient, Unreachable
 from respkv.admin.health import Fields, alarms_of, not_ready_reason
-from respkv.cli.connection_options import TLS_FILES, defaults, tls_attribute, tls_context
+from respkv.cli.connection_options import (
+    TLS_FILES,
+    defaults,
+    tls_attribute,
+    tls_context,
+    with_next_step,
+)
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import unknown_option
 from respkv.cluster.info_parser import parse_info
@@ -154,6 +160,6 @@ def probe(command: str, arguments: list[str]) -> int:
             print(text)
             return 0
         if command != "wait-ready" or time.monotonic() >= deadline:
-            print(f"respkv {command}: {text}", file=sys.stderr)
+            print(f"respkv {command}: {with_next_step(text)}", file=sys.stderr)
             return 1
         time.sleep(0.02)

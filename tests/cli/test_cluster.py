@@ -3,10 +3,12 @@
 import json
 from collections.abc import Iterator
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from redis.cluster import RedisCluster
 
+from respkv.cli.cluster import _format_semantics, fetch_semantics
 from tests.conftest import ServerProcess
 from tests.harness.dev_cluster import DevCluster, respkv
 from tests.harness.wait import wait_until
@@ -92,10 +94,26 @@ def test_status_fails_without_a_quorum_and_lists_the_down_nodes() -> None:
         assert report["down"] == [f"127.0.0.1:{port}" for port in cluster.ports[1:]]
 
 
-def test_status_fails_on_a_standalone_server(server: ServerProcess) -> None:
-    result = respkv("cluster", "status", "--port", str(server.port))
+@pytest.mark.parametrize("subcommand", ["status", "check"])
+def test_status_and_check_fail_on_a_standalone_server(
+    server: ServerProcess, subcommand: str
+) -> None:
+    result = respkv("cluster", subcommand, "--port", str(server.port))
     assert result.returncode == 1
     assert "This instance has cluster support disabled" in result.stderr
+    assert "the server is standalone" in result.stderr
+
+
+def test_the_release_of_a_node_that_never_connected_is_unknown() -> None:
+    nodes = [
+        {"address": "a:1", "release": "0.1.0", "up": True},
+        {"address": "b:1", "release": "0.1.0", "up": False},
+        {"address": "c:1", "release": "0.3.0", "up": False},
+    ]
+    client = Mock()
+    client.call_text.return_value = json.dumps({"semantics": 1, "newest": 1, "nodes": nodes})
+    text = _format_semantics(*fetch_semantics(client))
+    assert text.startswith("runs   0.1.0 on a:1; unknown on b:1; 0.3.0 on c:1\n")
 
 
 def test_an_unreachable_node_is_reported() -> None:

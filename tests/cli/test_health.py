@@ -1,6 +1,7 @@
 """Health as the probes, `respkv cluster` and HTTP report it for paused, isolated and starting nodes."""
 
 import json
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -60,6 +61,48 @@ def test_every_tool_reports_a_paused_node_and_then_quorum_loss(
         wait_until(lambda: tool(queried, "cluster check").stdout.startswith("no problems found"))
 
 
+def test_a_wiped_node_is_to_be_replaced_and_adding_it_warns(tmp_path: Path) -> None:
+    with LocalReplicated(tmp_path) as nodes:
+        queried, (lost, _) = nodes.leader(), nodes.followers()
+        listed = json.loads(tool(queried, "cluster nodes --json").stdout)
+        (old_id,) = [each["id"] for each in listed if each["port"] == lost.port]
+        lost.kill()
+        shutil.rmtree(lost.directory)
+        lost.launch()
+        advice = f"respkv cluster replace {old_id} --with "
+        wait_until(lambda: advice in tool(queried, "cluster nodes").stdout)
+        new_id = tool(queried, "cluster nodes").stdout.split()[-1]
+        check = tool(queried, "cluster check").stdout
+        assert advice + new_id in check
+        assert "cluster add" not in check
+        assert "waiting to join; see its log" in tool(lost, "ping").stderr
+
+        way_out = f"cluster remove {old_id}"
+        added = tool(queried, f"cluster add {new_id}")
+        assert (added.returncode, way_out in added.stderr) == (0, True)
+        assert "another member now has its address" in tool(queried, "cluster check").stdout
+        assert tool(queried, way_out).returncode == 0
+        wait_until(lambda: "no problems found: 3 nodes" in tool(queried, "cluster check").stdout)
+
+
+def test_a_leader_without_followers_reports_no_slots_and_advises_a_restart(tmp_path: Path) -> None:
+    with LocalReplicated(tmp_path) as nodes:
+        survivor = nodes.leader()
+        for follower in nodes.followers():
+            follower.kill()
+        wait_until(lambda: "slots  0 of 16384" in tool(survivor, "cluster status").stdout)
+        listed = json.loads(tool(survivor, "cluster nodes --json").stdout)
+        assert [each["slots"] for each in listed] == [0, 0, 0]
+        for subcommand in ("status", "check"):
+            result = tool(survivor, f"cluster {subcommand}")
+            assert result.returncode == 1
+            assert "1 partition has no quorum: its keys cannot be read or written" in result.stdout
+            assert "tolerates" not in result.stdout
+        assert "docs/cluster.md#loss-of-quorum" in result.stdout
+        assert "cluster replace" not in result.stdout
+        assert "cluster remove" not in result.stdout
+
+
 def test_http_sends_no_write_to_a_node_known_to_be_down(tmp_path: Path) -> None:
     with (
         LocalCluster(tmp_path, default_timeout=True) as nodes,
@@ -92,6 +135,19 @@ def test_healthcheck_fails_with_a_wrong_password(tmp_path: Path) -> None:
         assert tool(server, "healthcheck --password right").stdout == "ready\n"
         assert tool(server, "healthcheck --password wrong").returncode == 1
         assert tool(server, "healthcheck --ready").returncode == 1
+
+
+def test_the_tools_explain_a_missing_password(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with ServerProcess(tmp_path, "--requirepass", "right") as server:
+        monkeypatch.setenv("RESPKV_REQUIREPASS_FILE", str(tmp_path / "nosuch"))
+        for line in ("ping", "cluster status", "cluster check"):
+            result = tool(server, line)
+            assert result.returncode == 1
+            assert f"{tmp_path / 'nosuch'}: No such file" in result.stderr
+            assert "set RESPKV_REQUIREPASS_FILE or pass --password" in result.stderr
+        assert tool(server, "healthcheck").returncode == 0
 
 
 def test_wait_ready_works_for_a_user_who_may_only_ping(tmp_path: Path) -> None:

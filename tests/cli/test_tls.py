@@ -84,6 +84,8 @@ def test_tls_errors_give_the_next_step(server: TlsServer, tmp_path: Path) -> Non
         status, output = run(*port, *options)
         assert status
         assert message in output
+    status, output = run("cluster", "status", *port[-2:], "--tls", *ca)
+    assert (status, "TLS" in output, "--host and --port" in output) == (1, True, False)
 
 
 def test_a_server_whose_certificate_has_expired(tmp_path: Path) -> None:
