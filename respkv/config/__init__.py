@@ -170,7 +170,10 @@ class Config:
             if path and self._values[name]:
                 raise ConfigError(f"{name} is set both directly and in {path}: remove one of them")
             if path:
-                self._values[name] = read_secret(path)
+                try:
+                    self._values[name] = read_secret(path)
+                except ConfigError as error:
+                    raise ConfigError(f"{name}-file {error}") from None
                 self.hide(name)
 
     def hide(self, name: str) -> None:
@@ -225,13 +228,19 @@ class Config:
         values = {**self._values, **changes}
         others = values["cluster-replication-factor"] // 2 if values["cluster-enabled"] else 0
         if values["min-replicas-max-lag"] and values["min-replicas-to-write"] > others:
-            raise InvalidArgument(
-                "min-replicas-to-write",
-                f"must be at most {others}, the number of other nodes that hold a write when it is "
-                "acknowledged"
-                if others
-                else "there are no replicas: set it to 0, or run this server in a cluster",
+            replicated = (
+                "in replicated mode: every write is already stored on a majority of the nodes"
             )
+            if values["cluster-enabled"]:
+                reason = (
+                    f"must be at most {others}, the number of other nodes that hold a write when "
+                    "it is acknowledged"
+                )
+            elif values["cluster-peers"] or values["cluster-join"]:
+                reason = f"must be 0 {replicated}"
+            else:  # only its directory shows whether the server has grown into replicated mode
+                reason = f"must be 0 in standalone mode, which has no replicas, and {replicated}"
+            raise InvalidArgument("min-replicas-to-write", reason)
 
     def _store(self, values: dict[Option, Any], texts: dict[Option, str]) -> None:
         for option, value in values.items():

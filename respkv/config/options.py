@@ -433,7 +433,7 @@ _OPTIONS: Final = (
         "",
         parsers.host,
         True,
-        "IP address to advertise to clients; nodes use the addresses in cluster-peers",
+        "address to advertise to clients; also a fallback address for the other nodes",
     ),
     Option(
         "cluster-announce-hostname", "", parsers.hostname, True, "host name to advertise to clients"

@@ -92,7 +92,8 @@ def test_lines_that_redis_refuses_are_refused_with_file_and_line_number(
         (b"slaveof 10.0.0.1 6379", "copy the data once with MIGRATE"),
         (b"loadmodule /x.so", "remove this line if nothing needs them"),
         (b"search.timeout 5", "remove this line if nothing needs them"),
-        (b"min-replicas-to-write 1", "run this server in a cluster"),
+        (b"min-replicas-to-write 1", "must be 0 in standalone mode"),
+        (b"min-replicas-to-write 1\ncluster-peers a:1", "must be 0 in replicated mode: every"),
         (
             b"min-replicas-to-write 2\ncluster-enabled yes",
             "must be at most 1, the number of other nodes",

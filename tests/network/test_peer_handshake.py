@@ -123,7 +123,7 @@ def test_previous_release_is_accepted_until_newer_semantics_are_active() -> None
 
 def test_unknown_node_id_is_refused() -> None:
     dialer, acceptor = pair(Identity("stranger", "cluster", SECRET))
-    with pytest.raises(ForeignNode, match="foreign node id: 'stranger'"):
+    with pytest.raises(ForeignNode, match="unexpected node id: 'stranger'"):
         acceptor.challenge(dialer.hello())
 
 

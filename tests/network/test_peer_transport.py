@@ -510,7 +510,7 @@ async def test_forgotten_peer_is_refused(cluster: Cluster) -> None:
     a, b = await cluster.pair()
     await b.network.forget_peer(1)
     await cluster.until(lambda: a.states[-1] == (2, False))
-    await cluster.until(lambda: any("foreign node id" in line for line in cluster.monitor.lines))
+    await cluster.until(lambda: any("unexpected node id" in line for line in cluster.monitor.lines))
     b.send(heartbeat(1, 1, sender=2))
     assert b.network.counters.messages_dropped == 1
 
@@ -550,7 +550,7 @@ async def test_foreign_node_is_refused_and_each_side_logs_it_once(
     lines = sorted(cluster.monitor.lines)
     assert len(lines) == 2
     assert all(reason in line for line in lines)
-    assert "by the other side" in " ".join(lines)
+    assert "(reported by the peer)" in " ".join(lines)
     assert not any("sesame" in line or "wrong'" in line for line in lines)
     assert (2, True) not in a.states
     assert (1, True) not in b.states
@@ -570,8 +570,8 @@ async def turns_until(condition: Callable[[], bool]) -> None:
             Identity("node-1", "cluster", SECRET, semantics=SEMANTICS + 1),
             "wrong protocol version",
         ),
-        (Identity("node-9", "cluster", SECRET), "foreign node id"),
-        (Identity("node-2", "cluster", SECRET), "foreign node id"),
+        (Identity("node-9", "cluster", SECRET), "unexpected node id"),
+        (Identity("node-2", "cluster", SECRET), "unexpected node id"),
     ],
     ids=["version", "stranger", "itself"],
 )

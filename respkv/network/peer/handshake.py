@@ -60,7 +60,7 @@ class ForeignNode(Refused):
     """The node id is not one of this cluster's, or not the one expected at that address."""
 
     code = 3
-    reason = "foreign node id"
+    reason = "unexpected node id"
 
 
 class WrongSecret(Refused):

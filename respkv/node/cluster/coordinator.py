@@ -123,7 +123,7 @@ class ClusterCoordinator:
         await run_bootstrap(self.bootstrapper, self.node.certificates.links)
         initial_cluster = self.load_topology()
         logger.info(
-            "cluster %s: node %s of %d, %d partitions, replication factor %d",
+            "cluster %s: node %s of %d, partition count %d, replication factor %d",
             initial_cluster.cluster_id,
             self.membership.node_id,
             len(self.topology.members),

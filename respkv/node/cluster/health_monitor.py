@@ -154,7 +154,7 @@ class HealthMonitor:
         if self._cut_off_ticks:
             alarms.set(
                 CUT_OFF_ALARM,
-                f"no quorum: the node reaches {len(view.reachable_peers())} of "
+                f"the node has no quorum because it reaches {len(view.reachable_peers())} of "
                 f"{len(view.nodes) - 1} other nodes; start them, or repair the network between them",
             )
         else:

@@ -328,10 +328,10 @@ def find_successor(old: Member, new_id: str, waiting: list[Member]) -> Member:
     if len(chosen) == 1:
         return chosen[0]
     shown = ", ".join(f"{each.node_id} at {_address(each)}" for each in waiting)
-    wanted = f"the id {new_id}" if new_id else "the address of the old one"
+    wanted = f"with the id {new_id}" if new_id else "at the old node's address"
     raise refusal(
-        f"no node with an empty directory and {wanted} is waiting to join (waiting: "
-        f"{shown or 'none'}); start it first"
+        f"no node {wanted} is waiting to join (waiting: {shown or 'none'}). "
+        "Start the new node with an empty directory first"
     )
 
 

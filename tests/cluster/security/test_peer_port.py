@@ -101,7 +101,7 @@ def dial(node: LocalNode, identity: Identity, wanted: str) -> list[int]:
         ({"secret": b"open barley"}, [CHALLENGE, REFUSAL], "wrong cluster secret"),
         ({"cluster_id": "of another"}, [REFUSAL], "wrong cluster id"),
         ({"semantics": SEMANTICS + 1}, [REFUSAL], "wrong protocol version"),
-        ({"node_id": "a stranger"}, [REFUSAL], "foreign node id"),
+        ({"node_id": "a stranger"}, [REFUSAL], "unexpected node id"),
     ],
     ids=["secret", "cluster id", "version", "node id"],
 )
