@@ -550,7 +550,7 @@ async def test_foreign_node_is_refused_and_each_side_logs_it_once(
     lines = sorted(cluster.monitor.lines)
     assert len(lines) == 2
     assert all(reason in line for line in lines)
-    assert "(reported by the peer)" in " ".join(lines)
+    assert "the peer replied" in " ".join(lines)
     assert not any("sesame" in line or "wrong'" in line for line in lines)
     assert (2, True) not in a.states
     assert (1, True) not in b.states

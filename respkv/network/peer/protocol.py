@@ -191,7 +191,7 @@ class PeerProtocol:
         """Log a REFUSAL frame from the other side, and abort."""
         code = body[0] if body else 0
         reason = REASONS.get(code, "unknown reason")
-        message = f"{reason} (reported by the peer)"
+        message = f"the peer replied '{reason}'"
         if code == WrongVersion.code:
             message = (
                 f"{reason}: node {self.peer_id} does not know semantics {self.identity.semantics}, "

@@ -201,7 +201,7 @@ def test_a_directory_of_another_cluster_is_refused(tmp_path: Path) -> None:
         node.launch()
         for other in second.nodes[1:]:
             wait_for_log(other, "is unreachable")
-            wait_for_log(other, "wrong cluster id (reported by the peer)")
+            wait_for_log(other, "the peer replied 'wrong cluster id")
         wait_for_log(node, "refused: wrong cluster id")
         assert node.log_text().count("wrong cluster id") == 1
         other = second.nodes[1]

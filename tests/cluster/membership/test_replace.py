@@ -143,7 +143,7 @@ def test_a_replaced_node_that_comes_back_is_refused_for_ever(tmp_path: Path) -> 
         (tmp_path / "old").rename(lost.directory)
         lost.launch()
         wait_for_log(second, "replaced node id")
-        wait_for_log(lost, "replaced node id (reported by the peer)")
+        wait_for_log(lost, "the peer replied 'replaced node id")
         local_cluster.nodes = [second, third]
         local_cluster.wait_ready()
         assert_keys_exist(local_cluster, keys)
@@ -278,7 +278,7 @@ def test_a_copied_directory_is_refused_by_peers_of_the_original(tmp_path: Path) 
         local_cluster.start(original)
         try:
             copy.launch()
-            wait_for_log(copy, "copied data directory (reported by the peer)")
+            wait_for_log(copy, "the peer replied 'copied data directory")
             for node in (second, third):
                 wait_for_log(node, "copied data directory")
                 assert node.log_text().count("copied data directory") == 1
