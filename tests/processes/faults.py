@@ -107,8 +107,11 @@ class FaultContext:
 
 
 async def kill_leader(context: FaultContext) -> None:
-    """Kill a leader, and restart it after a while."""
+    """Kill a leader that has requests in flight, and restart it after a while."""
     node = await context.leader()
+    await until(
+        lambda: context.seen.in_flight[node.port] > 0, lambda: "the leader gets no requests"
+    )
     context.kill(node)
     await asyncio.sleep(FAULT_SECONDS)
     await context.start(node)
