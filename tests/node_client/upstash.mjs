@@ -40,4 +40,4 @@ assert.equal(new Set(found).size, await redis.dbsize());
 
 assert.equal(await redis.eval("return redis.call('GET', KEYS[1])", ["count"], []), 50);
 await assert.rejects(redis.exec(["INCR", "hash"]), /WRONGTYPE/);
-await assert.rejects(redis.exec(["SUBSCRIBE", "news"]), /SUBSCRIBE is not run here/);
+await assert.rejects(redis.exec(["SUBSCRIBE", "news"]), /SUBSCRIBE is not supported over HTTP/);
