@@ -16,6 +16,7 @@ import sys
 import tarfile
 import tempfile
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 from respkv.cluster.view import BUS_PORT_OFFSET
@@ -62,16 +63,17 @@ def check_one(fill: Path, folder: Path) -> str:
 
 def check_three(fill: Path, folder: Path) -> str:
     """Check a dev-cluster's directory on its stored ports, then add a node and check that too."""
-    directory = folder / "three"
-    stored = json.loads((directory / "dev-cluster.json").read_text())
+    stored = json.loads((folder / "three" / "dev-cluster.json").read_text())
     ports = [node["port"] for node in stored["nodes"]]
-    is_replicated = stored.get("one_server", False)
+    with _reserved([port + offset for port in ports for offset in (0, BUS_PORT_OFFSET)]):
+        return _check_dev_cluster(fill, folder, ports, stored.get("one_server", False))
+
+
+def _check_dev_cluster(fill: Path, folder: Path, ports: list[int], is_replicated: bool) -> str:
+    directory = folder / "three"
     client_mode = () if is_replicated else ("--cluster",)
     node_mode = () if is_replicated else ("--cluster-enabled", "yes")
     log = folder / "dev-cluster.log"
-    wait_until(
-        lambda: all(map(_is_free, ports)), lambda: f"{ports} are in use", 2 * WAIT_TIMEOUT_SECONDS
-    )
     words = [sys.executable, "-m", "respkv", "dev-cluster", "--dir", str(directory)]
     if is_replicated:
         words.append("--one-server")
@@ -125,15 +127,27 @@ def _run_admin_command(port: int, *words: str) -> None:
         raise RuntimeError(f"respkv cluster {words[0]}: {done.stdout}{done.stderr}")
 
 
-def _is_free(port: int) -> bool:
-    """Return whether a node can bind its ports; a closed client may hold one for a minute."""
-    with contextlib.suppress(OSError):
-        for wanted in (port, port + BUS_PORT_OFFSET):
-            with socket.socket() as probe:
-                probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-                probe.bind(("127.0.0.1", wanted))
-        return True
-    return False
+@contextlib.contextmanager
+def _reserved(ports: list[int]) -> Iterator[None]:
+    """Keep outgoing connections off these ports; the stored peer ports are ephemeral ones.
+
+    A bound socket that does not listen lets a node bind the same port. A closed connection may
+    still hold a port for a minute.
+    """
+
+    def bind(holder: socket.socket, port: int) -> bool:
+        with contextlib.suppress(OSError):
+            holder.bind(("127.0.0.1", port))
+            return True
+        return False
+
+    with contextlib.ExitStack() as stack:
+        for port in ports:
+            holder = stack.enter_context(socket.socket())
+            holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            explain = partial("port {} is in use".format, port)
+            wait_until(partial(bind, holder, port), explain, 2 * WAIT_TIMEOUT_SECONDS)
+        yield
 
 
 def _answers(node: LocalNode) -> bool:
