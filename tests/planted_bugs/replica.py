@@ -24,6 +24,7 @@ BUGS = [
                 "if False:\n                continue",
             ),
         ],
+        profile="amnesia",
     ),
     PlantedBug(
         "WATCH evaluated at proposal",
