@@ -32,7 +32,7 @@ from bench.long_runs import LONG_RUNS
 from bench.lua.scenario import scripts
 from bench.production import production
 from bench.replicated import replicated
-from bench.report import BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
+from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.scaling import growing, twenty_nodes
 from bench.scenarios import SCENARIOS as ONE_NODE
 from tests.harness.reference_programs import other_server, prefer_unpacked, reference_server
@@ -141,6 +141,10 @@ def main() -> int:
     parser.add_argument(
         "--builds", type=_name_list(BUILDS), default=BUILDS, help=f"{listed} {', '.join(BUILDS)}"
     )
+    parser.add_argument(
+        "--baseline",
+        help="the `respkv` program of another version, to compare the compiled build with",
+    )
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument(
         "--seconds", type=float, default=4, help="duration of one cluster or script measurement"
@@ -167,6 +171,8 @@ def main() -> int:
             etcd = other_server("etcd") if ETCD in chosen and "cluster" in names else None
         except RuntimeError as error:
             raise SystemExit(str(error)) from error
+        if arguments.baseline:
+            builds.append(Build(BASELINE, arguments.baseline, False))
         bench = Bench(
             builds, etcd, Path(scratch),
             arguments.rounds, arguments.seconds, arguments.faults, arguments.minutes,
@@ -194,7 +200,8 @@ def _save_results(
     about = _run_metadata(arguments, bench)
     about["took"] = f"{seconds / 60:.1f} minutes"
     lines = [f"{key}: {value}" for key, value in about.items()]
-    lines += ["", *report.table(figures), "", *report.cpu_table(figures), "", "```"]
+    lines += ["", *report.table(figures), "", *report.baseline_table(figures)]
+    lines += [*report.cpu_table(figures), "", "```"]
     lines += [*report.command_lines(figures), "```"]
     if arguments.out is not None:
         arguments.out.mkdir(parents=True, exist_ok=True)

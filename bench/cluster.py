@@ -61,10 +61,11 @@ def cluster(bench: Bench) -> list[Figure]:
         bench.say(f"three nodes, round {number + 1} of {bench.rounds}")
         if bench.etcd is not None:
             _measure_etcd(bench, bench.etcd, plans)
-        for build in bench.builds:
+        builds = bench.builds_of_round(number)
+        for build in builds:
             kind = RedisNodes if build.is_redis else RespkvNodes
             _measure_resp(bench, program, build, kind, plans, latency, number)
-        for build in bench.respkv_builds():
+        for build in [each for each in builds if not each.is_redis]:
             _measure_resp(bench, program, build, ReplicatedNodes, replicated_plans, None, number)
     figures, replicated_figures = (
         [figure for figure, _ in plans],

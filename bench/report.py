@@ -12,6 +12,7 @@ from respkv import __version__
 REDIS, VALKEY, ETCD = PEERS = "redis-server", "valkey-server", "etcd"
 PURE, COMPILED = "respkv", "respkv compiled"
 BUILDS = (*PEERS, PURE, COMPILED)
+BASELINE = "baseline"  # another version of respkv, to measure the effect of a change
 FASTEST = "the fastest peer"
 GROUPS_A_ROW = 6  # of bars in a plot
 
@@ -133,6 +134,24 @@ def _row(figure: Figure, peers: list[str], builds: list[str]) -> str:
             cells.append(f"{value / best:.2f}" if value is not None and best else "")
         cells.append(figure.verdict(build))
     return f"| {' | '.join(cells)} |"
+
+
+def baseline_table(figures: list[Figure]) -> list[str]:
+    """Return the compiled build's ratios to the baseline; no lines if there is no baseline.
+
+    Each round gives one ratio, so that a drift of the machine's speed cancels out. Their range shows
+    how much of a difference is noise.
+    """
+    lines = []
+    for figure in figures:
+        pairs = zip(figure.rounds.get(COMPILED, []), figure.rounds.get(BASELINE, []), strict=False)
+        ratios = [new / old for new, old in pairs if old]
+        if ratios:
+            spread = f"{min(ratios):.2f} to {max(ratios):.2f}"
+            median = statistics.median(ratios)
+            lines.append(f"| {figure.name} | {figure.unit} | {median:.3f} | {spread} |")
+    head = ["| what | unit | median ratio to the baseline | range |", "|---|---|--:|--:|"]
+    return [*head, *lines, ""] if lines else []
 
 
 def cpu_table(figures: list[Figure]) -> list[str]:

@@ -26,8 +26,13 @@ class Bench:
         """Call `measure` for every build, once per round."""
         for number in range(self.rounds):
             self.say(f"{label}, round {number + 1} of {self.rounds}")
-            for build in self.builds:
+            for build in self.builds_of_round(number):
                 measure(build)
+
+    def builds_of_round(self, number: int) -> list[Build]:
+        """Return the builds in this round's order, which rotates: the first one tends to win."""
+        first = number % len(self.builds) if self.builds else 0
+        return self.builds[first:] + self.builds[:first]
 
     def respkv_builds(self) -> list[Build]:
         """Return the builds of respkv, without Redis and Valkey."""

@@ -3,7 +3,19 @@
 import json
 
 import respkv
-from bench.report import COMPILED, ETCD, FASTEST, REDIS, VALKEY, Figure, Goal, as_json, table
+from bench.report import (
+    BASELINE,
+    COMPILED,
+    ETCD,
+    FASTEST,
+    REDIS,
+    VALKEY,
+    Figure,
+    Goal,
+    as_json,
+    baseline_table,
+    table,
+)
 
 
 def figure(unit: str, goal: Goal, **medians: float) -> Figure:
@@ -23,6 +35,13 @@ def test_the_fastest_peer_comes_first_and_is_the_reference() -> None:
     ]  # fmt: skip
     assert rates.endswith("| 200.0 | 100.0 | 150.0 | 0.75 | ≥ 1 × the fastest peer NO |")
     assert waits.endswith("| 10.0 | 20.0 | 15.0 | 1.50 | ≤ 2 × the fastest peer yes |")
+
+
+def test_ratios_to_a_baseline_are_taken_within_each_round() -> None:
+    rate = Figure("what", "requests/s")
+    assert baseline_table([rate]) == []
+    rate.rounds = {BASELINE: [100, 50, 200], COMPILED: [90, 55, 200]}
+    assert baseline_table([rate])[2] == "| what | requests/s | 1.000 | 0.90 to 1.10 |"
 
 
 def test_a_target_relative_to_one_peer_uses_that_peer() -> None:
