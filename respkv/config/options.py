@@ -211,6 +211,14 @@ _OPTIONS: Final = (
         "limit",
     ),
     Option(
+        "backup-keep-bytes",
+        "1gb",
+        parsers.size(),
+        True,
+        "disk space for log entries that a backup has not stored yet; beyond it, the backup has a "
+        "gap",
+    ),
+    Option(
         "tracking-table-max-keys",
         "1000000",
         parsers.number(0, 1 << 40),

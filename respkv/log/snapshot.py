@@ -6,7 +6,7 @@ only when complete and synced, so a snapshot that fails its checks is damaged, n
 """
 
 import struct
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Generator
 from typing import Final
 from zlib import crc32
 
@@ -125,41 +125,58 @@ class SnapshotWriter:
             self._unsynced = 0
 
 
-def read_snapshot(fs: FileSystem, directory: str, name: str) -> Iterator[bytes]:
+def read_snapshot(fs: FileSystem, directory: str, name: str) -> Generator[bytes, None, None]:
     """Yield a snapshot's chunks, verifying each checksum.
 
     Raises:
         LogDamaged: the file has changed since it was written.
     """
     path = join(directory, name)
-    expected = SnapshotName(name)
     file = fs.open(path)
     try:
-        head = file.read_at(0, _HEAD.size)
-        if len(head) < _HEAD.size or _HEAD.unpack(head)[4] != crc32(head[:-4]):
-            raise LogDamaged(path, 0, "the snapshot header is corrupt")
-        magic, partition, index, term, _ = _HEAD.unpack(head)
-        if magic != _MAGIC or (partition, index, term) != (
-            expected.partition,
-            expected.index,
-            expected.term,
-        ):
+        if read_snapshot_head(file.read_at, path) != name:
             raise LogDamaged(path, 0, "the snapshot header does not match the file name")
-        offset = _HEAD.size
-        while True:
-            chunk_head = file.read_at(offset, _CHUNK.size)
-            if len(chunk_head) < _CHUNK.size:
-                raise LogDamaged(path, offset, "the file is truncated")
-            size, checksum = _CHUNK.unpack(chunk_head)
-            chunk = file.read_at(offset + _CHUNK.size, size)
-            if len(chunk) != size or checksum != crc32(chunk, crc32(struct.pack("<Q", offset))):
-                raise LogDamaged(path, offset, "chunk checksum mismatch")
-            if size == 0:
-                return
-            yield chunk
-            offset += _CHUNK.size + size
+        yield from read_snapshot_chunks(file.read_at, path)
     finally:
         file.close()
+
+
+def read_snapshot_head(read_at: Callable[[int, int], bytes], path: str) -> str:
+    """Return the file name that a snapshot's header implies; `read_at` takes offset and size.
+
+    Raises:
+        LogDamaged: the header is corrupt.
+    """
+    head = read_at(0, _HEAD.size)
+    if len(head) < _HEAD.size or _HEAD.unpack(head)[4] != crc32(head[:-4]):
+        raise LogDamaged(path, 0, "the snapshot header is corrupt")
+    magic, partition, index, term, _ = _HEAD.unpack(head)
+    if magic != _MAGIC:
+        raise LogDamaged(path, 0, "the file is not a snapshot")
+    return snapshot_name(partition, index, term)
+
+
+def read_snapshot_chunks(
+    read_at: Callable[[int, int], bytes], path: str
+) -> Generator[bytes, None, None]:
+    """Yield the chunks after a snapshot's header, reading at ascending offsets.
+
+    Raises:
+        LogDamaged: a chunk is missing or corrupt.
+    """
+    offset = _HEAD.size
+    while True:
+        chunk_head = read_at(offset, _CHUNK.size)
+        if len(chunk_head) < _CHUNK.size:
+            raise LogDamaged(path, offset, "the file is truncated")
+        size, checksum = _CHUNK.unpack(chunk_head)
+        chunk = read_at(offset + _CHUNK.size, size)
+        if len(chunk) != size or checksum != crc32(chunk, crc32(struct.pack("<Q", offset))):
+            raise LogDamaged(path, offset, "chunk checksum mismatch")
+        if size == 0:
+            return
+        yield chunk
+        offset += _CHUNK.size + size
 
 
 class SnapshotFile:

@@ -169,6 +169,7 @@ def _persistence(node: Node) -> Fields:
         "aof_rewrite_scheduled": 0,
         "aof_last_write_status": "err" if node.write_refusal else "ok",
         "aof_current_size": max(0, node.runtime.wal.bytes_held()),
+        **node.backups.info_fields(),
         **loading,
     }
 

@@ -23,6 +23,7 @@ from respkv.keyspace.lru_lfu import AccessTracker
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.network.peer.fault_hook import FaultHook
 from respkv.node.acl.access_control import AccessControl
+from respkv.node.backup.service import BackupService
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.clients.pause import Pause
 from respkv.node.clients.session import Session
@@ -88,6 +89,7 @@ class Node:
     """
 
     # Set by `Process`.
+    backups: BackupService
     snapshots: SnapshotScheduler
     replica: Replica  # the only replica, except in cluster mode
     router: "Replica | ClusterRouter"

@@ -26,6 +26,7 @@ from respkv.log.wal import SEGMENT_BYTES, Wal
 from respkv.network.acceptor import SocketAcceptor
 from respkv.network.listener import listen_at_path
 from respkv.node.acl.files import UsersFile
+from respkv.node.backup.service import BackupService
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.cluster_service import Standalone
 from respkv.node.disk_watch import DiskWatch
@@ -67,6 +68,7 @@ FREEING_BYTES_MIN = 2 << 20  # WAL space that DEL and FLUSHALL need in order to 
 SLOW_TURN_SECONDS = 0.005  # delay of each turn while the WAL exceeds half of log-bytes-max
 COLLECTIONS_DUE_MAX = 100  # postponed GC runs, after which one runs despite streamed replies
 FREE_ITEMS_PER_TURN = 5_000  # lazy free of flushed databases: about 2 ms
+BACKUP_STATE_SECONDS = 2  # interval at which a changed backup state is written
 LEADERS_SECONDS = 1.5  # how long a starting node waits to learn all leaders
 
 DISK_FULL_ERROR = (
@@ -111,6 +113,7 @@ class Process:
         self._apply_marks: ApplyMarks | None = None  # set once the directory is locked
         self._refused_at_bytes = 0  # WAL size when writes were first refused for log-bytes-max
         self._is_filling = False  # a thread is zero-filling a spare segment
+        self._backup_state_write: asyncio.Future[None] | None = None
         self._cluster: ClusterCoordinator | None = None
         # Until the directory is loaded, an empty placeholder replica serves the connections. It
         # never leads and never writes a file, and it answers LOADING in request order.
@@ -120,6 +123,7 @@ class Process:
             config, self, self._loop, self._runtime, secrets.token_hex(20), time.perf_counter
         )
         self._ports = ClientPorts(self._connection, config, node.certificates.tls_server)
+        node.backups = BackupService(config, fs, self._directory, self._runtime, node.replicas)
         node.snapshots = SnapshotScheduler(
             config,
             self._runtime,
@@ -128,6 +132,7 @@ class Process:
             fs,
             snapshot_child,
             node.alarms,
+            node.backups,
         )
         self._disk_watch = DiskWatch(node)
         self._sentinel = Sentinel(node)
@@ -237,6 +242,17 @@ class Process:
         self._wal.end_spare(path, failure)
         self._refuse_writes_when_full()
 
+    async def _maintain_backups(self) -> None:
+        """Trim the log that is kept for backups, and write their state on a thread."""
+        backups = self.node.backups
+        while True:
+            await asyncio.sleep(BACKUP_STATE_SECONDS)
+            backups.tick()
+            state = backups.unwritten_state()
+            if state is not None and not self._stopping.is_set():
+                self._backup_state_write = self._loop.run_in_executor(None, backups.write, state)
+                await asyncio.shield(self._backup_state_write)
+
     def _refuse_writes_when_full(self) -> None:
         held, held_max = self._wal.bytes_held(), self._config["log-bytes-max"]
         self._runtime.turn_seconds = SLOW_TURN_SECONDS if held > held_max // 2 else 0.0
@@ -274,6 +290,7 @@ class Process:
             self._begin_cluster()
         warn_at_start(self._fs, self._directory)
         self._apply_marks = ApplyMarks(self._fs, self._directory)
+        self.node.backups.load()
         self.node.users.load_at_startup(self._users_file.read())
         watch(self._loop)
         self.node.progress = LoadingProgress(self._directory)
@@ -285,6 +302,7 @@ class Process:
         self._supervisor.begin()
         self.spawn(self._supervisor.extend_startup_timeout())
         self.spawn(self._http.run())
+        self.spawn(self._maintain_backups())
         self.spawn(self.node.certificates.watch())
         serving = asyncio.create_task(self._load_and_tick(opening))
         stopping = asyncio.create_task(self._stopping.wait())
@@ -547,6 +565,10 @@ class Process:
         self._runtime.close()
         while self._is_filling:  # closing the WAL releases the directory lock
             await asyncio.sleep(0.001)
+        if self._backup_state_write is not None:
+            await self._backup_state_write
+        if (state := self.node.backups.unwritten_state()) is not None:
+            self.node.backups.write(state)
         if self._log_open:
             self._wal.close()
         logger.info("stopped: everything is synced")

@@ -68,7 +68,7 @@ class Replica(WritePath):
         self._forwarder: Forwarder | None = None  # only in replicated mode
         self.snapshot_index = raft.log.base_index  # a durable snapshot covers up to here
         self._snapshot_peers: list[int] = []
-        self._awaits_record = False  # an installed snapshot is not yet recorded in the WAL
+        self.awaits_record = False  # an installed snapshot is not yet recorded in the WAL
         self.keyspaces_replaced = 0  # by a snapshot or a rebuild
         self.wants_pause = False  # see `is_paused`
         self._committed: deque[Entry] = deque()  # the next few entries after `applied_index`
@@ -394,7 +394,7 @@ class Replica(WritePath):
     def _apply_committed(self) -> None:
         applied_commands = 0
         while self.applied_index < self.raft.commit_index:
-            if self.lost_state or self._awaits_record or self.is_paused:
+            if self.lost_state or self.awaits_record or self.is_paused:
                 return
             if applied_commands >= APPLY_COMMANDS_PER_TURN:
                 self.log_writer.touch(self)
@@ -624,7 +624,7 @@ class Replica(WritePath):
         """
         if index <= self.last_valid_index:
             return
-        self._awaits_record = True
+        self.awaits_record = True
         self.resolve_unproposed()
         while self.proposals.sealed and self.proposals.sealed[0].may_be_in_snapshot(index, term):
             # This node cannot tell whether the snapshot includes these batches.
@@ -643,7 +643,7 @@ class Replica(WritePath):
 
     def snapshot_recorded(self) -> None:
         """Resume applying: the WAL now durably records that recovery starts at the snapshot."""
-        self._awaits_record = False
+        self.awaits_record = False
         self.log_writer.touch(self)
 
     def state_rebuilt(self, keyspace: Keyspace, index: int, term: int) -> None:

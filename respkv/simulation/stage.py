@@ -6,10 +6,11 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from respkv.errors import CommandError
+from respkv.node.backup.service import BackupService
 from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
 from respkv.simulation.host import PORT_BASE
 from respkv.simulation.loop import VirtualLoop
-from respkv.simulation.machine import Machine
+from respkv.simulation.machine import DIRECTORY, Machine
 from respkv.simulation.machines import Machines, addresses_of
 from respkv.simulation.violation import Violation
 from respkv.simulation.wire import Wire
@@ -24,11 +25,22 @@ SETTLING: Final = 30 * SECOND
 
 
 class NoSnapshots(SnapshotScheduler):
-    """A snapshot scheduler for INFO only; a simulated node schedules its snapshots itself."""
+    """A snapshot scheduler and a backup service for INFO; a simulated node takes its own snapshots."""
 
     def __init__(self, machine: Any) -> None:
+        node = machine.node
+        node.backups = BackupService(
+            machine.config, machine.disk, DIRECTORY, machine, node.replicas
+        )
         super().__init__(
-            machine.config, machine, list, lambda _: None, machine.disk, "", machine.node.alarms
+            machine.config,
+            machine,
+            list,
+            lambda _: None,
+            machine.disk,
+            "",
+            node.alarms,
+            node.backups,
         )
         self._machine = machine
 

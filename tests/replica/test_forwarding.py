@@ -151,7 +151,7 @@ def test_a_leader_with_a_backlog_applies_its_lost_write_once_and_before_later_on
     node.write(client, b"APPEND", b"key", b"first")
     node.term += 1
     instead = Entry(node.term, retained[0] + 1, node.now, b"", NOOP)
-    replica._awaits_record = True  # so that it is still behind when it leads again
+    replica.awaits_record = True  # so that it is still behind when it leads again
     node.step(
         APPEND, index=retained[0], log_term=retained[1], commit=retained[0], entries=[instead]
     )

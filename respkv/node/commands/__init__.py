@@ -2,13 +2,13 @@
 
 from respkv.node.commands import (
     acl,
+    backup,
     client,
     client_list,
     cluster,
     cluster_unsupported,
     connection,
     debug,
-    functions,
     membership,
     memory,
     migrate,
@@ -22,13 +22,13 @@ from respkv.node.commands import (
 
 __all__ = [
     "acl",
+    "backup",
     "client",
     "client_list",
     "cluster",
     "cluster_unsupported",
     "connection",
     "debug",
-    "functions",
     "membership",
     "memory",
     "migrate",

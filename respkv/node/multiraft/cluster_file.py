@@ -236,13 +236,19 @@ def runs_with_peers(config: Config, fs: FileSystem, directory: str) -> bool:
     """
     if is_multi_node(config) or FILE not in fs.names(directory):
         return is_multi_node(config)
-    initial_cluster = _fields(fs, directory).get("genesis")
-    if initial_cluster is not None and InitialCluster.decode(initial_cluster.encode()).databases:
+    initial_cluster = initial_cluster_in(fs, directory)
+    if initial_cluster is not None and initial_cluster.databases:
         return True
     raise ForeignDirectory(
         f"{directory} belongs to a cluster node: start it with the same --cluster-peers and "
         "--cluster-enabled as before, or use another directory with --dir"
     )
+
+
+def initial_cluster_in(fs: FileSystem, directory: str) -> InitialCluster | None:
+    """Return the initial cluster in a directory's cluster file; None before bootstrap."""
+    encoded = _fields(fs, directory).get("genesis")
+    return None if encoded is None else InitialCluster.decode(encoded.encode())
 
 
 def _fields(fs: FileSystem, directory: str) -> dict[str, Any]:
@@ -261,10 +267,9 @@ def is_member(fs: FileSystem, directory: str) -> bool:
     """Return whether a directory belongs to a cluster with more than one member."""
     if FILE not in fs.names(directory):
         return False
-    fields = _fields(fs, directory)
-    initial_cluster = fields.get("genesis")
-    initial = None if initial_cluster is None else InitialCluster.decode(initial_cluster.encode())
-    return _has_others(initial, fields.get("register", ""))
+    return _has_others(
+        initial_cluster_in(fs, directory), _fields(fs, directory).get("register", "")
+    )
 
 
 def _has_others(initial_cluster: InitialCluster | None, topology: str) -> bool:

@@ -12,6 +12,7 @@ from typing import Final
 from respkv.config import Config
 from respkv.log.files import FileSystem
 from respkv.log.script_mark import IN_SNAPSHOT, ScriptMark
+from respkv.node.backup.service import BackupService
 from respkv.node.runtime.alarms import Alarms
 from respkv.node.runtime.asyncio_runtime import NodeRuntime
 from respkv.node.runtime.legacy_script_warning import warn_of_snapshot
@@ -62,6 +63,7 @@ class SnapshotScheduler:
         fs: FileSystem,
         child: str,
         alarms: Alarms,
+        backups: BackupService,
     ) -> None:
         """`managers` returns those of the local replicas. `child` is the module to run."""
         self.running = False
@@ -81,6 +83,7 @@ class SnapshotScheduler:
         self._fs = fs
         self._directory = str(config["dir"])
         self._child = child
+        self._backups = backups
         self._fallback = SnapshotFallback(alarms)
         self._queued: list[Callable[[], None]] = []  # requests that arrived during a pass
 
@@ -170,9 +173,7 @@ class SnapshotScheduler:
             if problem and manager.needs(job):
                 has_failed = True
                 logger.error("snapshot of partition %d failed: %s", job.partition, problem)
-            recorded: asyncio.Future[None] = loop.create_future()
-            manager.ended(digest != "-", partial(recorded.set_result, None))
-            await recorded
+            await self._record(manager, digest != "-")
             if digest != "-":
                 logger.info(
                     "snapshot of partition %d at index %d is durable, digest %s",
@@ -187,6 +188,15 @@ class SnapshotScheduler:
             warn_of_snapshot(self._fs, self._directory)
         self._fallback.process_ended(status, time.monotonic(), self._data_bytes())
         return not has_failed
+
+    async def _record(self, manager: SnapshotManager, ok: bool) -> None:
+        """End a job. Before its snapshot replaces entries, keep those that a backup still needs."""
+        if ok and manager.job is not None:
+            for _ in self._backups.keeping(manager.partition, manager.job.index):
+                await asyncio.sleep(0)
+        recorded: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        manager.ended(ok, partial(recorded.set_result, None))
+        await recorded
 
     def _lacks_memory(self, managers: list[SnapshotManager]) -> bool:
         copy_bytes = max([manager.copy_bytes() for manager in managers], default=0)
@@ -210,9 +220,7 @@ class SnapshotScheduler:
             if manager.has_new_entries():
                 began = time.monotonic()
                 ok = await self._write_live(manager)
-                recorded: asyncio.Future[None] = loop.create_future()
-                manager.ended(ok, partial(recorded.set_result, None))
-                await recorded
+                await self._record(manager, ok)
                 if ok:
                     logger.info(
                         "snapshot of partition %d at index %d is durable; the server wrote it "

@@ -1,0 +1,191 @@
+"""RESPKV.BACKUP: the protocol between a node and `respkv backup`; see `respkv/backup/DESIGN.md`."""
+
+import json
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final
+
+from respkv.commands.arguments import parse_int64
+from respkv.commands.table import ADMIN, CONNECTION, INTERNAL, NO_MULTI, NOSCRIPT, Argv, command
+from respkv.errors import BadSyntax, CommandError
+from respkv.log.damage import LogDamaged
+from respkv.node.clients.internal_client import InternalClient
+from respkv.node.cluster.coordinator import ClusterCoordinator
+from respkv.node.commands.cluster_replies import nodes_text
+from respkv.node.frontend.connection import Connection
+from respkv.node.frontend.dispatch import LATER
+from respkv.replica.replica import Replica
+from respkv.wire.reply import OK, Reply
+
+CONFIRM_SECONDS: Final = 0.5  # how long STATUS waits for the quorums
+HOLDS_MAX: Final = 64
+_FLAGS: Final = CONNECTION | INTERNAL | ADMIN | NO_MULTI | NOSCRIPT
+_NEEDS_ALL_KEYS: Final = (
+    b"NOPERM a backup holds all data, so its user must be able to read all keys"
+)
+
+
+@command(name="RESPKV.BACKUP", arity=-2, flags=_FLAGS, group="server")
+def backup(session: Connection, argv: Argv) -> Any:
+    """Run a subcommand: STATUS, SNAPSHOT, ENTRIES, HOLD, STORED or RELEASE."""
+    user = session.permissions
+    if user and not any([each.reads_all_keys() for each in (user.root, *user.selectors)]):
+        raise CommandError(_NEEDS_ALL_KEYS)
+    handler = _SUBCOMMANDS.get(argv[1].upper())
+    if handler is None:
+        raise BadSyntax
+    try:
+        return handler(session, argv[2:])
+    except (LogDamaged, OSError) as error:
+        raise CommandError(f"ERR {error}".encode(errors="replace")) from None
+
+
+def _numbers(words: Argv, count: int) -> list[int]:
+    numbers = list(map(parse_int64, words))
+    if len(numbers) != count or min(numbers, default=0) < 0:
+        raise BadSyntax
+    return numbers
+
+
+def _status(session: Connection, words: Argv) -> Any:
+    """STATUS: describe the deployment and the local replicas, as JSON."""
+    _numbers(words, 0)
+    StatusRequest(session, _deployment_ids(session)).start()
+    return LATER
+
+
+def _deployment_ids(session: Connection) -> list[str]:
+    """Return the deployment's ids; a server that has grown into a cluster has two."""
+    cluster, backups = session.node.cluster, session.node.backups
+    if not isinstance(cluster, ClusterCoordinator) or cluster.membership.initial_cluster is None:
+        return [backups.server_id()]
+    return [cluster.membership.initial_cluster.cluster_id, *filter(None, [backups.state.server_id])]
+
+
+class StatusRequest:
+    """Answers STATUS once each replica that can has confirmed its state with a linearizable read.
+
+    A confirmed replica has applied every write that was acknowledged before the request arrived. Its
+    `complete_ms` is the log time of that arrival.
+    """
+
+    def __init__(self, session: Connection, ids: list[str]) -> None:
+        self._session = session
+        self._ids = ids
+        self._began_ms = session.node.runtime.monotonic_ms()
+        self._confirmed: dict[int, dict[str, int]] = {}  # by partition
+        self._unanswered: set[int] = set()
+        self._has_replied = False
+
+    def start(self) -> None:
+        """Suspend the client, and submit the reads."""
+        node = self._session.node
+        self._session.wait()
+        able = [
+            replica
+            for replica in node.replicas()
+            if replica.serving or (replica.forwards_writes and replica.follows)
+        ]
+        self._unanswered = {replica.partition for replica in able}
+        node.call_later(CONFIRM_SECONDS if able else 0, self._reply)
+        for replica in able:
+            answered = partial(self._answered, replica, replica.log_clock.now_ms())
+            reader = InternalClient(0, answered, partial(answered, None))
+            replica.submit_watch(reader, [], [b""])
+
+    def _answered(self, replica: Replica, time_ms: int, reply: Reply) -> None:
+        if reply == OK:
+            self._confirmed[replica.partition] = _describe(replica) | {"complete_ms": time_ms}
+        self._unanswered.discard(replica.partition)
+        if not self._unanswered:
+            self._session.node.call_soon(self._reply)
+
+    def _reply(self) -> None:
+        if self._has_replied:
+            return
+        self._has_replied = True
+        session, node = self._session, self._session.node
+        cluster = node.cluster
+        status = {
+            "ids": self._ids,
+            "mode": "cluster"
+            if node.in_cluster_mode
+            else "replicated"
+            if cluster
+            else "standalone",
+            "partitions": cluster.view.partitions if cluster else 1,
+            "databases": node.config["databases"],
+            "nodes": nodes_text(cluster, session.endpoint) if cluster else "",
+            "waited_ms": node.runtime.monotonic_ms() - self._began_ms,
+            "replicas": [
+                self._confirmed.get(replica.partition) or _describe(replica)
+                for replica in node.replicas()
+                if not replica.is_diverged
+            ],
+        }
+        node.router.answer(session, json.dumps(status).encode())
+        node.call_soon(session.resume)
+
+
+def _describe(replica: Replica) -> dict[str, int]:
+    return {
+        "partition": replica.partition,
+        "snapshot_index": replica.snapshot_index,
+        "applied_index": replica.applied_index,
+        "applied_term": replica.applied_term,
+        "semantics": replica.raft.semantics,
+    }
+
+
+def _snapshot(session: Connection, words: Argv) -> Reply:
+    """SNAPSHOT partition index offset: a piece of a snapshot file, or nil if the file is gone."""
+    return session.node.backups.read_snapshot(*_numbers(words, 3))
+
+
+def _entries(session: Connection, words: Argv) -> Reply:
+    """ENTRIES partition index: a block with the next entries, or nil if they are gone."""
+    partition, index = _numbers(words, 2)
+    backups = session.node.backups
+    replica = backups.replica(partition)
+    if replica is None or replica.applied_index <= index or replica.awaits_record:
+        raise CommandError(b"TRYAGAIN this node has not applied these entries")
+    return backups.block_after(replica, index)
+
+
+def _hold(session: Connection, words: Argv) -> Reply:
+    """HOLD name seconds [partition index ...]: keep the entries after these indexes."""
+    if not words or len(words) % 2:
+        raise BadSyntax
+    name, backups = words[0].decode(errors="replace"), session.node.backups
+    seconds, *pairs = _numbers(words[1:], len(words) - 1)
+    if pairs and name not in backups.state.holds and len(backups.state.holds) >= HOLDS_MAX:
+        raise CommandError(b"ERR too many backups hold the log: run respkv backup release")
+    backups.hold(name, dict(zip(pairs[::2], pairs[1::2], strict=True)), seconds)
+    return OK
+
+
+def _stored(session: Connection, words: Argv) -> Reply:
+    """STORED time is-following gap-time: a backup is complete up to this Unix time, in ms."""
+    time_ms, is_following, gap_ms = _numbers(words, 3)
+    state = session.node.backups.state
+    state.stored_ms = time_ms
+    if is_following:
+        state.followed_ms, state.gap_ms = time_ms, gap_ms or state.gap_ms
+    return OK
+
+
+def _release(session: Connection, words: Argv) -> Reply:
+    """RELEASE: drop all holds, and forget the times of backups."""
+    _numbers(words, 0)
+    session.node.backups.release()
+    return OK
+
+
+_SUBCOMMANDS: Final[dict[bytes, Callable[[Connection, Argv], Any]]] = {
+    b"STATUS": _status,
+    b"SNAPSHOT": _snapshot,
+    b"ENTRIES": _entries,
+    b"HOLD": _hold,
+    b"STORED": _stored,
+    b"RELEASE": _release,
+}
