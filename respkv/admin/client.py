@@ -2,8 +2,10 @@
 
 import os
 import socket
-from typing import TYPE_CHECKING, TypeAlias
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, TypeAlias
 
+import hiredis
 from hiredis import ReplyError
 
 from respkv.network.reply_reader import CHUNK_BYTES, UNFINISHED, ReplyReader
@@ -14,6 +16,8 @@ if TYPE_CHECKING:  # slow to import, and needed only with TLS
 Reply: TypeAlias = "str | int | list[Reply] | None"
 
 REPLY_BYTES_MAX = 16 << 20
+# Encodes a command; hiredis declares that its tuple has one item.
+pack_command: Callable[[Any], bytes] = hiredis.pack_command
 
 
 class Refused(Exception):
@@ -31,6 +35,8 @@ class TlsFailure(Unreachable):
 class RespClient:
     """A connection to one server, over TLS if `tls` is given. Use it as a context manager.
 
+    With `binary`, strings are returned as bytes, and replies may have any size.
+
     Raises:
         Unreachable: the server does not respond within `timeout` seconds.
         Refused: authentication failed.
@@ -44,6 +50,7 @@ class RespClient:
         timeout: float = 2.0,
         tls: "ssl.SSLContext | None" = None,
         user: str = "",
+        binary: bool = False,
     ) -> None:
         self.address = f"{host}:{port}"
         self._has_tls = tls is not None
@@ -54,7 +61,7 @@ class RespClient:
                 self._socket = tls.wrap_socket(self._socket, server_hostname=host)
         except OSError as error:
             raise self._unreachable(error) from None
-        self._replies = ReplyReader(REPLY_BYTES_MAX, "utf-8")
+        self._replies = ReplyReader(0) if binary else ReplyReader(REPLY_BYTES_MAX, "utf-8")
         if password or user:
             try:
                 self.call("AUTH", *filter(None, [user]), password)
@@ -69,12 +76,31 @@ class RespClient:
             Refused: the reply is an error.
             Unreachable: the connection failed, or the reply is not valid RESP.
         """
-        request = b"*%d\r\n" % len(argv)
-        for argument in argv:
-            data = os.fsencode(argument)
-            request += b"$%d\r\n%b\r\n" % (len(data), data)
+        self.send(pack_command(tuple(map(os.fsencode, argv))))
+        reply = self.receive()
+        if isinstance(reply, ReplyError):
+            raise Refused(str(reply))
+        decoded: Reply = reply
+        return decoded
+
+    def send(self, requests: bytes) -> None:
+        """Send encoded commands without waiting for their replies.
+
+        Raises:
+            Unreachable: the connection failed.
+        """
         try:
-            self._socket.sendall(request)
+            self._socket.sendall(requests)
+        except OSError as error:
+            raise self._unreachable(error) from None
+
+    def receive(self) -> Any:
+        """Return the next reply; an error reply is returned as a `ReplyError`.
+
+        Raises:
+            Unreachable: the connection failed, or the reply is not valid RESP.
+        """
+        try:
             while (reply := self._replies.next_reply()) is UNFINISHED:
                 self._replies.feed(self._socket.recv(CHUNK_BYTES))
                 self._has_received = True
@@ -82,10 +108,7 @@ class RespClient:
             raise self._unreachable(error) from None
         except ValueError:
             raise Unreachable(f"the service at {self.address} is not a Redis server") from None
-        if isinstance(reply, ReplyError):
-            raise Refused(str(reply))
-        decoded: Reply = reply
-        return decoded
+        return reply
 
     def _unreachable(self, error: OSError | EOFError) -> Unreachable:
         if self._has_tls:

@@ -6,6 +6,17 @@ def plural(count: int, noun: str) -> str:
     return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
+def number_ranges(numbers: list[int]) -> str:
+    """Return ascending numbers with consecutive ones as ranges, such as `0-3, 7`."""
+    runs: list[list[int]] = []
+    for number in numbers:
+        if runs and runs[-1][-1] == number - 1:
+            runs[-1][1:] = [number]
+        else:
+            runs.append([number])
+    return ", ".join(["-".join(map(str, run)) for run in runs])
+
+
 def megabytes(size: int) -> str:
     """Format a byte count in decimal megabytes."""
     return f"{size / 1e6:,.1f} MB"

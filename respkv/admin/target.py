@@ -28,13 +28,15 @@ class Target:
         self.timeout = timeout  # in seconds, for connecting and for each reply
         self.tls = tls  # None for plain TCP
 
-    def connect(self) -> RespClient:
+    def connect(self, binary: bool = False) -> RespClient:
         """Open a connection, which the caller must close.
 
         Raises:
             Refused, Unreachable: the connection or the authentication failed.
         """
-        return RespClient(self.host, self.port, self.password, self.timeout, self.tls, self.user)
+        return RespClient(
+            self.host, self.port, self.password, self.timeout, self.tls, self.user, binary
+        )
 
     def peer(self, host: str, port: int) -> "Target":
         """Return a target for another node of the cluster, with the same credentials."""

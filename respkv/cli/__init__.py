@@ -41,6 +41,21 @@ Administer a cluster (all subcommands accept --json):
   respkv cluster cancel                 cancel pending replica moves
   respkv cluster upgrade                enable new features once all nodes run this release
 
+Back up and restore (URL is a directory or s3://BUCKET/PREFIX; all accept --json):
+  respkv backup create URL              store the current state
+  respkv backup follow URL [--keep DURATION]
+                                        keep storing every committed write
+  respkv backup list | verify URL       show the restorable times; check all checksums
+  respkv backup prune URL --keep DURATION
+                                        delete what a retention does not need
+  respkv backup log URL [--since TIME] [--command NAME] [--match PATTERN]
+                                        find writes, and print their IDs
+  respkv backup release                 stop keeping the log for an abandoned backup
+  respkv restore URL [--at TIME | --before ID] [--match PATTERN] [--dry-run]
+                                        write a past state into a running respkv
+  respkv restore --from-dir DIR [DIR ...]
+                                        the same from stopped nodes, as after a lost quorum
+
 Inspect and repair:
   respkv wal dump FILE|DIR              print the write-ahead log (WAL) as text
   respkv wal salvage DIR [--accept-loss]
@@ -49,7 +64,7 @@ Inspect and repair:
                                         check the disk, limits, clock and port
   respkv version                        print the version
 
-The probes and respkv cluster connect with:
+The probes, respkv cluster, respkv backup and respkv restore connect with:
   [--host H] [--port P] [--user U] [--password P] [--tls --cacert FILE [--cert FILE --key FILE]]
 
 Run respkv COMMAND --help for details; respkv server --help lists the directives.
@@ -62,6 +77,8 @@ COMMANDS = (
     *_PROBES,
     "dev-cluster",
     "cluster",
+    "backup",
+    "restore",
     "wal",
     "doctor",
     "version",
@@ -120,6 +137,14 @@ def _dispatch(arguments: list[str]) -> int:
         from respkv.cli.cluster import cluster
 
         return cluster(arguments[1:])
+    if command == "backup":
+        from respkv.cli.backup.backup import backup
+
+        return backup(arguments[1:])
+    if command == "restore":
+        from respkv.cli.backup.restore import restore
+
+        return restore(arguments[1:])
     if command == "wal":
         from respkv.cli.wal import wal
 

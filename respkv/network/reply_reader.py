@@ -21,7 +21,8 @@ class ReplyReader:
 
     Bytes that arrived in one chunk with the end of the previous reply do not count towards
     `bytes_max`. Error replies are returned as `hiredis.ReplyError`. Strings are bytes, or str if an
-    `encoding` is given.
+    `encoding` is given. A `bytes_max` of 0 turns all limits off, for trusted binary replies: a string
+    in them may look like the header of a huge array.
     """
 
     def __init__(self, bytes_max: int, encoding: str | None = None) -> None:
@@ -41,11 +42,12 @@ class ReplyReader:
         """
         if not data:
             raise EOFError("closed")
-        joined = self._end + data
-        if _HUGE_ARRAY.search(joined):
-            raise ValueError("the reply's array is too large")
-        self._end = joined[-_HEAD_BYTES:]
-        self._held += len(data)
+        if self._bytes_max:
+            joined = self._end + data
+            if _HUGE_ARRAY.search(joined):
+                raise ValueError("the reply's array is too large")
+            self._end = joined[-_HEAD_BYTES:]
+            self._held += len(data)
         self._reader.feed(data)
 
     def next_reply(self) -> Any:

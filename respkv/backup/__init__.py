@@ -1,0 +1,1 @@
+"""Backups and point-in-time restore; see DESIGN.md in this folder."""

@@ -1,0 +1,1 @@
+"""Copies a running deployment into a backup: `respkv backup create` and `follow`."""

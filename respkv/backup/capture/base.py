@@ -1,0 +1,75 @@
+"""Takes a base: a new generation that holds one current moment of the deployment."""
+
+import secrets
+import threading
+from contextlib import closing, suppress
+from typing import Final
+
+from respkv.admin.target import Target
+from respkv.backup.capture.nodes import Nodes
+from respkv.backup.capture.recorder import Discontinuity, Recorder, Retrier
+from respkv.backup.errors import BackupError
+from respkv.backup.generation import Head, delete_generation, find_generations, read_head
+from respkv.backup.progress import progress_bar
+from respkv.backup.store.interface import Store
+from respkv.backup.times import now_ms
+
+ATTEMPTS: Final = 3  # a base begins again if the nodes drop entries that it needs
+
+
+def create_backup(store: Store, seed: Target, timeout: float) -> Head:
+    """Add a generation with every write that was acknowledged before this call.
+
+    Raises:
+        BackupError, Refused, Unreachable: nothing was added, and earlier generations are unchanged.
+    """
+    with closing(Nodes(seed, [])) as nodes:
+        nodes.connect()  # before the store, so that a wrong address leaves no directory behind
+        with store.lock():
+            previous = newest_head(store)
+            nodes.ids = previous.deployment_ids if previous else []
+            recorder = take_base(store, nodes, previous, Retrier(timeout, threading.Event()))
+            recorder.publish(is_following=False)
+            return recorder.head
+
+
+def newest_head(store: Store) -> Head | None:
+    """Return the head of the newest generation, or None.
+
+    Raises:
+        BackupError: it cannot be read, so the deployment that it belongs to is unknown.
+    """
+    complete, _ = find_generations(store)
+    return read_head(store, complete[-1]) if complete else None
+
+
+def take_base(store: Store, nodes: Nodes, previous: Head | None, retrier: Retrier) -> Recorder:
+    """Copy the deployment into the generation after `previous`, which the caller then publishes.
+
+    The caller holds the store's lock.
+    """
+    while not (poll := nodes.poll()).nodes:
+        retrier.wait("; ".join(poll.problems))
+    status = poll.nodes[0].fields
+    backup_id = previous.backup_id if previous else secrets.token_hex(8)
+    number = previous.number + 1 if previous else 1
+    for _ in range(ATTEMPTS):
+        if number in find_generations(store)[1]:
+            delete_generation(store, number)  # left by an interrupted run
+        head = Head(
+            number, backup_id, nodes.ids, status["mode"], status["databases"], now_ms(), [], []
+        )
+        recorder = Recorder(store, nodes, head)
+        try:
+            with progress_bar("copying", None, "B") as bar:
+                recorder.copy_base(status["partitions"], retrier, bar.update)
+        except Discontinuity as discontinuity:
+            problem = str(discontinuity)
+        except BaseException:
+            recorder.release_base_hold()
+            with suppress(BackupError):
+                delete_generation(store, number)
+            raise
+        else:
+            return recorder
+    raise BackupError(f"the base could not be completed: {problem}; raise backup-keep-bytes")

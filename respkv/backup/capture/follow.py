@@ -1,0 +1,207 @@
+"""`respkv backup follow`: stores every committed write, and takes new bases as needed."""
+
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from typing import Final
+
+from respkv.admin.target import Target
+from respkv.backup.capture.base import newest_head, take_base
+from respkv.backup.capture.nodes import Address, Nodes
+from respkv.backup.capture.recorder import (
+    Cancelled,
+    ClockChanged,
+    Discontinuity,
+    Recorder,
+    Retrier,
+    Unavailable,
+)
+from respkv.backup.generation import Head
+from respkv.backup.retention import prune
+from respkv.backup.store.interface import Store
+from respkv.backup.times import format_time, now_ms
+
+ROUND_SECONDS: Final = 1.0
+LAST_ROUND_SECONDS: Final = 5.0  # how long a stopping process tries to store the last writes
+PRUNE_SECONDS: Final = 60
+WARNING_ROUNDS: Final = 60  # between repeated warnings
+QUIET_ROUNDS: Final = 3  # incomplete rounds before a warning: a failover is normal
+LOG_BYTES_MIN: Final = 256 << 20  # less log than this is never a reason for a new base
+
+Report = Callable[[str, str], None]  # takes the kind of an event, and a message
+
+
+@dataclass
+class FollowOptions:
+    """When to take a base, and what to keep. Durations are in milliseconds."""
+
+    base_every_ms: int
+    keep_ms: int | None  # None: nothing is pruned
+    timeout: float  # in seconds; a base without progress begins again
+
+
+def follow(
+    store: Store, seed: Target, options: FollowOptions, stop: threading.Event, report: Report
+) -> None:
+    """Keep the backup current until `stop` is set. Unavailable nodes are retried without limit.
+
+    Raises:
+        BackupError, Refused, Unreachable: the store fails, or the first connection does.
+    """
+    with closing(Nodes(seed, [])) as nodes:
+        nodes.connect()
+        with store.lock(), ThreadPoolExecutor(1) as thread:
+            try:
+                Follower(store, seed, nodes, options, thread, stop, report).run()
+            finally:
+                stop.set()  # ends a base that is being taken
+
+
+class Follower:
+    """Continues the newest generation, while a second thread may be taking the next base.
+
+    The current generation is extended until the next one is published, so a long copy leaves no
+    write without a backup.
+    """
+
+    def __init__(
+        self,
+        store: Store,
+        seed: Target,
+        nodes: Nodes,
+        options: FollowOptions,
+        thread: ThreadPoolExecutor,
+        stop: threading.Event,
+        report: Report,
+    ) -> None:
+        self._store = store
+        self._seed = seed
+        self._nodes = nodes
+        self._options = options
+        self._thread = thread
+        self._stop = stop
+        self._report = report
+        self._newest = newest_head(store)
+        self._current: Recorder | None = None  # None while no generation can be continued
+        self._next: Future[Recorder] | None = None
+        self._gap = ""  # the cause of the gap that the next generation will end
+        self._gap_ms = 0
+        self._incomplete_rounds = 0
+        self._prunes_at = 0.0
+
+    def run(self) -> None:
+        """Run a round every second until `stop` is set, and then store the last writes."""
+        if self._newest is not None:
+            self._nodes.ids = self._newest.deployment_ids
+            self._current = Recorder(self._store, self._nodes, self._newest)
+            self._report("resumed", f"continuing {self._store.url} {_after(self._newest)}")
+        while not self._stop.is_set():
+            began = time.monotonic()
+            has_backlog = self._continue()
+            if self._next is None and self._needs_base():
+                self._next = self._thread.submit(self._take_base, self._nodes.addresses())
+            self._prune()
+            seconds = 0 if has_backlog else max(0, began + ROUND_SECONDS - time.monotonic())
+            if self._next is None or self._current is not None:
+                self._stop.wait(seconds)
+            else:  # there is nothing else to do, so publish the base as soon as it is complete
+                with suppress(TimeoutError):
+                    self._next.exception(seconds)
+            if self._next is not None and self._next.done():
+                self._switch(self._next)
+        self._finish()
+
+    def _continue(self) -> bool:
+        """Extend the current generation; return whether entries are left for the next round."""
+        recorder = self._current
+        if recorder is None:
+            return False
+        stored_ms = recorder.head.end_ms
+        try:
+            is_current = recorder.advance()
+        except Discontinuity as discontinuity:
+            self._end_generation(discontinuity, stored_ms)
+            return False
+        recorder.publish(True, self._gap_ms)
+        if recorder.problem:
+            self._incomplete_rounds += 1
+            if self._incomplete_rounds % WARNING_ROUNDS == QUIET_ROUNDS:
+                self._report("waiting", f"waiting {_after(recorder.head)}: {recorder.problem}")
+            return False
+        if self._incomplete_rounds >= QUIET_ROUNDS:
+            self._report("resumed", "all partitions are available again")
+        self._incomplete_rounds = 0
+        return not is_current
+
+    def _end_generation(self, cause: Discontinuity, stored_ms: int) -> None:
+        self._current = None
+        if isinstance(cause, ClockChanged):
+            self._report("clock", f"{cause}: taking a new base")
+        else:
+            self._gap, self._gap_ms = str(cause), now_ms()
+            self._report("gap", f"gap after {format_time(stored_ms)}: {cause}; taking a new base")
+
+    def _needs_base(self) -> bool:
+        """Return whether there is no base, or replaying its log costs more than a new one."""
+        if self._current is None:
+            return True
+        head = self._current.head
+        log_bytes = head.total_bytes - head.base_bytes
+        is_old = now_ms() - head.created_ms >= self._options.base_every_ms
+        return log_bytes > max(head.base_bytes, LOG_BYTES_MIN) or (is_old and log_bytes > 0)
+
+    def _take_base(self, addresses: list[Address]) -> Recorder:
+        """Run on the second thread, with connections of its own."""
+        with closing(Nodes(self._seed, self._nodes.ids, addresses)) as nodes:
+            retrier = Retrier(self._options.timeout, self._stop)
+            return take_base(self._store, nodes, self._newest, retrier)
+
+    def _switch(self, taken: "Future[Recorder]") -> None:
+        """Publish the new generation, and continue that one."""
+        self._next = None
+        try:
+            recorder = taken.result()
+            self._nodes.ids, recorder.nodes = recorder.nodes.ids, self._nodes
+            recorder.advance()
+        except Cancelled:
+            return
+        except (Unavailable, Discontinuity) as error:
+            self._report("waiting", f"the new base begins again: {error}")
+            return
+        head = recorder.head
+        head.gap, self._gap = self._gap, ""
+        recorder.publish(True, self._gap_ms)
+        self._current, self._newest = recorder, head
+        self._report("base", f"stored generation {head.number}; following {_after(head)}")
+
+    def _prune(self) -> None:
+        """Apply the retention, at most once a minute."""
+        if self._options.keep_ms is None or self._current is None or self._next is not None:
+            return
+        if time.monotonic() >= self._prunes_at:
+            self._prunes_at = time.monotonic() + min(PRUNE_SECONDS, self._options.keep_ms / 1000)
+            for head in prune(self._store, self._options.keep_ms, 1, is_dry_run=False):
+                self._report("pruned", f"deleted generation {head.number}")
+
+    def _finish(self) -> None:
+        recorder = self._current
+        if recorder is None:
+            self._report("stopped", "stopped before a base was complete")
+            return
+        try:
+            with suppress(Unavailable):
+                recorder.catch_up(Retrier(LAST_ROUND_SECONDS, threading.Event()))
+        except Discontinuity as discontinuity:
+            self._report("stopped", f"stopped; the last writes are not stored: {discontinuity}")
+            return
+        recorder.publish(True, self._gap_ms)
+        self._report(
+            "stopped", f"stopped; all writes until {format_time(recorder.head.end_ms)} are stored"
+        )
+
+
+def _after(head: Head) -> str:
+    return f"after {format_time(head.end_ms)}"

@@ -1,0 +1,137 @@
+"""`respkv backup list` and `verify`: the time ranges that a backup restores, and its integrity."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from itertools import pairwise
+
+from respkv.backup.errors import Damaged
+from respkv.backup.generation import (
+    Head,
+    LogHeader,
+    find_generations,
+    folder_name,
+    log_name,
+    read_head,
+    require_generations,
+)
+from respkv.backup.log_range import position_of
+from respkv.backup.objects import read_object, read_objects
+from respkv.backup.progress import progress_bar
+from respkv.backup.store.interface import Store
+from respkv.entry import Entry
+from respkv.log.entry_block import unpack_block
+
+
+@dataclass
+class Catalog:
+    """The readable heads of a backup, oldest first, and what is wrong with the others."""
+
+    heads: list[Head] = field(default_factory=list)
+    damaged: dict[int, Damaged] = field(default_factory=dict)  # by generation
+
+    def ranges(self) -> list[tuple[int, int]]:
+        """Return the restorable Unix time ranges, with overlapping generations merged."""
+        merged: list[tuple[int, int]] = []
+        for start_ms, end_ms in sorted([(head.start_ms, head.end_ms) for head in self.heads]):
+            if merged and start_ms <= merged[-1][1]:
+                merged[-1] = merged[-1][0], max(end_ms, merged[-1][1])
+            else:
+                merged.append((start_ms, end_ms))
+        return merged
+
+    def gaps(self) -> Iterator[tuple[int, int, str]]:
+        """Yield the time between two ranges, and its cause."""
+        ranges = self.ranges()
+        for (_, after_ms), (before_ms, _) in pairwise(ranges):
+            cause = next(head.gap for head in self.heads if head.start_ms == before_ms)
+            yield after_ms, before_ms, cause or "respkv backup follow was not storing the log"
+
+
+def read_catalog(store: Store) -> Catalog:
+    """Read all heads.
+
+    Raises:
+        BackupError: the store fails, holds no backup, or holds one of a newer format.
+    """
+    catalog, numbers = Catalog(), require_generations(store)
+    for number in range(numbers[0], numbers[-1] + 1):
+        try:
+            catalog.heads.append(read_head(store, number))
+        except Damaged as damage:
+            catalog.damaged[number] = damage
+    return catalog
+
+
+def read_log(store: Store, head: Head, first: int = 1) -> Iterator[tuple[LogHeader, list[bytes]]]:
+    """Yield the header and the entry blocks of each log object, from number `first` on."""
+    names = (log_name(head.number, number) for number in range(first, head.log_objects + 1))
+    for header, *blocks in read_objects(store, names):
+        yield LogHeader.decode(header), blocks
+
+
+class ContinuityCheck:
+    """Checks that a generation's blocks continue its snapshots and each other."""
+
+    def __init__(self, store: Store, head: Head) -> None:
+        self._location = f"{store.url}/{folder_name(head.number)}"
+        self._head = head
+        self._positions = [each.base for each in head.ranges]
+
+    def add(self, block: bytes) -> tuple[int, list[Entry]]:
+        """Return the partition and the entries of the next block.
+
+        Raises:
+            Damaged: it belongs to another history.
+        """
+        partition, entries = unpack_block(block)
+        if position_of(entries[0]) != self._positions[partition]:
+            raise self._damage(partition)
+        self._positions[partition] = position_of(entries[-1])
+        return partition, entries[1:]
+
+    def finish(self) -> None:
+        """Raise `Damaged` unless each partition has reached the position in the head."""
+        for partition, log_range in enumerate(self._head.ranges):
+            if self._positions[partition] != log_range.last:
+                raise self._damage(partition)
+
+    def _damage(self, partition: int) -> Damaged:
+        return Damaged(
+            self._location,
+            f"mixes objects of different backups: the log of partition {partition} breaks off "
+            f"after entry {self._positions[partition].entry}",
+        )
+
+
+def verify(store: Store, catalog: Catalog) -> tuple[int, list[str]]:
+    """Read every object of every generation; return their number, and a line for each problem."""
+    count, problems = len(catalog.heads), list(map(str, catalog.damaged.values()))
+    total = sum([head.total_bytes for head in catalog.heads])
+    with progress_bar("verifying", total, "B") as bar:
+        for head in catalog.heads:
+            parts = [name for at in range(len(head.ranges)) for name in head.snapshot_names(at)]
+            count += len(parts) + head.log_objects
+            try:
+                for records in read_objects(store, parts):
+                    bar.update(sum(map(len, records)))
+                check = ContinuityCheck(store, head)
+                for _, blocks in read_log(store, head):
+                    for block in blocks:
+                        check.add(block)
+                        bar.update(len(block))
+                check.finish()
+            except Damaged as damage:
+                if head.number in find_generations(store)[0]:  # otherwise it was pruned meanwhile
+                    logs = [log_name(head.number, at + 1) for at in range(head.log_objects)]
+                    problems += _damaged_objects(store, parts + logs) or [str(damage)]
+    return count, problems
+
+
+def _damaged_objects(store: Store, names: list[str]) -> list[str]:
+    problems = []
+    for name in names:
+        try:
+            read_object(store, name)
+        except Damaged as damage:
+            problems.append(str(damage))
+    return problems

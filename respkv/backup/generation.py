@@ -1,0 +1,143 @@
+"""A generation: a base and the log after it, which together restore any moment of one time range.
+
+A backup is a sequence of generations, each in a folder of its own and independent of the others.
+The format is documented in `docs/backup-format.md`.
+"""
+
+import json
+import re
+from dataclasses import asdict, dataclass
+from typing import Final
+
+from respkv.backup.errors import BackupError
+from respkv.backup.log_range import LogRange, Position
+from respkv.backup.objects import read_object, write_object
+from respkv.backup.store.interface import Store
+
+_FOLDER: Final = re.compile(r"generation-(\d{8})")
+
+
+@dataclass
+class Head:
+    """Describes a generation. It is the only object that changes, and it is written last.
+
+    Times are Unix milliseconds. The field names are part of the format.
+    """
+
+    number: int
+    backup_id: str  # the same in all generations of a backup
+    deployment_ids: list[str]
+    mode: str
+    databases: int
+    created_ms: int  # when the base was begun
+    ranges: list[LogRange]  # by partition
+    snapshot_parts: list[int]  # the number of objects of each partition's snapshot
+    semantics: int = 0
+    start_ms: int = 0
+    end_ms: int = 0
+    skew_ms: int = 0  # the most by which the leaders' clocks differed at `end_ms`
+    log_objects: int = 0
+    base_bytes: int = 0  # `total_bytes` when the base was complete
+    total_bytes: int = 0
+    gap: str = ""  # why the previous generation could not be continued
+
+    def snapshot_names(self, partition: int) -> list[str]:
+        """Return the names of the objects that hold a partition's snapshot."""
+        parts = range(1, self.snapshot_parts[partition] + 1)
+        return [snapshot_name(self.number, partition, part) for part in parts]
+
+
+@dataclass
+class LogHeader:
+    """The first record of a log object; the other records are entry blocks."""
+
+    complete_ms: int  # with this object, all partitions are complete up to here; 0: not yet known
+    newest_ms: int  # the time of the newest entry in this object or an earlier one
+    skew_ms: int
+
+    def encode(self) -> bytes:
+        """Return the record."""
+        return json.dumps(asdict(self)).encode()
+
+    @staticmethod
+    def decode(record: bytes) -> "LogHeader":
+        """Parse the record."""
+        return LogHeader(**json.loads(record))
+
+
+def folder_name(number: int) -> str:
+    """Return a generation's folder."""
+    return f"generation-{number:08d}"
+
+
+def snapshot_name(number: int, partition: int, part: int) -> str:
+    """Return the name of a part of a partition's snapshot; parts are numbered from 1."""
+    return f"{folder_name(number)}/snapshot-{partition:04d}-{part:06d}"
+
+
+def log_name(number: int, sequence: int) -> str:
+    """Return the name of a log object; they are numbered from 1."""
+    return f"{folder_name(number)}/log-{sequence:010d}"
+
+
+def _head_name(number: int) -> str:
+    return f"{folder_name(number)}/head"
+
+
+def _marker_name(number: int) -> str:
+    return f"{folder_name(number)}/incomplete"
+
+
+def write_head(store: Store, head: Head) -> None:
+    """Store a head, after all objects that it names."""
+    write_object(store, _head_name(head.number), [json.dumps(asdict(head)).encode()])
+
+
+def read_head(store: Store, number: int) -> Head:
+    """Return a generation's head; raises like `read_object`."""
+    fields = json.loads(read_object(store, _head_name(number))[0])
+    for each in fields["ranges"]:
+        each.update(base=Position(*each["base"]), last=Position(*each["last"]))
+    return Head(**fields | {"ranges": [LogRange(**each) for each in fields["ranges"]]})
+
+
+def mark_incomplete(store: Store, number: int) -> None:
+    """Hide a generation from readers, while it is being created or deleted."""
+    store.put(_marker_name(number), b"")  # empty, so that a full disk has space for it
+
+
+def mark_complete(store: Store, number: int) -> None:
+    """Publish a generation whose head has been written."""
+    store.delete([_marker_name(number)])
+
+
+def delete_generation(store: Store, number: int) -> None:
+    """Delete a generation. If that is interrupted, the rest stays marked as incomplete."""
+    marker = _marker_name(number)
+    names = store.objects(folder_name(number))
+    if marker not in names:
+        mark_incomplete(store, number)
+    store.delete([name for name in names if name != marker])
+    store.delete([marker])
+
+
+def find_generations(store: Store) -> tuple[list[int], list[int]]:
+    """Return the numbers of the complete generations and of the incomplete ones, oldest first."""
+    found = sorted([int(match[1]) for match in map(_FOLDER.fullmatch, store.folders()) if match])
+    incomplete = [number for number in found if store.get(_marker_name(number)) is not None]
+    return [number for number in found if number not in incomplete], incomplete
+
+
+def require_generations(store: Store) -> list[int]:
+    """Return the numbers of the complete generations, oldest first.
+
+    Raises:
+        BackupError: there is none.
+    """
+    complete, incomplete = find_generations(store)
+    if not complete:
+        found = "only an unfinished backup" if incomplete else "no backup"
+        raise BackupError(
+            f"{store.url} holds {found}: check the URL, or make one with respkv backup create"
+        )
+    return complete

@@ -1,0 +1,186 @@
+"""Finds what one data directory holds of each partition, without changing it.
+
+Unlike recovery, this never gives up: a directory may be damaged, a copy of a running node, or only a
+snapshot file. Each unbroken run of batches is a candidate log, and so is each snapshot by itself.
+"""
+
+import os
+from collections.abc import Iterator
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+
+from respkv.backup.errors import BackupError
+from respkv.cluster.initial_cluster import InitialCluster
+from respkv.cluster.topology import METADATA
+from respkv.entry import Entry
+from respkv.log.batch_reader import SegmentFile
+from respkv.log.damage import LogDamaged
+from respkv.log.directory import has_identity, refuse_missing_log
+from respkv.log.entry_index import EntryIndex
+from respkv.log.files import join
+from respkv.log.filesystem import RealFile, RealFileSystem
+from respkv.log.records import Batch, Dropped, LoggedEntry, SnapshotMark, unpack_records
+from respkv.log.recovery import recover
+from respkv.log.segment import read_damaged_segment, segment_names
+from respkv.log.snapshot import SNAPSHOT_PREFIX, SnapshotName, read_snapshot, snapshot_name
+from respkv.node.multiraft import cluster_file
+from respkv.system import system
+
+
+class ReadOnlyFileSystem(RealFileSystem):
+    """Opens files only for reading, and never syncs them."""
+
+    def open(self, path: str, create: bool = False) -> RealFile:
+        """Open a file for reading."""
+        return RealFile(system.open(path, os.O_RDONLY))
+
+    def read_disk(self, path: str) -> bytes:
+        """Return a file's contents."""
+        with open(path, "rb") as file:
+            return file.read()
+
+
+@dataclass
+class Candidate:
+    """A state of a partition that a directory can produce: a snapshot, or none, and later entries."""
+
+    directory: "DataDirectory"
+    partition: int
+    snapshot: SnapshotName | None
+    log: EntryIndex | None
+    last: tuple[int, int]  # term and index
+
+    @property
+    def base_index(self) -> int:
+        """The index of the snapshot; 0 without one."""
+        return self.snapshot.index if self.snapshot else 0
+
+    def chunks(self) -> Iterator[bytes]:
+        """Yield the chunks of the snapshot."""
+        if self.snapshot is not None:
+            yield from read_snapshot(self.directory.fs, self.directory.path, self.snapshot.name)
+
+    def entries(self) -> Iterator[Entry]:
+        """Yield the entries after the snapshot."""
+        if self.log is not None:
+            yield from self.log.read_all(self.base_index + 1, self.log.last_index)
+
+
+class DataDirectory:
+    """The directory of a stopped node, or one snapshot file. It is locked until `resources` closes.
+
+    Raises:
+        BackupError: the path is neither, or a server is running there.
+        UnknownFormat: a newer release wrote it.
+        OSError: it cannot be read.
+    """
+
+    def __init__(self, path: str, resources: ExitStack) -> None:
+        self.fs = ReadOnlyFileSystem()
+        self.path = path.rstrip("/") or "/"
+        self.initial_cluster: InitialCluster | None = None
+        self.damage = ""  # why a server would refuse to start on it
+        self.has_log = False
+        if os.path.isdir(path):
+            self._lock(resources)
+            names = self.fs.names(self.path)
+            self._inspect(names)
+        elif os.path.exists(path):
+            self.path, names = os.path.dirname(path) or ".", [os.path.basename(path)]
+        else:
+            raise BackupError(f"{path} does not exist; give a node's data directory (its --dir)")
+        self._snapshots: list[SnapshotName] = []
+        for name in names:
+            if name.startswith(SNAPSHOT_PREFIX):
+                with suppress(ValueError):  # an unfinished file, or a foreign one
+                    self._snapshots.append(SnapshotName(name))
+        if not (self.has_log or self._snapshots):
+            raise BackupError(
+                f"{path} holds no WAL and no snapshot of respkv; give a node's data directory "
+                "(its --dir). For a backup, omit --from-dir"
+            )
+
+    def _lock(self, resources: ExitStack) -> None:
+        try:
+            fd = system.open(join(self.path, "lock"), os.O_RDONLY)
+        except FileNotFoundError:
+            return
+        resources.callback(os.close, fd)
+        if not system.try_lock(fd):
+            raise BackupError(
+                f"{self.path} is in use by a running server: stop it first, or copy its data with "
+                "respkv backup create"
+            )
+
+    def _inspect(self, names: list[str]) -> None:
+        fs, path = self.fs, self.path
+        self.has_log = bool(segment_names(fs, path))
+        try:
+            if cluster_file.FILE in names:
+                self.initial_cluster = cluster_file.initial_cluster_in(fs, path)
+            if has_identity(fs, path) and not self.has_log:
+                refuse_missing_log(fs, path, identity=True)
+            for number, found in recover(fs, path).partitions.items():
+                name = snapshot_name(number, found.snapshot_index, found.snapshot_term)
+                if found.snapshot_index and name not in names:
+                    raise LogDamaged(path, 0, f"its log starts after {name}, which is missing")
+        except LogDamaged as damage:
+            self.damage = describe_damage(damage)
+
+    def candidates(self) -> Iterator[Candidate]:
+        """Yield every state that the snapshots and the logs can produce, not yet verified."""
+        for snapshot in self._snapshots:
+            if snapshot.partition != METADATA:
+                last = snapshot.term, snapshot.index
+                yield Candidate(self, snapshot.partition, snapshot, None, last)
+        for log in self._logs() if self.has_log else ():
+            if log.partition == METADATA or log.last_index == log.base_index:
+                continue
+            last = _term_at(log, log.last_index), log.last_index
+            if log.base_index == 0:
+                yield Candidate(self, log.partition, None, log, last)
+            for snapshot in self._snapshots:
+                if snapshot.partition == log.partition and _continues(log, snapshot):
+                    yield Candidate(self, log.partition, snapshot, log, last)
+
+    def _logs(self) -> Iterator[EntryIndex]:
+        """Yield the log of each partition in each unbroken run of batches."""
+        logs: dict[int, EntryIndex] = {}
+        next_lsn = 0
+        for name in segment_names(self.fs, self.path):
+            segment = read_damaged_segment(self.fs, self.path, name)
+            file = SegmentFile(self.fs, join(self.path, name), segment.salt)
+            for batch in segment.batches:
+                if batch.lsn != next_lsn:
+                    yield from logs.values()
+                    logs = {}
+                next_lsn = batch.lsn + 1
+                _index_batch(logs, file, batch)
+        yield from logs.values()
+
+
+def describe_damage(damage: LogDamaged) -> str:
+    """Return what is damaged, without the advice for a server."""
+    where = f" at byte {damage.offset}" if os.path.isfile(damage.file) else ""
+    return f"{damage.file} is damaged{where}: {damage.why}"
+
+
+def _index_batch(logs: dict[int, EntryIndex], file: SegmentFile, batch: Batch) -> None:
+    """Add a batch's entries. Unlike in recovery, entries that a snapshot covers stay readable."""
+    for record in unpack_records(batch.records):
+        if isinstance(record, LoggedEntry):
+            if record.partition not in logs:
+                logs[record.partition] = EntryIndex(record.partition)
+            logs[record.partition].add(record.entry.index, file, batch.offset)
+        elif isinstance(record, Dropped) or (isinstance(record, SnapshotMark) and record.restarts):
+            logs.pop(record.partition, None)
+
+
+def _term_at(log: EntryIndex, index: int) -> int:
+    return log.read(index, index)[0].term
+
+
+def _continues(log: EntryIndex, snapshot: SnapshotName) -> bool:
+    if not log.base_index <= snapshot.index < log.last_index:
+        return False
+    return snapshot.index == log.base_index or _term_at(log, snapshot.index) == snapshot.term

@@ -1,0 +1,68 @@
+"""Finds the entries of one FLUSHALL or FLUSHDB in cluster mode, where each partition logs its own.
+
+Nothing in the log links them, so they are matched by order and time. Cluster clients also send the
+command to every node, and each node flushes all partitions: one call may be several flushes.
+"""
+
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+from respkv.backup.history.source import History, PartitionHistory
+from respkv.backup.history.writes import FLUSHES, Write, writes_in
+
+FAN_OUT_MS: Final = 5_000  # a flush reaches all partitions within this time, or its client fails
+
+
+class _Flush(NamedTuple):
+    write: Write
+    is_repeat: bool  # the partition's previous write was a flush too
+
+
+def entries_of_flush(history: History, flush: Write) -> tuple[dict[int, Write], Write | None]:
+    """Return each partition's entry for a flush, and a flush just before it, if there is one.
+
+    If the flush found all partitions just flushed, the entries are those of that earlier flush.
+    """
+    nearby = {each.number: _flushes_near(each, flush.time_ms) for each in history.partitions}
+    own = nearby[flush.id.partition]
+    rank = [each.write for each in own].index(flush)
+    chosen = {
+        number: rank if len(found) == len(own) else _nearest(found, flush.time_ms)
+        for number, found in nearby.items()
+        if found
+    }
+    while all([nearby[number][at].is_repeat for number, at in chosen.items()]):
+        chosen = {number: at - 1 for number, at in chosen.items()}
+    rank = chosen[flush.id.partition]
+    entries = {number: nearby[number][at].write for number, at in chosen.items()}
+    return entries, own[rank - 1].write if rank else None
+
+
+def _nearest(flushes: list[_Flush], time_ms: int) -> int:
+    return min(range(len(flushes)), key=lambda at: abs(flushes[at].write.time_ms - time_ms))
+
+
+def _flushes_near(partition: PartitionHistory, time_ms: int) -> list[_Flush]:
+    found, follows_flush = [], False
+    for entry in partition.entries():
+        distance_ms = partition.log_range.to_unix_ms(entry.time_ms) - time_ms
+        if distance_ms > FAN_OUT_MS:
+            break
+        for write in writes_in(partition, entry) if distance_ms >= -FAN_OUT_MS else ():
+            if write.name in FLUSHES:
+                found.append(_Flush(write, follows_flush))
+            follows_flush = write.name in FLUSHES
+    return found
+
+
+def each_flush_once(writes: Iterable[Write]) -> Iterator[Write]:
+    """Yield writes that are ordered by time, but only the first entry of each flush."""
+    flushed: set[int] = set()  # the partitions that the current flush has reached
+    began_ms = 0
+    for write in writes:
+        if write.name in FLUSHES:
+            if write.id.partition not in flushed and write.time_ms - began_ms <= FAN_OUT_MS:
+                flushed.add(write.id.partition)
+                continue
+            flushed, began_ms = {write.id.partition}, write.time_ms
+        yield write

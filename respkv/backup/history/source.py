@@ -1,0 +1,37 @@
+"""The history of a deployment, as a backup or a set of data directories holds it."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+
+from respkv.backup.log_range import LogRange
+from respkv.entry import Entry
+
+
+@dataclass
+class PartitionHistory:
+    """One partition's snapshot and the entries after it. Each call reads them from the start."""
+
+    number: int
+    log_range: LogRange
+    read_chunks: Callable[[], Iterator[bytes]]  # of the snapshot
+    read_entries: Callable[[], Iterator[Entry]]
+
+    def entries(self) -> Iterator[Entry]:
+        """Yield the entries as the replicas applied them: poison entries have no payload."""
+        voids = set(self.log_range.voids)
+        for entry in self.read_entries():
+            yield entry.without_payload() if entry.index in voids else entry
+
+
+@dataclass
+class History:
+    """Partitions whose checksums have been verified. Times are Unix milliseconds."""
+
+    origin: str  # names the source in messages
+    partitions: list[PartitionHistory]
+    partition_count: int  # of the deployment; some may be missing from `partitions`
+    databases: int  # the count before the first snapshot
+    start_ms: int
+    end_ms: int
+    skew_ms: int | None  # the most by which the leaders' clocks differed; None: not measured
+    warnings: list[str] = field(default_factory=list)

@@ -1,0 +1,206 @@
+"""Reads histories from a backup.
+
+A log object interleaves all partitions, and a restore replays one at a time. So the log is downloaded
+once, into a temporary file, and every checksum is verified before anything is restored.
+"""
+
+import tempfile
+from array import array
+from bisect import bisect_left
+from collections.abc import Iterator
+from contextlib import ExitStack, closing
+from functools import partial
+from typing import Final
+
+from respkv.backup.catalog import Catalog, ContinuityCheck, read_log
+from respkv.backup.errors import BackupError, Damaged, OutOfRange
+from respkv.backup.generation import Head, LogHeader, folder_name, log_name
+from respkv.backup.history.cut import (
+    Cut,
+    cut_at,
+    cut_at_end,
+    cut_before,
+    outside,
+    unknown_write,
+)
+from respkv.backup.history.flushes import FAN_OUT_MS
+from respkv.backup.history.source import History, PartitionHistory
+from respkv.backup.history.writes import WriteId
+from respkv.backup.objects import NewerFormat, read_object, read_objects
+from respkv.backup.progress import progress_bar
+from respkv.backup.store.interface import Store
+from respkv.backup.times import format_time
+from respkv.entry import SEMANTICS, Entry
+from respkv.log.entry_block import unpack_block
+
+LATER_WRITES_MS: Final = 5_000  # writes this far past the last common moment deserve a warning
+
+
+class Spool:
+    """Entry blocks in an anonymous temporary file, indexed by partition."""
+
+    def __init__(self, partitions: int) -> None:
+        self._file = tempfile.TemporaryFile(buffering=0)  # noqa: SIM115 - see `close`
+        self._size = 0
+        self._extents = [array("Q") for _ in range(partitions)]  # offset, size, offset, ...
+
+    def add(self, partition: int, block: bytes) -> None:
+        """Append a block; all blocks are added before the first is read."""
+        try:
+            rest = memoryview(block)
+            while rest:
+                rest = rest[self._file.write(rest) :]
+        except OSError as error:
+            raise BackupError(
+                f"cannot write the log to a temporary file in {tempfile.gettempdir()}: "
+                f"{error.strerror}; set TMPDIR to a directory with more space"
+            ) from None
+        self._extents[partition].extend((self._size, len(block)))
+        self._size += len(block)
+
+    def entries(self, partition: int) -> Iterator[Entry]:
+        """Yield a partition's entries."""
+        extents = self._extents[partition]
+        for offset, size in zip(extents[::2], extents[1::2], strict=True):
+            self._file.seek(offset)
+            yield from unpack_block(self._file.read(size))[1][1:]
+
+    def close(self) -> None:
+        """Delete the file."""
+        self._file.close()
+
+
+class StoredHistories:
+    """Loads histories from the generations of a backup. They are valid until `resources` closes."""
+
+    def __init__(self, store: Store, catalog: Catalog, resources: ExitStack) -> None:
+        self._store = store
+        self._catalog = catalog
+        self._resources = resources
+
+    def latest(self, has_every_write: bool) -> tuple[History, Cut]:
+        """Return the last moment that all partitions have reached, or else all stored writes."""
+        self._refuse_damage_after(self._catalog.heads[-1].number if self._catalog.heads else 0)
+        head = self._catalog.heads[-1]
+        history = self._load(head, None, None)
+        everything = cut_at_end(history)
+        if has_every_write:
+            return history, everything
+        if everything.time_ms > head.end_ms + LATER_WRITES_MS:
+            history.warnings.append(
+                f"Some partitions have writes until {format_time(everything.time_ms)}, after the "
+                "last moment that all have reached; --every-write restores those too."
+            )
+        return history, cut_at(history, head.end_ms)
+
+    def at(self, time_ms: int) -> tuple[History, Cut]:
+        """Return the state at a Unix time, from the newest intact generation that holds it."""
+        heads = [head for head in self._catalog.heads if head.start_ms <= time_ms <= head.end_ms]
+        if not heads:
+            self._refuse_damage_after(0)
+            raise outside(self._store.url, time_ms, self._catalog.ranges())
+        history = self._load(heads[-1], time_ms, None)
+        return history, cut_at(history, time_ms)
+
+    def before(self, write_id: WriteId) -> tuple[History, Cut]:
+        """Return the state before a write, from the newest generation that holds it."""
+        error = unknown_write(self._store.url, write_id)
+        for head in reversed(self._catalog.heads):
+            held = head.ranges[write_id.partition : write_id.partition + 1]
+            if held and held[0].base.entry < write_id.entry <= held[0].last.entry:
+                history = self._load(head, None, write_id)
+                try:
+                    return history, cut_before(history, write_id)
+                except OutOfRange as problem:
+                    error = problem
+        self._refuse_damage_after(0)
+        raise error
+
+    def logs(self, since_ms: int | None, until_ms: int | None) -> Iterator[History]:
+        """Yield the entries of each generation, at least those between two Unix times."""
+        self._refuse_damage_after(0)
+        for head in self._catalog.heads:
+            first = 1 if since_ms is None else self._first_object_since(head, since_ms)
+            with closing(Spool(len(head.ranges))) as spool:
+                for header, blocks in read_log(self._store, head, first):
+                    for block in blocks:
+                        spool.add(unpack_block(block)[0], block)
+                    if until_ms is not None and header.complete_ms > until_ms + FAN_OUT_MS:
+                        break
+                yield self._history(head, spool, head.skew_ms)
+
+    def _first_object_since(self, head: Head, time_ms: int) -> int:
+        def newest_ms(number: int) -> int:
+            header = read_object(self._store, log_name(head.number, number))[0]
+            return LogHeader.decode(header).newest_ms
+
+        return 1 + bisect_left(range(1, head.log_objects + 1), time_ms, key=newest_ms)
+
+    def _refuse_damage_after(self, number: int) -> None:
+        for damaged, damage in self._catalog.damaged.items():
+            if damaged > number:
+                raise BackupError(
+                    f"{damage}, so generation {damaged} cannot be used; respkv backup list shows "
+                    "the times that --at can restore"
+                )
+
+    def _load(self, head: Head, until_ms: int | None, before: WriteId | None) -> History:
+        """Verify the snapshots, and spool the log up to a Unix time or a write, or else all."""
+        store, location = self._store, f"{self._store.url}/{folder_name(head.number)}"
+        if head.semantics > SEMANTICS:
+            raise NewerFormat(location, f"commands of semantics {head.semantics}")
+        spool = self._resources.enter_context(closing(Spool(len(head.ranges))))
+        check, intact_ms, skew_ms = ContinuityCheck(store, head), 0, head.skew_ms
+        parts = [name for at in range(len(head.ranges)) for name in head.snapshot_names(at)]
+        try:
+            with progress_bar("reading", head.total_bytes, "B") as bar:
+                for records in read_objects(store, parts):
+                    bar.update(sum(map(len, records)))
+                for header, blocks in read_log(store, head):
+                    for block in blocks:
+                        partition, entries = check.add(block)
+                        spool.add(partition, block)
+                        bar.update(len(block))
+                        if before and partition == before.partition and until_ms is None:
+                            until_ms = _read_until_ms(head, entries, before)
+                    intact_ms = header.complete_ms
+                    if until_ms is not None and intact_ms >= until_ms:
+                        skew_ms = header.skew_ms
+                        break
+                else:
+                    check.finish()
+        except Damaged as damage:
+            raise BackupError(f"{damage}; {self._alternative(head, intact_ms)}") from None
+        return self._history(head, spool, skew_ms)
+
+    def _alternative(self, head: Head, intact_ms: int) -> str:
+        """Return advice on the latest state that can be restored despite damage."""
+        earlier = [each.end_ms for each in self._catalog.heads if each.end_ms < head.start_ms]
+        if intact_ms or earlier:
+            return f"an earlier state can be restored: --at {format_time(intact_ms or earlier[-1])}"
+        if head is not self._catalog.heads[0]:
+            return f"move {folder_name(head.number)} away to restore from the generation before it"
+        return "restore this object from a copy of the backup"
+
+    def _history(self, head: Head, spool: Spool, skew_ms: int) -> History:
+        def chunks(partition: int) -> Iterator[bytes]:
+            for records in read_objects(self._store, head.snapshot_names(partition)):
+                yield from records
+
+        partitions = [
+            PartitionHistory(at, log_range, partial(chunks, at), partial(spool.entries, at))
+            for at, log_range in enumerate(head.ranges)
+        ]
+        return History(
+            self._store.url, partitions, len(partitions), head.databases, head.start_ms,
+            head.end_ms, skew_ms,
+        )  # fmt: skip
+
+
+def _read_until_ms(head: Head, entries: list[Entry], before: WriteId) -> int | None:
+    """Return how far the log must be read to cut before a write; None if it is not in `entries`."""
+    margin_ms = FAN_OUT_MS if len(head.ranges) > 1 else 0
+    for entry in entries:
+        if entry.index == before.entry:
+            return head.ranges[before.partition].to_unix_ms(entry.time_ms) + margin_ms
+    return None

@@ -1,0 +1,111 @@
+"""The commands in log entries, and the IDs by which `respkv backup log` and `--before` name them."""
+
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+import respkv.node.commands  # noqa: F401 - declares all commands, which entries and ACL rules name
+from respkv.backup.history.source import PartitionHistory
+from respkv.commands.table import INTERNAL, WRITE, keys_of, lookup, resolve_logged
+from respkv.entry import COMMANDS, FORWARDED, Entry
+from respkv.errors import CommandError
+from respkv.replica.principal import PRINCIPAL_COMMAND
+from respkv.replica.protocol.forward import commands_of
+from respkv.wire.request import RequestParser
+from respkv.wire.run import Argv, encode_command
+
+FLUSHES: Final = (b"FLUSHALL", b"FLUSHDB")
+# The internal commands that are shown, and their names. Their arguments may hold password hashes.
+_SHOWN_AS: Final = {b"RESPKV.USERS": b"ACL", b"RESPKV.LIBRARIES": b"FUNCTION"}
+
+
+class WriteId(NamedTuple):
+    """A command's partition, the index of its entry, and its position in the entry, from 0."""
+
+    partition: int
+    entry: int
+    position: int
+
+    def __str__(self) -> str:
+        return f"{self.partition}-{self.entry}-{self.position}"
+
+
+def parse_id(text: str) -> WriteId:
+    """Parse an ID.
+
+    Raises:
+        ValueError: the text is no ID.
+    """
+    if not re.fullmatch(r"\d{1,5}-\d{1,19}-\d{1,10}", text):
+        raise ValueError(f"'{text}' is not the ID of a write; respkv backup log prints them")
+    return WriteId(*map(int, text.split("-")))
+
+
+class Write(NamedTuple):
+    """A logged write. It may have failed, or have changed nothing."""
+
+    time_ms: int  # Unix time
+    id: WriteId
+    db: int
+    user: bytes  # empty if unknown
+    name: bytes  # in upper case
+    argv: Argv
+
+    def named_keys(self) -> list[bytes]:
+        """Return the keys that the command names."""
+        if self.name == b"RESPKV.EVICT":
+            return self.argv[2::2]
+        with suppress(CommandError):
+            return keys_of(resolve_logged(self.argv), self.argv)
+        return []
+
+
+def commands_in(entry: Entry) -> list[Argv]:
+    """Return all commands of an entry, including those that only give context, such as SELECT."""
+    if entry.kind not in (COMMANDS, FORWARDED):
+        return []
+    payload = commands_of(entry)
+    return [argv for argvs, _ in RequestParser(len(payload)).feed(payload) for argv in argvs]
+
+
+def writes_in(partition: PartitionHistory, entry: Entry) -> Iterator[Write]:
+    """Yield the writes of an entry. A script appears as the commands that it called."""
+    time_ms = partition.log_range.to_unix_ms(entry.time_ms)
+    db, outer_db, user = 0, 0, b""
+    for position, argv in enumerate(commands_in(entry)):
+        name = argv[0].upper()
+        if name == b"SELECT":
+            db = int(argv[1]) if argv[1].isdigit() else db
+        elif name == b"MULTI":
+            outer_db = db
+        elif name == b"EXEC":
+            db = outer_db
+        elif name == PRINCIPAL_COMMAND:
+            user = argv[1]
+        else:
+            write_id = WriteId(partition.number, entry.index, position)
+            command = lookup(name)
+            if name in _SHOWN_AS:
+                if partition.number == 0:  # the others only copy its changes
+                    yield Write(time_ms, write_id, 0, b"", _SHOWN_AS[name], [_SHOWN_AS[name]])
+            elif name == b"RESPKV.EVICT":
+                yield Write(time_ms, write_id, int(argv[1]), b"", name, argv)
+            elif command is not None and command.flags & (WRITE | INTERNAL) == WRITE:
+                yield Write(time_ms, write_id, db, user, name, argv)
+
+
+def entry_before(entry: Entry, position: int) -> Entry:
+    """Return an entry without the command at `position` and all later ones.
+
+    If that command is in a transaction or a script, all of that is omitted.
+    """
+    commands, end = commands_in(entry), 0
+    is_in_transaction = False
+    for number, argv in enumerate(commands[:position], 1):
+        name = argv[0].upper()
+        is_in_transaction = name == b"MULTI" or (is_in_transaction and name != b"EXEC")
+        if not is_in_transaction:
+            end = number
+    payload = b"".join(map(encode_command, commands[:end]))
+    return Entry(entry.term, entry.index, entry.time_ms, payload, COMMANDS, entry.semantics)

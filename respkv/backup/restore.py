@@ -1,0 +1,249 @@
+"""`respkv restore`: replays a history one partition at a time, and writes it into a running target.
+
+A full restore marks the target with a key while it runs. The marker distinguishes a half-restored
+target from one with other data, and lets the same command continue with the same moment.
+"""
+
+import gc
+import json
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from respkv.acl.user import DEFAULT, joined_selectors, user_of
+from respkv.admin.client import Refused, Unreachable
+from respkv.backup.errors import BackupError
+from respkv.backup.history.cut import Cut, replay
+from respkv.backup.history.source import History
+from respkv.backup.progress import progress_bar
+from respkv.backup.writer.keys import Existing, KeyWriter
+from respkv.backup.writer.pipeline import Router
+from respkv.cluster.info_parser import parse_info
+from respkv.commands.arguments import INT64_MAX
+from respkv.commands.common.glob import Matcher
+from respkv.keyspace.cluster_wide.functions import Libraries
+from respkv.keyspace.cluster_wide.users import Users
+from respkv.keyspace.database import Database
+from respkv.keyspace.keyspace import Keyspace
+
+MARKER: Final = b"respkv:restore:unfinished"
+PROGRESS_KEYS: Final = 1_000
+
+
+@dataclass
+class RestoreOptions:
+    """What to restore. With `matches`, only keys are restored, and the target may have data."""
+
+    matches: Matcher | None = None
+    keeps_existing: bool = False
+    db: int | None = None  # only this database
+    shifts_deadlines: bool = False
+    restores_users: bool = True
+    is_dry_run: bool = False
+
+
+@dataclass
+class Outcome:
+    """What a restore has done, or what a dry run would do."""
+
+    keys: int = 0  # written
+    expired: int = 0  # alive at the cut, but not any more
+    kept: int = 0  # not written, because the target has them
+    shift_ms: int = 0
+    memory_bytes: int = 0  # an estimate, of all keys at the cut
+    libraries: list[str] = field(default_factory=list)
+    users: list[str] = field(default_factory=list)
+    kept_users: list[str] = field(default_factory=list)
+    has_begun: bool = False  # the target has been changed
+
+
+def unfinished_restore(router: Router, request: str) -> int | None:
+    """Return the moment of this request's unfinished restore; None if the target is empty.
+
+    Raises:
+        BackupError: the target has other data.
+    """
+    marker = router.call(b"GET", MARKER, key=MARKER)
+    if marker is not None:
+        fields = json.loads(marker)
+        if fields["request"] == request:
+            return int(fields["time_ms"])
+        raise BackupError(
+            f"the target holds an unfinished restore of {fields['request']}: run that again, or "
+            "empty the target with FLUSHALL"
+        )
+    keys = router.retrying(lambda: _count_keys(router))
+    if keys:
+        raise BackupError(
+            f"the target is not empty: it has {keys:,} keys. Restore into a new deployment, or "
+            "bring keys back into this one with --match PATTERN ('*' for all)"
+        )
+    return None
+
+
+def _count_keys(router: Router) -> int:
+    if router.is_cluster_mode:
+        return sum([router.call_once(address, b"DBSIZE") for address in router.nodes])
+    info = parse_info(router.call_once(router.nodes[0], b"INFO", b"keyspace").decode())
+    return sum([int(text.split(",")[0].removeprefix("keys=")) for text in info.values()])
+
+
+class Restore:
+    """One run. `outcome` is current even if `run` fails."""
+
+    def __init__(self, history: History, cut: Cut, router: Router, options: RestoreOptions) -> None:
+        self.outcome = Outcome()
+        self._history = history
+        self._cut = cut
+        self._router = router
+        self._options = options
+        self._now_ms = 0  # by the target's clock
+        self._libraries = Libraries()
+        self._users = Users()
+
+    def run(self, request: str, is_repeat: bool) -> None:
+        """Restore. `request` identifies the command; `is_repeat`: its marker is in the target.
+
+        Raises:
+            BackupError, Refused: the restore failed.
+        """
+        options, router, outcome = self._options, self._router, self.outcome
+        is_full = options.matches is None
+        existing = Existing.KEEP if options.keeps_existing else Existing.REPLACE
+        writer = KeyWriter(router, Existing.NONE if is_full and not is_repeat else existing)
+        seconds, microseconds = map(int, router.call(b"TIME"))
+        self._now_ms = 1000 * seconds + microseconds // 1000
+        if options.shifts_deadlines:
+            outcome.shift_ms = max(0, self._now_ms - self._cut.time_ms)
+        evicted = self._evictions() if is_full else 0
+        with progress_bar("restoring", None, " keys") as bar:
+            for position in range(len(self._history.partitions)):
+                self._restore_partition(position, writer, request, bar)
+                gc.collect()  # only one partition is in memory at a time
+        outcome.kept = writer.kept
+        outcome.keys -= writer.kept
+        if is_full:
+            self._finish(evicted)
+
+    def _restore_partition(self, position: int, writer: KeyWriter, request: str, bar: Any) -> None:
+        partitions, options = self._history.partitions, self._options
+        keyspace = replay(self._history, partitions[position], self._cut)
+        databases = self._databases_of(keyspace)
+        if not (self.outcome.has_begun or options.is_dry_run):
+            if options.matches is None:
+                marker = json.dumps({"request": request, "time_ms": self._cut.time_ms})
+                self._router.call(b"SET", MARKER, marker, key=MARKER)
+            self.outcome.has_begun = True
+        keys = sum([len(database.keys) for _, database in databases])
+        bar.total = (bar.n + keys) * len(partitions) // (position + 1)  # an estimate
+        for db, database in databases:
+            writer.select(db)
+            self._write_database(writer, database, keyspace.clock_offset_ms, bar.update)
+        writer.select(0)
+        self._note_state(keyspace)
+
+    def _databases_of(self, keyspace: Keyspace) -> list[tuple[int, Database]]:
+        """Return the databases to restore, each with its number in the target.
+
+        Only a single partition can have several, so this fails before anything is written.
+        """
+        options, router = self._options, self._router
+        matches = options.matches
+        found = [
+            (db, database)
+            for db, database in enumerate(keyspace.databases)
+            if options.db in (None, db)
+            and database.keys
+            and (matches is None or any(map(matches, database.keys)))
+        ]
+        if options.db is not None and router.is_cluster_mode:
+            return [(0, database) for _, database in found]
+        if found and found[-1][0]:
+            try:
+                router.call(b"SELECT", found[-1][0])
+            except Refused:
+                numbers = ", ".join([str(db) for db, _ in found])
+                remedy = "" if router.is_cluster_mode else "raise the target's --databases, or "
+                raise BackupError(
+                    f"the source has keys in database {numbers}, and the target has no database "
+                    f"{found[-1][0]}: {remedy}choose one database with --db"
+                ) from None
+            router.close()  # that connection has the wrong database now
+        return found
+
+    def _write_database(
+        self,
+        writer: KeyWriter,
+        database: Database,
+        offset_ms: int,
+        progressed: Callable[[int], object],
+    ) -> None:
+        outcome, matches = self.outcome, self._options.matches
+        is_dry_run, deadlines = self._options.is_dry_run, database.deadlines.by_key
+        shift_ms = offset_ms + outcome.shift_ms
+        for start in range(0, len(database.keys), PROGRESS_KEYS):
+            keys = database.keys[start : start + PROGRESS_KEYS]
+            for key in keys if matches is None else filter(matches, keys):
+                deadline_ms = deadlines.get(key)
+                if deadline_ms is not None and deadline_ms + shift_ms <= self._now_ms:
+                    outcome.expired += deadline_ms + offset_ms >= self._cut.time_ms
+                elif key != MARKER:
+                    outcome.keys += 1
+                    if not is_dry_run:
+                        unix_ms = 0 if deadline_ms is None else deadline_ms + shift_ms
+                        writer.put(key, database.values[key], min(unix_ms, INT64_MAX), shift_ms)
+            progressed(len(keys))
+
+    def _note_state(self, keyspace: Keyspace) -> None:
+        """Note what all partitions share. They adopt each change in turn, so the newest counts."""
+        self.outcome.memory_bytes += keyspace.used_bytes()
+        if keyspace.libraries.version > self._libraries.version:
+            self._libraries = keyspace.libraries
+        if keyspace.users.version > self._users.version:
+            self._users = keyspace.users
+
+    def _evictions(self) -> int:
+        """Return the most keys that a node of the target has evicted."""
+        counts = [0]
+        for address in self._router.nodes:
+            with suppress(Unreachable):
+                info = self._router.call_once(address, b"INFO", b"stats")
+                counts.append(int(parse_info(info.decode())["evicted_keys"]))
+        return max(counts)
+
+    def _finish(self, evicted_before: int) -> None:
+        """Restore functions and users, and remove the marker."""
+        router, outcome = self._router, self.outcome
+        users = self._new_users() if self._options.restores_users else {}
+        outcome.libraries = [_text(name) for name in self._libraries.by_name]
+        outcome.users = list(map(_text, users))
+        if self._options.is_dry_run:
+            return
+        if self._evictions() > evicted_before:
+            raise BackupError("the target has evicted keys to free memory: raise its maxmemory")
+        for library in self._libraries.by_name.values():
+            router.call(b"FUNCTION", b"LOAD", b"REPLACE", library.code)
+        default_rules = users.pop(DEFAULT, None)
+        for name, rules in users.items():
+            router.call(*_set_user(name, rules))
+        router.call(b"DEL", MARKER, key=MARKER)
+        if default_rules is not None:  # last, because it may lock this connection out
+            router.call(*_set_user(DEFAULT, default_rules))
+
+    def _new_users(self) -> dict[bytes, bytes]:
+        """Return the users to create. The target's own are kept, so its logins go on working."""
+        if not self._users.rules:
+            return {}
+        lines = [line.split(b" ", 2) for line in self._router.call(b"ACL", b"LIST")]
+        own = {name for _, name, rules in lines if name != DEFAULT or not user_of(rules).is_open}
+        self.outcome.kept_users = [_text(name) for name in self._users.rules if name in own]
+        return {name: rules for name, rules in self._users.rules.items() if name not in own}
+
+
+def _set_user(name: bytes, rules: bytes) -> list[bytes]:
+    return [b"ACL", b"SETUSER", name, b"reset", *joined_selectors(rules.split())]
+
+
+def _text(name: bytes) -> str:
+    return name.decode(errors="backslashreplace")

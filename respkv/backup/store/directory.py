@@ -1,0 +1,103 @@
+"""A store in a local directory. Each object is a file that only its owner can read."""
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+
+from respkv.backup.errors import BackupError, Busy
+from respkv.backup.store.interface import LOCK, writer_name
+from respkv.log.files import replace_file
+from respkv.log.filesystem import RealFileSystem
+from respkv.log.spares import is_disk_full
+from respkv.system import system
+
+
+class DirectoryStore:
+    """Implements `Store` on a file system."""
+
+    def __init__(self, path: str) -> None:
+        self.url = path.rstrip("/") or "/"
+        self._fs = RealFileSystem()
+
+    def get(self, name: str) -> bytes | None:
+        """Return a file's contents, or None."""
+        path = os.path.join(self.url, name)
+        with _explained("read", path), suppress(FileNotFoundError), open(path, "rb") as file:
+            return file.read()
+        return None
+
+    def put(self, name: str, data: bytes) -> None:
+        """Write a file under a temporary name, sync it, and rename it."""
+        path = os.path.join(self.url, name)
+        with _explained("write", path):
+            folder, file_name = os.path.split(path)
+            self._make_directory(folder)
+            try:
+                replace_file(self._fs, folder, file_name, data)
+            except OSError:
+                self._fs.remove(path + ".new")
+                raise
+
+    def delete(self, names: list[str]) -> None:
+        """Delete files durably, and the folders that become empty."""
+        with _explained("delete from", self.url):
+            for name in names:
+                self._fs.remove(os.path.join(self.url, name))
+            for folder in {os.path.dirname(name) for name in names}:
+                path = os.path.join(self.url, folder)
+                with suppress(FileNotFoundError):
+                    self._fs.sync_directory(path)
+                    if folder and not os.listdir(path):
+                        os.rmdir(path)
+
+    def folders(self) -> list[str]:
+        """Return the subdirectories that hold a finished file."""
+        return [
+            folder
+            for folder in self._list("")
+            if os.path.isdir(os.path.join(self.url, folder))
+            and any(not name.endswith(".new") for name in self._list(folder))
+        ]
+
+    def objects(self, folder: str) -> list[str]:
+        """Return a subdirectory's files, including unfinished ones."""
+        return [f"{folder}/{name}" for name in self._list(folder)]
+
+    @contextmanager
+    def lock(self) -> Iterator[None]:
+        """Create the directory and lock a file in it; the lock ends with the process."""
+        with _explained("write to", self.url):
+            self._make_directory(self.url)
+            fd = system.open(os.path.join(self.url, LOCK), os.O_RDWR | os.O_CREAT)
+        try:
+            with _explained("write to", self.url):
+                if not system.try_lock(fd):
+                    raise Busy(self.url, system.read_at(fd, 256, 0).decode(errors="replace"))
+                os.ftruncate(fd, 0)
+                system.write_at(fd, writer_name().encode(), 0)
+            yield
+        finally:
+            os.close(fd)
+
+    def _list(self, folder: str) -> list[str]:
+        path = os.path.join(self.url, folder)
+        with _explained("read", path), suppress(FileNotFoundError):
+            return self._fs.names(path)
+        return []
+
+    def _make_directory(self, path: str) -> None:
+        if not os.path.isdir(path):
+            self._fs.make_directory(path)
+            self._fs.sync_directory(os.path.dirname(os.path.abspath(path)))
+
+
+@contextmanager
+def _explained(action: str, path: str) -> Iterator[None]:
+    """Turn an OSError into a BackupError."""
+    try:
+        yield
+    except OSError as error:
+        advice = "check the path and its permissions"
+        if is_disk_full(error):
+            advice = "the disk is full: free some space, for example with respkv backup prune"
+        raise BackupError(f"cannot {action} {path}: {error.strerror}; {advice}") from None

@@ -1,0 +1,1 @@
+"""Writes keys into a running respkv of any mode, through failovers."""

@@ -1,0 +1,87 @@
+"""Cuts a value that is too large for one command into commands that build it piece by piece."""
+
+from collections.abc import Iterator, Sequence
+from functools import cache
+from itertools import count
+from typing import Final
+
+from respkv.keyspace.rdb.payload import seal
+from respkv.keyspace.rdb.streams import NeutralStream
+from respkv.keyspace.rdb.values import Neutral, dump_value
+from respkv.keyspace.slots import SLOTS, slot_of
+
+PIECE_BYTES: Final = 1 << 20
+PIECE_ITEMS: Final = 4_000  # even, and far below what `refuse-huge-commands` allows
+
+Command = tuple[bytes | int | float, ...]
+
+_ADDS: Final = {"list": b"RPUSH", "set": b"SADD", "hash": b"HSET", "zset": b"ZADD"}
+
+
+def temporary_key(key: bytes, attempt: int) -> bytes:
+    """Return the name under which a value is built: in its key's slot, and new in each attempt."""
+    return b"respkv:restore:{%d}:%d" % (_tags()[slot_of(key)], attempt)
+
+
+@cache
+def _tags() -> dict[int, int]:
+    """Return a number for each slot that hashes to it."""
+    tags: dict[int, int] = {}
+    for number in count():
+        tags.setdefault(slot_of(b"%d" % number), number)
+        if len(tags) == SLOTS:
+            break
+    return tags
+
+
+def building_commands(key: bytes, value: Neutral) -> Iterator[Command]:
+    """Yield the commands that build a value at an absent key."""
+    name, content = value
+    if name == "string":
+        for at in range(0, len(content), PIECE_BYTES):
+            yield b"APPEND", key, content[at : at + PIECE_BYTES]
+    elif name == "stream":
+        yield from _stream_commands(key, content)
+    else:
+        for piece in _pieces(arguments_of(value), 2 if name in ("hash", "zset") else 1):
+            yield _ADDS[name], key, *piece
+
+
+def adding_command(key: bytes, value: Neutral) -> Command:
+    """Return the one command that builds a small list, set, hash or sorted set at an absent key."""
+    return _ADDS[value[0]], key, *arguments_of(value)
+
+
+def arguments_of(value: Neutral) -> list[bytes]:
+    """Return the elements of a list, set, hash or sorted set as its adding command takes them."""
+    name, content = value
+    if name == "zset":
+        return [word for member, score in content for word in (b"%r" % score, member)]
+    items: list[bytes] = content
+    return items
+
+
+def _pieces(items: Sequence[bytes], width: int) -> Iterator[Sequence[bytes]]:
+    start = size = 0
+    for end in range(width, len(items) + 1, width):
+        size += sum(map(len, items[end - width : end]))
+        if size >= PIECE_BYTES or end - start >= PIECE_ITEMS or end == len(items):
+            yield items[start:end]
+            start, size = end, 0
+
+
+def _stream_commands(key: bytes, stream: NeutralStream) -> Iterator[Command]:
+    """Restore the groups first: no command sets a consumer's times, or claims a deleted entry."""
+    groups = NeutralStream()
+    groups.groups = stream.groups
+    yield b"RESTORE", key, 0, seal(dump_value(("stream", groups)))
+    for entry_id, items in stream.entries:
+        yield b"XADD", key, _id_text(entry_id), *items
+    yield (
+        *(b"XSETID", key, _id_text(stream.last_id)),
+        *(b"ENTRIESADDED", stream.entries_added, b"MAXDELETEDID", _id_text(stream.max_deleted_id)),
+    )
+
+
+def _id_text(entry_id: int) -> bytes:
+    return b"%d-%d" % divmod(entry_id, 1 << 64)

@@ -1,0 +1,202 @@
+"""Pipelines idempotent requests to the nodes that serve their keys, and repeats them on failure."""
+
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, Final, TypeVar
+
+from hiredis import ReplyError
+
+from respkv.admin.client import Refused, RespClient, Unreachable, pack_command
+from respkv.admin.target import Target
+from respkv.backup.errors import BackupError
+from respkv.cluster.info_parser import parse_cluster_nodes
+from respkv.keyspace.slots import SLOTS, slot_of
+
+BATCH_REQUESTS: Final = 4_000
+BATCH_BYTES: Final = 1 << 20
+SOCKET_SECONDS: Final = 10.0
+RETRY_SECONDS: Final = 0.2
+# Errors that end by themselves. MISCONF does once a snapshot has freed the log.
+_TRANSIENT: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN", "LOADING", "BUSY", "MISCONF")
+
+Address = tuple[str, int]
+Request = tuple[bytes, bytes, int]  # a key, encoded commands on its slot, and their number
+Result = TypeVar("Result")
+
+
+class Router:
+    """Connections to the nodes of a deployment, and which of them serves each key.
+
+    Raises:
+        Refused, Unreachable: the node at `seed` cannot be queried.
+    """
+
+    def __init__(self, seed: Target, timeout: float) -> None:
+        self.is_cluster_mode = False
+        self.nodes: list[Address] = [(seed.host, seed.port)]  # reachable; the first is the default
+        self._seed = seed
+        self._timeout = timeout
+        self._db = 0
+        self._clients: dict[Address, RespClient] = {}
+        self._leaders: list[Address] = []  # by slot, in cluster mode
+        self._discover(self.nodes[0])
+
+    def address_of(self, key: bytes) -> Address:
+        """Return the node that serves a key."""
+        return self._leaders[slot_of(key)] if self.is_cluster_mode else self.nodes[0]
+
+    def client(self, address: Address) -> RespClient:
+        """Return the connection to a node, with the current database selected."""
+        if address not in self._clients:
+            target = self._seed.peer(*address).with_timeout(SOCKET_SECONDS)
+            self._clients[address] = target.connect(binary=True)
+            if self._db:
+                self._clients[address].call("SELECT", str(self._db))
+        return self._clients[address]
+
+    def select(self, db: int) -> None:
+        """Select a database for later requests; none may be in flight."""
+        if db != self._db:
+            self._db = db
+            self.close()
+
+    def call(self, *argv: bytes | str | int, key: bytes | None = None) -> Any:
+        """Run an idempotent command at the node that serves `key`, or at any node."""
+        return self.retrying(
+            lambda: self.call_once(self.nodes[0] if key is None else self.address_of(key), *argv)
+        )
+
+    def call_once(self, address: Address, *argv: bytes | str | int | float) -> Any:
+        """Run a command at a node.
+
+        Raises:
+            Refused, Unreachable: it failed, or its outcome is unknown.
+        """
+        client = self.client(address)
+        client.send(pack_command(argv))
+        reply = client.receive()
+        if isinstance(reply, ReplyError):
+            raise Refused(str(reply))
+        return reply
+
+    def retrying(self, attempt: Callable[[], Result]) -> Result:
+        """Call `attempt` until it succeeds, with new connections and routes after each failure.
+
+        Raises:
+            Refused: a command failed for good.
+            BackupError: the deployment has been unavailable for too long.
+        """
+        deadline = 0.0
+        while True:
+            try:
+                return attempt()
+            except (Refused, Unreachable) as error:
+                self.close()
+                if isinstance(error, Refused) and str(error).split()[0] not in _TRANSIENT:
+                    raise
+                deadline = deadline or time.monotonic() + self._timeout
+                if time.monotonic() > deadline:
+                    raise BackupError(
+                        f"the target has been unavailable for {self._timeout:g} s: {error}"
+                    ) from None
+            time.sleep(RETRY_SECONDS)
+            self._rediscover()
+
+    def close(self) -> None:
+        """Close all connections."""
+        while self._clients:
+            self._clients.popitem()[1].close()
+
+    def _rediscover(self) -> None:
+        """Ask another node for the routes: the last one may be dead or cut off."""
+        seed = self._seed.host, self._seed.port
+        for address in dict.fromkeys([*self.nodes[1:], seed, self.nodes[0]]):
+            with suppress(Refused, Unreachable):
+                self._discover(address)
+                return
+
+    def _discover(self, address: Address) -> None:
+        with self._seed.peer(*address).connect() as client:
+            try:
+                members = parse_cluster_nodes(client.call_text("CLUSTER", "NODES"))
+                self.is_cluster_mode = True
+            except Refused as refusal:
+                if "cluster support disabled" not in str(refusal):
+                    raise
+                members = _replicated_members(client)
+        self.nodes, self._leaders = [address], [address] * SLOTS
+        for member in members:
+            at = address if member["asked"] else (member["host"] or address[0], member["port"])
+            if member["up"] and at != address:
+                self.nodes.append(at)
+            for first, last in member["ranges"]:
+                self._leaders[first : last + 1] = [at] * (last + 1 - first)
+
+
+def _replicated_members(client: RespClient) -> list[dict[str, Any]]:
+    """Return the members in replicated mode, and none for a standalone server."""
+    with suppress(Refused):
+        return parse_cluster_nodes(client.call_text("RESPKV.CLUSTER", "NODES"))
+    return []
+
+
+class Pipeline:
+    """Sends requests in batches. One batch is in flight while the caller builds the next.
+
+    A batch that fails in part is repeated entirely, so each request must be idempotent.
+    `declined` counts the requests that found their key taken: a nil reply, or BUSYKEY.
+    """
+
+    def __init__(self, router: Router) -> None:
+        self.declined = 0
+        self._router = router
+        self._batch: list[Request] = []
+        self._batch_bytes = 0
+        self._in_flight: list[Request] = []
+        self._awaited: dict[Address, int] | None = None  # replies; None: the batch is not sent
+
+    def add(self, key: bytes, commands: bytes, count: int) -> None:
+        """Queue `count` encoded commands on one key; raises like `Router.retrying`."""
+        self._batch.append((key, commands, count))
+        self._batch_bytes += len(commands)
+        if len(self._batch) >= BATCH_REQUESTS or self._batch_bytes >= BATCH_BYTES:
+            self._rotate()
+
+    def flush(self) -> None:
+        """Return once all requests are acknowledged; raises like `Router.retrying`."""
+        self._rotate()
+        self._rotate()
+
+    def _rotate(self) -> None:
+        self._router.retrying(self._complete)
+        self._in_flight, self._batch, self._batch_bytes = self._batch, [], 0
+        try:
+            self._awaited = self._send()
+        except (Refused, Unreachable):  # `_complete` tries again, and reports what persists
+            self._router.close()
+
+    def _send(self) -> dict[Address, int]:
+        by_node: dict[Address, list[Request]] = {}
+        address_of = self._router.address_of
+        for request in self._in_flight:
+            by_node.setdefault(address_of(request[0]), []).append(request)
+        for address, requests in by_node.items():
+            self._router.client(address).send(b"".join([request[1] for request in requests]))
+        return {at: sum([request[2] for request in requests]) for at, requests in by_node.items()}
+
+    def _complete(self) -> None:
+        awaited, self._awaited = self._awaited, None
+        declined = 0
+        for address, count in (self._send() if awaited is None else awaited).items():
+            receive = self._router.client(address).receive
+            for _ in range(count):
+                reply = receive()
+                if reply is None:
+                    declined += 1
+                elif isinstance(reply, ReplyError):
+                    if not str(reply).startswith("BUSYKEY"):
+                        raise Refused(str(reply))
+                    declined += 1
+        self.declined += declined
+        self._in_flight = []

@@ -1,0 +1,131 @@
+"""Options and error handling that `respkv backup` and `respkv restore` share."""
+
+import argparse
+import json
+import os
+import sys
+from collections.abc import Callable
+from typing import Any, Final, TypeVar
+
+from respkv.admin.client import Refused, TlsFailure, Unreachable
+from respkv.admin.target import Target
+from respkv.backup.errors import BackupError
+from respkv.cli.connection_options import add_options, tls_context, with_next_step
+from respkv.cli.environment import drop_service_variables
+from respkv.cli.suggestions import parse_options
+from respkv.commands.common.glob import Matcher, matcher
+from respkv.errors import CommandError
+
+URL_HELP: Final = "a directory, or s3://BUCKET/PREFIX"
+TIME_HELP: Final = "ISO 8601, local time if without a zone, or relative, such as -15m"
+_TIME_OPTIONS: Final = ("--at", "--since", "--until")
+
+Parsed = TypeVar("Parsed")
+
+
+def shared_options() -> argparse.ArgumentParser:
+    """Return a parent parser with the connection options and --json."""
+    drop_service_variables()
+    shared = argparse.ArgumentParser(add_help=False)
+    add_options(shared)
+    shared.add_argument("--json", action="store_true", help="print the result as JSON")
+    return shared
+
+
+def add_timeout_option(parser: argparse.ArgumentParser) -> None:
+    """Add --timeout."""
+    parser.add_argument(
+        "--timeout",
+        type=float,
+        default=30,
+        metavar="SECONDS",
+        help="how long to wait for unavailable nodes (default: 30)",
+    )
+
+
+def add_source_options(parser: argparse.ArgumentParser) -> None:
+    """Add the two ways to name a history: URL, or --from-dir."""
+    parser.add_argument("url", nargs="?", metavar="URL", help=f"the backup: {URL_HELP}")
+    parser.add_argument(
+        "--from-dir",
+        nargs="+",
+        action="extend",
+        metavar="DIR",
+        help="instead of a backup, read the data directories of stopped nodes, or snapshot files",
+    )
+
+
+def option_type(parse: Callable[[str], Parsed]) -> Callable[[str], Parsed]:
+    """Return an argparse type that shows the message of the parser's ValueError."""
+
+    def checked(text: str) -> Parsed:
+        try:
+            return parse(text)
+        except ValueError as error:
+            raise argparse.ArgumentTypeError(str(error)) from None
+
+    return checked
+
+
+def parse_pattern(text: str) -> Matcher:
+    """Return the predicate for a glob pattern, as KEYS interprets it."""
+    try:
+        return matcher(os.fsencode(text))
+    except CommandError as error:
+        raise ValueError(error.text.decode().removeprefix("ERR ")) from None
+
+
+def parse(parser: argparse.ArgumentParser, arguments: list[str]) -> argparse.Namespace:
+    """Parse the arguments. The result has the connection settings as `target`."""
+    joined: list[str] = []
+    for argument in arguments:  # argparse would take a relative time for an option
+        if (
+            joined
+            and joined[-1] in _TIME_OPTIONS
+            and argument[:1] == "-"
+            and argument[1:2].isdigit()
+        ):
+            joined[-1] += f"={argument}"
+        else:
+            joined.append(argument)
+    options = parse_options(parser, joined)
+    if "from_dir" in options and (options.url is None) == (options.from_dir is None):
+        parser.error("give either the URL of a backup, or --from-dir DIR")
+    if "match" in options and options.tls_key and not options.tls:
+        parser.error("--key is the private key for --tls; to choose keys, use --match PATTERN")
+    try:
+        tls = tls_context(options)
+    except ValueError as error:
+        parser.error(str(error))
+    options.target = Target(options.host, options.port, options.password, 5.0, tls, options.user)
+    return options
+
+
+def show(options: argparse.Namespace, result: dict[str, Any], lines: list[str]) -> None:
+    """Print a result as JSON or as text."""
+    print(json.dumps(result) if options.json else "\n".join(lines), flush=True)
+
+
+def run_reporting_errors(
+    program: str, options: argparse.Namespace, run: Callable[[argparse.Namespace], int]
+) -> int:
+    """Run a tool. If it fails, print why, also as JSON under --json, and return 1."""
+    try:
+        return run(options)
+    except (BackupError, Refused, Unreachable) as error:
+        message = " ".join([_explain(error), *getattr(error, "__notes__", [])])
+    print(f"{program}: {message}", file=sys.stderr)
+    if options.json:
+        print(json.dumps({"error": message}))
+    return 1
+
+
+def _explain(error: Exception) -> str:
+    text = with_next_step(str(error)).rstrip(".")
+    if isinstance(error, Unreachable) and not isinstance(error, TlsFailure):
+        return f"{text}. Specify a running node with --host and --port."
+    if text.startswith("NOPERM"):
+        return f"{text}. Log in as an administrator, with --user and --password."
+    if text.startswith("OOM"):
+        return f"the target is out of memory ({text}): raise its maxmemory."
+    return f"{text}."

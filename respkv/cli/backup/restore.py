@@ -1,0 +1,188 @@
+"""`respkv restore`: writes a past state into a running deployment."""
+
+import argparse
+import gc
+import os
+import shlex
+import sys
+from contextlib import ExitStack, closing
+from dataclasses import asdict
+from typing import Final
+
+from respkv.admin.formatting import megabytes, number_ranges, plural
+from respkv.backup.catalog import read_catalog
+from respkv.backup.history.cut import Cut, cut_at, cut_at_end, cut_before, exactness
+from respkv.backup.history.source import History
+from respkv.backup.history.stored import StoredHistories
+from respkv.backup.history.survivors import history_of_directories
+from respkv.backup.history.writes import parse_id
+from respkv.backup.restore import Outcome, Restore, RestoreOptions, unfinished_restore
+from respkv.backup.store import open_store
+from respkv.backup.times import format_duration, format_time, parse_time
+from respkv.backup.writer.pipeline import Router
+from respkv.cli.backup import common
+from respkv.cli.backup.common import option_type
+
+_INCOMPLETE: Final = (
+    "The restore is incomplete, and the target has only some of the keys: run the same command "
+    "again."
+)
+
+
+def restore(arguments: list[str]) -> int:
+    """Run a restore; return 1 if it fails."""
+    parser = _parser()
+    options = common.parse(parser, arguments)
+    if options.keep_existing and options.match is None:
+        parser.error("--keep-existing requires --match; use --match '*' for all keys")
+    gc.disable()  # collections would take longer than the replay; see `Restore.run`
+    return common.run_reporting_errors("respkv restore", options, _run)
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="respkv restore",
+        description="Write a past state into a running respkv, which must be empty unless --match "
+        "is given. The source is never changed. By default, its latest state is restored.",
+        parents=[common.shared_options()],
+    )
+    common.add_source_options(parser)
+    add, moment = parser.add_argument, parser.add_mutually_exclusive_group().add_argument
+    moment("--at", type=option_type(_parse_at), metavar="TIME", help=common.TIME_HELP)
+    moment(
+        "--before",
+        type=option_type(parse_id),
+        metavar="ID",
+        help="the state before a write that respkv backup log has shown",
+    )
+    moment(
+        "--every-write",
+        action="store_true",
+        help="each partition up to its last stored write, instead of one moment for all",
+    )
+    add(
+        "--match",
+        type=option_type(common.parse_pattern),
+        metavar="PATTERN",
+        help="restore only these keys, into a live deployment; they replace keys of the same name",
+    )
+    add("--keep-existing", action="store_true", help="with --match: do not replace any key")
+    add("--db", type=int, metavar="NUMBER", help="only this database; in cluster mode it becomes 0")
+    add("--shift-deadlines", action="store_true", help="give each key the TTL that it had then")
+    add("--no-users", action="store_true", help="do not restore ACL users")
+    add("--accept-loss", action="store_true", help="with --from-dir: use damaged directories")
+    add("--dry-run", action="store_true", help="check everything, and show what would be restored")
+    common.add_timeout_option(parser)
+    return parser
+
+
+def _parse_at(text: str) -> tuple[str, int, str]:
+    return text, *parse_time(text)
+
+
+def _run(options: argparse.Namespace) -> int:
+    request = _request(options)
+    with ExitStack() as resources:
+        time_ms = options.at[1] if options.at else None
+        if options.at:
+            print(options.at[2], file=sys.stderr if options.json else sys.stdout, flush=True)
+        router = resources.enter_context(closing(Router(options.target, options.timeout)))
+        begun_ms = None if options.match else unfinished_restore(router, request)
+        history, cut = _read(options, time_ms if begun_ms is None else begun_ms, resources)
+        plan = _plan(history, cut, is_repeat=begun_ms is not None)
+        print("\n".join(plan), file=sys.stderr if options.json else sys.stdout, flush=True)
+        settings = RestoreOptions(
+            options.match, options.keep_existing, options.db, options.shift_deadlines,
+            not options.no_users, options.dry_run,
+        )  # fmt: skip
+        run = Restore(history, cut, router, settings)
+        try:
+            run.run(request, is_repeat=begun_ms is not None)
+        except BaseException as error:
+            if run.outcome.has_begun:
+                error.add_note(_INCOMPLETE)
+                if isinstance(error, KeyboardInterrupt):
+                    print(f"respkv restore: interrupted. {_INCOMPLETE}", file=sys.stderr)
+            raise
+    result = asdict(run.outcome) | {
+        "time": format_time(cut.time_ms),
+        "exactness": exactness(history, cut),
+        "partitions": [each.number for each in history.partitions],
+        "partition_count": history.partition_count,
+        "warnings": history.warnings,
+        "dry_run": options.dry_run,
+    }
+    del result["has_begun"]
+    common.show(options, result, _summary(run.outcome, options))
+    return 0
+
+
+def _request(options: argparse.Namespace) -> str:
+    """Return the options that decide which keys are restored."""
+    if options.from_dir:
+        words = ["--from-dir", *sorted(map(os.path.abspath, options.from_dir))]
+    else:
+        words = [options.url if "://" in options.url else os.path.abspath(options.url)]
+    given = {"--at": options.at and options.at[0], "--before": options.before, "--db": options.db}
+    words += [word for name, value in given.items() if value is not None for word in (name, value)]
+    return shlex.join(map(str, words + ["--every-write"] * options.every_write))
+
+
+def _read(
+    options: argparse.Namespace, time_ms: int | None, resources: ExitStack
+) -> tuple[History, Cut]:
+    """Read and verify the source. `time_ms` is that of --at, or of the restore to be continued."""
+    if options.from_dir:
+        history = history_of_directories(options.from_dir, options.accept_loss, resources)
+        if options.before:
+            return history, cut_before(history, options.before)
+        return history, cut_at(history, time_ms) if time_ms and options.at else cut_at_end(history)
+    store = open_store(options.url)
+    stored = StoredHistories(store, read_catalog(store), resources)
+    if options.before:
+        return stored.before(options.before)
+    if time_ms is None or options.every_write:
+        return stored.latest(options.every_write)
+    return stored.at(time_ms)
+
+
+def _plan(history: History, cut: Cut, is_repeat: bool) -> list[str]:
+    present, count = [each.number for each in history.partitions], history.partition_count
+    partitions = plural(count, "partition")
+    if len(present) < count:
+        partitions = f"partition {number_ranges(present)} of {count}"
+    elif count > 1:
+        partitions = f"all {partitions}"
+    lines = [f"Source: {history.origin}, {partitions}; {cut.description}.", exactness(history, cut)]
+    if is_repeat:
+        lines.append("The target holds an unfinished run of this restore, which is repeated.")
+    return lines + [f"Warning: {warning}" for warning in history.warnings]
+
+
+def _summary(outcome: Outcome, options: argparse.Namespace) -> list[str]:
+    parts = [f"{outcome.keys:,} key{'s' * (outcome.keys != 1)}"]
+    if outcome.libraries:
+        parts.append(f"the function libraries {', '.join(outcome.libraries)}")
+    if outcome.users:
+        parts.append(f"the users {', '.join(outcome.users)}")
+    target = f"{options.host}:{options.port}"
+    if not options.dry_run:
+        lines = [f"Restored into {target}: {'; '.join(parts)}."]
+    else:
+        lines = [f"Nothing was written. This would restore into {target}: {'; '.join(parts)}."]
+        if options.match is None:
+            lines.append(f"The data takes about {megabytes(outcome.memory_bytes)} of memory.")
+        elif not options.keep_existing:
+            lines.append("Existing keys of the same names would be replaced; see --keep-existing.")
+    if outcome.kept:
+        lines.append(f"Kept the target's value for {plural(outcome.kept, 'key')}.")
+    if outcome.kept_users:
+        lines.append(f"The target keeps its own users {', '.join(outcome.kept_users)}.")
+    if options.shift_deadlines:
+        lines.append(f"Deadlines are {format_duration(outcome.shift_ms)} later than they were.")
+    elif outcome.expired:
+        lines.append(
+            f"Left out {plural(outcome.expired, 'key')} whose deadline has passed since then; "
+            "--shift-deadlines restores each key with the TTL that it had."
+        )
+    return lines
