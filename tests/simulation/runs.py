@@ -38,11 +38,20 @@ class Result:
 
 def run_seed(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> Result:
     """Run one seed in this process."""
-    gc.disable()  # saves a tenth of the time; cycles are collected between seeds
-    gc.collect()
     if not gc.get_freeze_count():
+        gc.collect()
         gc.freeze()  # only the modules; a later freeze would retain the previous seed's objects
+    gc.disable()  # saves a tenth of the time; cycles are collected after each seed
     logging.disable(logging.CRITICAL)
+    try:
+        return _result_of(simulation, seed, seconds)
+    finally:
+        gc.collect()
+        gc.enable()
+        logging.disable(logging.NOTSET)  # other tests may run in this process next
+
+
+def _result_of(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> Result:
     cluster = simulation(seed)
     internal_errors = transaction.internal_errors
     failure = ""
@@ -54,9 +63,6 @@ def run_seed(simulation: Callable[[int], Cluster], seed: int, seconds: int) -> R
         failure = f"{type(error).__name__}: {error}"
     except (Exception, SimulatedCrash) as error:
         failure = f"{type(error).__name__}: {error}\n{traceback.format_exc()}"
-    finally:
-        gc.enable()
-        logging.disable(logging.NOTSET)  # other tests may run in this process next
     return Result(seed, cluster.world.counts, cluster.world.trace, failure)
 
 
