@@ -4,6 +4,7 @@ import os
 import shutil
 import subprocess
 
+from tests.backup.store.seaweedfs import MISSING, find_weed
 from tests.harness.reference_programs import unpack_reference
 from tests.manual.generated import ROOT
 
@@ -25,10 +26,20 @@ def fetch_for(tier: str) -> None:
     missing = [package for name, package in needed.items() if not shutil.which(name, path=path)]
     if missing:
         _install(missing)
+    if tier == "system":
+        _fetch_seaweedfs()
     if tier in ("reference", "ecosystem"):
         unpack_reference()
     if tier == "ecosystem":
         _run("npm", "ci", "--prefix", str(ROOT / "tests/node_client"), "--no-audit", "--no-fund")
+
+
+def _fetch_seaweedfs() -> None:
+    try:
+        if find_weed() is None:
+            print(f"{MISSING}. The S3 tests are skipped.", flush=True)
+    except RuntimeError as error:
+        raise SystemExit(str(error)) from None
 
 
 def _install(packages: list[str]) -> None:

@@ -21,8 +21,9 @@ TIERS = {
 RETRIED_TIERS = ("system", "ecosystem")
 REFERENCE_FIXTURE = "redis_programs"  # any test that uses it, even indirectly, is in `reference`
 
-# The only skips that CI accepts. Each depends on the kernel or the container, not on a package.
+# The only skips that CI accepts. Each depends on the kernel, the container or micromamba.
 ALLOWED_SKIPS = {
+    "tests/backup/store/test_s3.py": "SeaweedFS is missing: install micromamba, or put weed (conda-forge: seaweedfs) on the PATH",
     "tests/log/test_direct.py": "this file system takes no direct writes",
     "tests/node/frontend/test_limits.py": "mounting a file system is not allowed here",
     "tests/cluster/routing/test_two_networks.py": "network namespaces are not allowed here, or ip (iproute2) is missing",
