@@ -36,6 +36,7 @@ from respkv.node.host.config_file import rewrite_config
 from respkv.node.host.open_files import clients_possible
 from respkv.node.host.option_warnings import warn_of_appendfsync
 from respkv.node.info import info_text, led_entries, master_of, replicas_of
+from respkv.node.runtime.snapshot_scheduler import SAVE
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
@@ -316,13 +317,15 @@ def save(session: Connection, argv: Argv) -> Reply:
 
 @command(arity=-1, flags=CONNECTION | ADMIN | NOSCRIPT | NO_ASYNC_LOADING, group="server")
 def bgsave(session: Connection, argv: Argv) -> Reply:
-    """Start a snapshot in a child process; SCHEDULE is ignored."""
+    """Start a snapshot in a child process; SCHEDULE queues it behind a log compaction."""
     if len(argv) > 1 and (len(argv) != 2 or argv[1].upper() != b"SCHEDULE"):
         raise BadSyntax()
-    if session.node.snapshots.running:
+    snapshots = session.node.snapshots
+    if snapshots.running and (len(argv) == 1 or snapshots.cause == SAVE):
         raise CommandError(b"ERR Background save already in progress")
-    session.node.snapshots.start()
-    return "Background saving started"
+    outcome = "scheduled" if snapshots.running else "started"
+    snapshots.start()
+    return f"Background saving {outcome}"
 
 
 @command(arity=-1, flags=_ALWAYS | ADMIN | NOSCRIPT | NO_MULTI | ALLOW_BUSY, group="server")

@@ -23,6 +23,7 @@ from respkv.config.unsupported_directives import REPLICAOF_UNSUPPORTED
 from respkv.errors import CommandError
 from respkv.node.frontend.connection import Connection
 from respkv.node.info import REDIS_VERSION, master_of
+from respkv.node.runtime.snapshot_scheduler import REWRITE
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
 
@@ -33,8 +34,8 @@ _LEADERS: Final = (
     b"node takes over at once"
 )
 _REPLICAS: Final = (
-    b"ERR a Redis replica cannot follow this server: read its data with SCAN and DUMP, or add a "
-    b"respkv node with cluster-join"
+    b"ERR a Redis replica cannot follow this server: read its data with SCAN and DUMP, store it "
+    b"with respkv backup create, or add a respkv node with cluster-join"
 )
 _MODULES: Final = b"ERR modules are not supported: use Lua scripts (EVAL) or functions instead"
 
@@ -42,10 +43,12 @@ _MODULES: Final = b"ERR modules are not supported: use Lua scripts (EVAL) or fun
 @command(arity=1, flags=_CHANGES, group="server")
 def bgrewriteaof(session: Connection, argv: Argv) -> Reply:
     """Take a snapshot, which makes the log before it obsolete."""
-    if session.node.snapshots.running:
+    snapshots = session.node.snapshots
+    if snapshots.cause == REWRITE:
         raise CommandError(b"ERR Background append only file rewriting already in progress")
-    session.node.snapshots.start()
-    return "Background append only file rewriting started"
+    outcome = "scheduled" if snapshots.running else "started"
+    snapshots.start(cause=REWRITE)
+    return f"Background append only file rewriting {outcome}"
 
 
 def _replicaof(session: Connection, argv: Argv) -> Reply:

@@ -39,6 +39,11 @@ STARVED_SHARE: Final = 0.1
 STARVED_SECONDS_MAX: Final = 30  # limit for a snapshot that nothing waits for
 WAIT_STEP_SECONDS: Final = 0.005
 
+# Why a pass runs. Each pass both saves the data and compacts the log, so only replies differ.
+DUE: Final = "due"
+SAVE: Final = "save"  # SAVE or BGSAVE
+REWRITE: Final = "rewrite"  # BGREWRITEAOF
+
 
 def niceness_of(log_bytes: int, is_awaited: bool, is_cramped: bool) -> int:
     """Return the snapshot process's niceness: 0 if it is awaited or disk space is low.
@@ -67,6 +72,7 @@ class SnapshotScheduler:
     ) -> None:
         """`managers` returns those of the local replicas. `child` is the module to run."""
         self.running = False
+        self.cause = DUE  # of the pass that is running
         self.is_requested = False  # a pass that a client requested has not finished yet
         self.began = 0.0
         self.done = 0
@@ -85,17 +91,20 @@ class SnapshotScheduler:
         self._child = child
         self._backups = backups
         self._fallback = SnapshotFallback(alarms)
-        self._queued: list[Callable[[], None]] = []  # requests that arrived during a pass
+        # Requests that arrived during a pass: the arguments of `start`
+        self.queued: list[tuple[Callable[[bool], None] | None, str]] = []
 
-    def start(self, then: Callable[[bool], None] | None = None) -> None:
+    def start(self, then: Callable[[bool], None] | None = None, cause: str = SAVE) -> None:
         """Start a snapshot that covers every write acknowledged so far.
 
         `then` receives whether the snapshot is durable. A pass that is in flight finishes first.
         """
         self.is_requested = True
         if self.running:
-            self._queued.append(partial(self.start, then))
+            if then is not None or (None, cause) not in self.queued:
+                self.queued.append((then, cause))
             return
+        self.cause = cause
         managers = self._managers()
         for manager in managers:
             manager.leader_begun = 0  # the leader's snapshot would be older than this request
@@ -134,11 +143,12 @@ class SnapshotScheduler:
                 self.last_time = time.time()
         finally:
             self.running = self.is_requested = False
+            self.cause = DUE
             if then is not None:
                 then(ok)
-        queued, self._queued = self._queued, []
-        for start in queued:
-            start()
+        queued, self.queued = self.queued, []
+        for request in queued:
+            self.start(*request)
 
     async def _build(self, managers: list[SnapshotManager], is_awaited: bool) -> bool:
         """Bring the partitions' snapshots up to date. Return whether all are durable."""
