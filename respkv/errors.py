@@ -4,7 +4,14 @@ Where Redis has the same error, the text is that of redis-server 7.0.15. Raise a
 time: an instance stored in a module constant would grow its traceback on every raise.
 """
 
-from typing import ClassVar
+from typing import ClassVar, Final
+
+# The only way out once a majority of some Raft group has lost its data; follows a comma or colon.
+LOST_QUORUM_ADVICE: Final = (
+    "stop the surviving nodes, start a new deployment with empty directories, and run "
+    "'respkv restore --from-dir DIR...' against it with the survivors' directories, or restore a "
+    "backup; see docs/backup.md#lost-quorum"
+)
 
 
 class CommandError(Exception):
@@ -29,7 +36,9 @@ class CommittedEntryConflict(InvariantViolation):
             f"the leader (node number {leader_id}) lacks committed entry {index}: other nodes were "
             "restored from older copies, or lost unsynced writes. This node is stopping to preserve "
             "its log, which may be the only copy of acknowledged writes; list them with: respkv "
-            "wal dump DIR. To rejoin without them, move the directory away, restart the node, and "
+            "wal dump DIR. To keep them, restore this directory into a new deployment with "
+            "'respkv restore --from-dir DIR'; see docs/backup.md#damaged-or-copied-directory. "
+            "To rejoin without them, move the directory away, restart the node, and "
             "run the 'respkv cluster replace' command that it then logs"
         )
 

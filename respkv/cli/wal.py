@@ -2,20 +2,55 @@
 
 import argparse
 import os
+import shlex
 import sys
+from contextlib import ExitStack
 from typing import Final
 
+from respkv.backup.errors import BackupError
+from respkv.backup.history.survivors import history_of_directories
 from respkv.cli.suggestions import parse_options
+from respkv.errors import LOST_QUORUM_ADVICE
 from respkv.log.damage import LogDamaged, UnknownFormat
 from respkv.log.files import DirectoryLocked, FileSystem
 from respkv.log.filesystem import RealFileSystem
-from respkv.log.salvage import describe_segment, plan_salvage, salvage
+from respkv.log.salvage import describe_segment, plan_salvage, salvage, verify_snapshots
 from respkv.log.segment import segment_names
+from respkv.node.cluster.rollback_guard import is_marked_rolled_back
 from respkv.node.multiraft.cluster_file import is_member
 from respkv.replica.legacy.script_salvage import ScriptLoss, drop_script, find_script
 
 _UNCHANGED: Final = (
     "Nothing was changed. To apply this repair, run: respkv wal salvage %s --accept-loss"
+)
+_UNDO: Final = (
+    "To undo a write that the log still holds, such as FLUSHALL, find its ID with\n"
+    "  respkv backup log --from-dir {path} --command FLUSHALL\n"
+    "and run this against a new server with an empty directory:\n"
+    "  respkv restore --from-dir {path} --before ID\n"
+    "In a cluster, list the directories of all nodes. See docs/backup.md#undo-a-flushall"
+)
+_ROLLED_BACK: Final = (
+    "A peer has found that this is an older copy of the node's directory, so no node starts on it. "
+    "If the current directory exists, use that; see docs/cluster.md#copied-and-restored-directories"
+)
+_MEMBER: Final = (
+    "Nothing was changed. This directory belongs to a cluster member, which must not lose its Raft "
+    "state.\n"
+    "If the other nodes have a quorum, move the directory away, restart the node, and run the "
+    "respkv cluster replace command that it logs.\n"
+    f"If they can never have one again, {LOST_QUORUM_ADVICE}. With --accept-loss, the restore also "
+    "reads damaged directories."
+)
+_RESTORE: Final = (
+    "To recover what is readable without changing the directory, run this against a new server "
+    "with an empty directory:\n"
+    "  respkv restore --from-dir {path} --accept-loss\n"
+    "A backup may be more complete; see docs/backup.md#damaged-or-copied-directory"
+)
+_NOTHING_READABLE: Final = (
+    "No data can be restored from this directory. Put an intact copy of the file back, or run "
+    "this against a new server with an empty directory, if you have a backup: respkv restore URL"
 )
 
 
@@ -35,11 +70,7 @@ def wal(arguments: list[str]) -> int:
         if options.subcommand == "dump":
             _dump(fs, path)
             return 0
-        fs.lock(path)
-        try:
-            return _salvage(fs, path, options.accept_loss)
-        finally:
-            fs.unlock(path)
+        return _salvage(fs, path, options.accept_loss)
     except BrokenPipeError:  # the output pipe was closed
         raise
     except (LogDamaged, UnknownFormat, DirectoryLocked, OSError, ValueError) as error:
@@ -73,26 +104,59 @@ def _dump(fs: FileSystem, path: str) -> None:
 
 
 def _salvage(fs: FileSystem, path: str, accept_loss: bool) -> int:
+    fs.lock(path)
+    has_peers = True  # if the cluster file itself is damaged
+    try:
+        has_peers = is_member(fs, path)
+        status = _repair(fs, path, accept_loss, has_peers)
+    except LogDamaged as damage:
+        print(f"{damage.description}. This cannot be repaired in place.")
+        status = None
+    finally:
+        fs.unlock(path)
+    if status is None:
+        print(_MEMBER if has_peers else _restore_advice(path))
+        return 1
+    return status
+
+
+def _repair(fs: FileSystem, path: str, accept_loss: bool, has_peers: bool) -> int | None:
+    """Preview or make a repair. Return the exit status, or None if a restore is an alternative.
+
+    Raises:
+        LogDamaged: no repair would let a server start.
+    """
+    if has_peers and is_marked_rolled_back(fs, path):
+        print(_ROLLED_BACK)
+        return None
     plan = plan_salvage(fs, path)
+    verify_snapshots(fs, path, plan)
     loss = None if plan.intact is None else find_script(fs, path, plan.intact.partitions)
     if loss is not None:
         return _salvage_script(fs, path, loss, accept_loss)
     print("\n".join(plan.lines))
     if not plan.needed:
+        if plan.partitions:
+            print(_UNDO.format(path=shlex.quote(path)))
         return 0
+    if has_peers:
+        return None
     if not accept_loss:
-        print(_UNCHANGED % path)
-        return 1
-    if is_member(fs, path):
-        print(
-            "Nothing was changed. This directory belongs to a cluster member, which must not lose "
-            "its Raft state. Move the directory away, restart the node, and run the "
-            "respkv cluster replace command that it logs."
-        )
-        return 1
+        print(_UNCHANGED % shlex.quote(path))
+        return None
     salvage(fs, path, plan)
     print("done: the server will start with the remaining data")
     return 0
+
+
+def _restore_advice(path: str) -> str:
+    """Advise `restore --from-dir` only if it can read something. The directory must be unlocked."""
+    try:
+        with ExitStack() as resources:
+            history_of_directories([path], True, resources)
+    except BackupError:
+        return _NOTHING_READABLE
+    return _RESTORE.format(path=shlex.quote(path))
 
 
 def _salvage_script(fs: FileSystem, path: str, loss: ScriptLoss, accept_loss: bool) -> int:
@@ -104,7 +168,7 @@ def _salvage_script(fs: FileSystem, path: str, loss: ScriptLoss, accept_loss: bo
             f"that holds partition {loss.partition}, or the replicas will diverge."
         )
     if not accept_loss:
-        print(_UNCHANGED % path)
+        print(_UNCHANGED % shlex.quote(path))
         return 1
     drop_script(fs, path, loss)
     print("done: the server will start without the script")

@@ -60,13 +60,21 @@ def refuse_missing_log(fs: FileSystem, directory: str, identity: bool) -> None:
         LogDamaged: the directory has an identity file or snapshots, which imply a log.
     """
     names = fs.names(directory)
-    if identity or any(
+    has_snapshots = any(
         name.startswith(_SNAPSHOT_PREFIX) and not name.endswith(_UNFINISHED_SUFFIX)
         for name in names
-    ):
+    )
+    if identity or has_snapshots:
         names = segment_names(fs, directory)
         problem = f"{', '.join(names)} cannot be read" if names else "its segments are gone"
-        raise LogDamaged(directory, 0, f"this directory had a log, but {problem}")
+        why = f"this directory had a log, but {problem}"
+        if has_snapshots and not names:
+            advice = (
+                "A server cannot start on snapshots alone. Start one with an empty directory, and "
+                f"run against it: respkv restore --from-dir {directory} --accept-loss"
+            )
+            raise LogDamaged(directory, 0, why, advice)
+        raise LogDamaged(directory, 0, why)
 
 
 def remove_unfinished(fs: FileSystem, directory: str) -> None:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from respkv.entry import NOOP
 from respkv.log.batch_reader import SegmentFile
 from respkv.log.damage import LogDamaged
-from respkv.log.directory import has_identity, write_identity
+from respkv.log.directory import has_identity, refuse_missing_log, write_identity
 from respkv.log.files import FileSystem, join
 from respkv.log.partition import LoggedPartition, RecoveredPartition, replay
 from respkv.log.records import (
@@ -33,7 +33,7 @@ from respkv.log.segment import (
     segment_names,
     segment_number,
 )
-from respkv.log.snapshot import snapshots
+from respkv.log.snapshot import read_snapshot, snapshot_name, snapshots
 
 
 def describe_segment(fs: FileSystem, directory: str, name: str) -> Iterator[str]:
@@ -101,19 +101,22 @@ def plan_salvage(fs: FileSystem, directory: str) -> SalvagePlan:
     """
     plan = SalvagePlan()
     try:
-        has_identity(fs, directory)
-        plan.intact = recover(fs, directory)
+        identity = has_identity(fs, directory)
+        recovery = recover(fs, directory)
+        if not recovery.segments:
+            refuse_missing_log(fs, directory, identity)
     except LogDamaged as damage:
         plan.needed = True
-        plan.lines.append(str(damage))
+        plan.lines.append(damage.description)
     else:
+        plan.intact, plan.partitions = recovery, recovery.partitions
         plan.lines.append("the log is intact: nothing to repair")
         return plan
     runs = _runs(segment_names(fs, directory))
     # Recovery would use the newest run of segments. If that run lacks the start of the log, an
     # older run may still have it.
     if not any(_plan_prefix(fs, directory, run, plan) for run in reversed(runs)):
-        raise LogDamaged(directory, 0, "the start of the log is lost, so nothing can be salvaged")
+        raise LogDamaged(directory, 0, "the start of the log is lost")
     names = {segment.name for segment in plan.retained}
     plan.removed = [name for run in runs for name in run if name not in names]
     for name in plan.removed:
@@ -133,6 +136,26 @@ def plan_salvage(fs: FileSystem, directory: str) -> SalvagePlan:
         else:
             plan.lines += [f"  {describe_record(record)}" for record in records]
     return plan
+
+
+def verify_snapshots(fs: FileSystem, directory: str, plan: SalvagePlan) -> None:
+    """Read each snapshot that a server would load once the plan is carried out.
+
+    Raises:
+        LogDamaged: one is missing or corrupt, which no repair of the log can make up for.
+    """
+    needed = {
+        number: (found.snapshot_index, found.snapshot_term)
+        for number, found in plan.partitions.items()
+    }
+    needed.update({mark.partition: (mark.index, mark.term) for mark in plan.marks})
+    for number, (index, term) in needed.items():
+        if index:
+            name = snapshot_name(number, index, term)
+            if name not in fs.names(directory):
+                raise LogDamaged(directory, 0, f"the log starts after {name}, which is missing")
+            for _ in read_snapshot(fs, directory, name):
+                pass
 
 
 def _runs(names: list[str]) -> list[list[str]]:

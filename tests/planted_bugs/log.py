@@ -85,8 +85,8 @@ BUGS = [
         "log/directory.py",
         [
             (
-                "    names = fs.names(directory)\n    if identity or any(",
-                "    return\n    names = fs.names(directory)\n    if identity or any(",
+                "    names = fs.names(directory)\n    has_snapshots = any(",
+                "    return\n    names = fs.names(directory)\n    has_snapshots = any(",
             )
         ],
         profile="disks",

@@ -39,10 +39,12 @@ REPORT_TICKS: Final = 10
 ROLLED_BACK: Final = (
     "{directory} is an older copy of the directory of node {node_id}: node {witness} knows that "
     "it had acknowledged more. This node has forgotten writes and votes, so it stops. Start it "
-    "with its current directory, or move this one away, start again, and run against a running "
-    "node: respkv cluster replace {node_id}. If most nodes were restored from backups and you "
-    "accept the loss of later writes, stop all nodes, delete the file '{file}' in the directory of "
-    "each, and start them again"
+    "with its current directory. Or, if the other nodes have a quorum, move this one away, start "
+    "again, and run against a running node: respkv cluster replace {node_id}. If most nodes were "
+    "restored from copies and you accept the loss of later writes, stop all nodes, delete the file "
+    "'{file}' in the directory of each, and start them again. To keep the later writes instead, "
+    "give the directories that hold them to 'respkv restore --from-dir'; see "
+    "docs/backup.md#damaged-or-copied-directory"
 )
 
 
@@ -248,17 +250,29 @@ class RollbackGuard:
 
     def _read(self) -> None:
         path = join(self._directory, FILE)
-        with contextlib.closing(self._fs.open(path)) as file:
-            line = file.read_at(0, file.size()).partition(b"\n")[0]
-        checksum, _, payload = line.partition(b" ")
-        if checksum != b"%08x" % zlib.crc32(payload):
+        fields = _read_fields(self._fs, path)
+        if not fields:
             logger.info("%s was torn by a crash; the peers will report their positions again", path)
             return
-        fields = json.loads(payload)
         self._reported = {node_id: Position(*at) for node_id, at in fields["reported"].items()}
         self._refused = fields["refused"]
         self._committed = {int(key): (at[0], at[1]) for key, at in fields["committed"].items()}
         self._witness = fields["witness"]
+
+
+def is_marked_rolled_back(fs: FileSystem, directory: str) -> bool:
+    """Return whether a peer has found that a directory is an older copy; no node starts on one."""
+    if FILE not in fs.names(directory):
+        return False
+    return bool(_read_fields(fs, join(directory, FILE)).get("witness"))
+
+
+def _read_fields(fs: FileSystem, path: str) -> dict[str, Any]:
+    """Return the fields of the file; none if it is torn."""
+    with contextlib.closing(fs.open(path)) as file:
+        line = file.read_at(0, file.size()).partition(b"\n")[0]
+    checksum, _, payload = line.partition(b" ")
+    return dict(json.loads(payload)) if checksum == b"%08x" % zlib.crc32(payload) else {}
 
 
 def _last_committed(replica: Replica) -> tuple[int, int]:

@@ -112,6 +112,10 @@ def test_a_damaged_log_is_refused_with_recovery_instructions(tmp_path: Path) -> 
         )
         assert refused.returncode == 1
         assert "must not lose its Raft state" in refused.stdout
+        for advice in (text, refused.stdout):  # with a quorum, and without
+            assert "respkv cluster replace" in advice
+            assert "respkv restore --from-dir" in advice
+        assert "To apply this repair" not in refused.stdout
         damaged.directory.rename(tmp_path / "damaged")
         damaged.launch()
         wait_for_log(damaged, f"respkv cluster replace {old_id} --with ")

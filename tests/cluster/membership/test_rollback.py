@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from respkv.cli.wal import wal
 from respkv.cluster.runs import RUNS_MAX, Position, is_rolled_back
 from respkv.node.cluster.rollback_guard import FILE
 from respkv.simulation.faulty_disk import FaultyDisk
@@ -217,6 +218,7 @@ def test_peers_refuse_a_restored_process_until_it_is_replaced(tmp_path: Path) ->
             node.launch()
             assert node.process.wait(WAIT_TIMEOUT_SECONDS) == 1
             assert OLDER_COPY in node.log_text().splitlines()[-1]
+        assert wal(["salvage", str(node.directory)]) == 1  # the log is undamaged, but useless
         shutil.rmtree(node.directory)
         node.directory.mkdir()
         node.launch()

@@ -1,0 +1,76 @@
+"""`respkv wal salvage` on directories that it cannot repair: what it advises works."""
+
+import json
+import re
+import shlex
+import shutil
+from pathlib import Path
+
+import pytest
+import redis
+
+from respkv.cli.wal import wal
+from tests.conftest import ServerProcess
+from tests.harness.dev_cluster import respkv
+
+pytestmark = pytest.mark.system
+
+
+@pytest.fixture(scope="module")
+def original(tmp_path_factory):
+    """A stopped server's directory: one key in a snapshot, and one and a FLUSHALL in the log."""
+    directory = tmp_path_factory.mktemp("salvage") / "data"
+    with ServerProcess(directory) as server, redis.Redis(port=server.port) as client:
+        client.set("saved", "1")
+        client.save()
+        client.set("logged", "1")
+        client.flushall()
+    return directory
+
+
+@pytest.fixture
+def copy(original, tmp_path) -> Path:
+    return shutil.copytree(original, tmp_path / "a copy", ignore=shutil.ignore_patterns("spare-*"))
+
+
+def advised(output: str) -> list[list[str]]:
+    """Return the arguments of the commands that stand on lines of their own."""
+    return [shlex.split(line) for line in re.findall(r"^  respkv (.*)", output, re.MULTILINE)]
+
+
+def keys_after(restore: list[str], tmp_path: Path) -> set[bytes]:
+    with ServerProcess(tmp_path / "new") as server, redis.Redis(port=server.port) as client:
+        done = respkv(*restore, "--port", str(server.port))
+        assert done.returncode == 0, done.stderr
+        return set(client.keys())
+
+
+def test_an_intact_log_comes_with_the_way_to_undo_a_write(copy, tmp_path, capsys):
+    assert wal(["salvage", str(copy)]) == 0
+    find, restore = advised(capsys.readouterr().out)
+    write_id = json.loads(respkv(*find, "--json").stdout)["writes"][0]["id"]
+    assert keys_after([*restore[:-1], write_id], tmp_path) == {b"saved", b"logged"}
+
+
+def test_a_snapshot_without_a_log_is_to_be_restored(copy, tmp_path, capsys):
+    for path in copy.iterdir():
+        if not path.name.startswith("snapshot-"):
+            path.unlink()
+    assert wal(["salvage", str(copy), "--accept-loss"]) == 1
+    (restore,) = advised(capsys.readouterr().out)
+    assert keys_after(restore, tmp_path) == {b"saved"}
+
+
+@pytest.mark.parametrize("damage", ["missing", "checksum mismatch"])
+def test_a_log_without_its_snapshot_is_not_intact_and_needs_a_backup(copy, capsys, damage):
+    (snapshot,) = copy.glob("snapshot-*")
+    if damage == "missing":
+        snapshot.unlink()
+    else:
+        snapshot.write_bytes(snapshot.read_bytes().replace(b"saved", b"saves"))
+    assert wal(["salvage", str(copy), "--accept-loss"]) == 1
+    output = capsys.readouterr().out
+    assert snapshot.name in output
+    assert damage in output
+    assert "respkv restore URL" in output
+    assert "--from-dir" not in output
