@@ -15,7 +15,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions have no leader"
-          description: "Their keys cannot be read or written. Restore a quorum of their replicas."
+          description: "Their keys cannot be read or written. Start the nodes that are down; if their data is lost, run respkv cluster check."
       - alert: RespkvAlarm
         expr: respkv_alarms > 0
         for: 30s
@@ -63,6 +63,27 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "Clients reject an expired certificate. Replace the file, and send the server SIGHUP."
+      # A node that was down has missed the reports of the backup tools, so the lowest age is the true one.
+      - alert: RespkvBackupFollowBehind
+        expr: min(respkv_backup_follow_age_seconds) > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "respkv backup follow is {{ $value | humanizeDuration }} behind"
+          description: "Start it again, or check its output. If it was stopped permanently, run respkv backup release."
+      - alert: RespkvBackupOld
+        expr: min(respkv_backup_age_seconds) > 86400
+        for: 1h # a daily backup needs time to finish
+        labels: {severity: warning}
+        annotations:
+          summary: "The newest backup is {{ $value | humanizeDuration }} old"
+          description: "Later writes cannot be restored. Check the job that runs respkv backup create or follow."
+      - alert: RespkvBackupGap
+        expr: min(respkv_backup_gap_age_seconds) < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "respkv backup follow found a gap {{ $value | humanizeDuration }} ago"
+          description: "The times in the gap cannot be restored: see respkv backup list. If this recurs, raise backup-keep-bytes."
       - alert: RespkvInternalError
         expr: increase(respkv_internal_errors_total[1h]) > 0
         labels: {severity: warning}

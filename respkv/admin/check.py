@@ -1,13 +1,12 @@
 """Diagnosis for `respkv cluster check`: a cluster's problems, each with a remedy."""
 
-from typing import Any, Final
+from typing import Any
 
 from respkv.admin.client import Refused
 from respkv.admin.formatting import plural
 from respkv.admin.health import Problem
+from respkv.admin.quorum import QUORUM_PAGE, has_all_quorums, quorum_problems
 from respkv.admin.target import Target
-
-QUORUM_PAGE: Final = "docs/cluster.md#loss-of-quorum"
 
 
 def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]) -> list[Problem]:
@@ -32,6 +31,15 @@ def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]
             _unreachable_advice(node, membership),
         )
     problems += reported
+    joining = [
+        {
+            "what": f"node {node['id']} at {node['address']} is waiting to join",
+            "do": joining_advice(node, membership),
+        }
+        for node in membership["waiting"]
+    ]
+    if not has_all_quorums(membership):  # the remedies below all need a quorum
+        return problems + joining
     active = [node for node in members if node["duty"] == "holding"]
     if len(active) < membership["copies"]:
         report(
@@ -45,11 +53,7 @@ def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]
             "more zones are available",
             "run respkv cluster rebalance",
         )
-    for node in membership["waiting"]:
-        report(
-            f"node {node['id']} at {node['address']} is waiting to join",
-            joining_advice(node, membership),
-        )
+    problems += joining
     if not membership["version"]:
         report("the new features of this release are not enabled", "run respkv cluster upgrade")
     elif not (membership["moving"] or down) and _planned_moves(target):
@@ -60,25 +64,10 @@ def diagnose(target: Target, membership: dict[str, Any], reported: list[Problem]
     return problems
 
 
-def quorum_problems(membership: dict[str, Any]) -> list[Problem]:
-    """Return one problem if any partitions have lost their quorum."""
-    count = membership["without_majority"]
-    if not count:
-        return []
-    verb, their = ("has", "its") if count == 1 else ("have", "their")
-    return [
-        {
-            "what": f"{plural(count, 'partition')} {verb} no quorum: {their} keys cannot be read "
-            "or written",
-            "do": f"start the nodes that are down on their data directories; see {QUORUM_PAGE}",
-        }
-    ]
-
-
 def joining_advice(node: dict[str, Any], membership: dict[str, Any]) -> str:
     """Return the next step for a node that is waiting to join."""
-    if membership["without_majority"]:
-        return f"restore the quorum first; see {QUORUM_PAGE}"
+    if not has_all_quorums(membership):
+        return f"it cannot be added without a quorum; see {QUORUM_PAGE}"
     lost = unreachable_at(node["address"], membership)
     if lost:
         return _replacement_advice(lost[0], node["id"])
@@ -99,7 +88,9 @@ def _replacement_advice(old_id: str, new_id: str) -> str:
 
 
 def _unreachable_advice(node: dict[str, Any], membership: dict[str, Any]) -> str:
-    if membership["without_majority"]:  # replace and remove need a quorum
+    if not has_all_quorums(membership):  # replace and remove need a quorum
+        if node["id"] in membership.get("wiped", []):
+            return "it restarted with an empty directory; start it on the original, if that exists"
         return "start the node on its data directory, or restart it if it is hung"
     for joining in membership["waiting"]:
         if joining["address"] == node["address"]:

@@ -3,6 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
+from respkv.admin.backup_status import BackupStatus, backup_status
 from respkv.admin.client import Refused, Unreachable
 from respkv.admin.health import SECTIONS, Fields, Problem, cluster_problems, failures_tolerated
 from respkv.admin.target import Target
@@ -15,6 +16,7 @@ class ClusterHealth:
 
     problems: list[Problem]
     failures_tolerated: int | None
+    backup: BackupStatus
 
 
 def collect_health(target: Target) -> ClusterHealth:
@@ -44,7 +46,8 @@ def collect_health(target: Target) -> ClusterHealth:
     # A node that refuses this tool may still be healthy, so fault tolerance is unknown.
     is_unknown = any(isinstance(result, Refused) for result in results.values())
     tolerated = None if is_unknown else failures_tolerated(infos)
-    return ClusterHealth(unchecked + cluster_problems(infos, addresses), tolerated)
+    problems = unchecked + cluster_problems(infos, addresses)
+    return ClusterHealth(problems, tolerated, backup_status(infos.values()))
 
 
 def _fetch_info(node: Target) -> Fields | Refused | Unreachable:

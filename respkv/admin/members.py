@@ -6,6 +6,7 @@ from typing import Any
 
 from respkv.admin.client import Refused, Unreachable
 from respkv.admin.formatting import megabytes, plural
+from respkv.admin.quorum import QuorumWatch
 from respkv.admin.replace import REQUEST_TIMEOUT_SECONDS, sleep_before_retry
 from respkv.admin.target import Target
 
@@ -31,7 +32,9 @@ def fetch_membership(target: Target) -> dict[str, Any]:
     return membership
 
 
-def submit_change(target: Target, deadline: float, *request: str) -> dict[str, Any]:
+def submit_change(
+    target: Target, deadline: float, *request: str, show: Callable[[str], None] | None = None
+) -> dict[str, Any]:
     """Submit a RESPKV.MEMBERS request, and return the planned moves once it is committed.
 
     Raises:
@@ -39,14 +42,16 @@ def submit_change(target: Target, deadline: float, *request: str) -> dict[str, A
         NotDone: the request was not committed by `deadline`, a `time.monotonic` value.
     """
     target = target.with_timeout(REQUEST_TIMEOUT_SECONDS)
+    quorum = QuorumWatch(target, show)
     while True:
+        quorum.check()
         try:
             return target.call_json("RESPKV.MEMBERS", *request)
         except Refused as refusal:
             if not str(refusal).startswith(RETRYABLE_PREFIX):
                 raise
             reason = str(refusal)
-        sleep_before_retry(deadline, f"the change was not committed: {reason}")
+        sleep_before_retry(deadline, f"the change was not committed: {quorum.obstacle or reason}")
 
 
 def wait_for_moves(target: Target, deadline: float, show: Callable[[str], None]) -> dict[str, Any]:

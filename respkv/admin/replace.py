@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 from respkv.admin.client import Refused, Unreachable
+from respkv.admin.quorum import QuorumWatch
 from respkv.admin.target import Target
 
 POLL_SECONDS = 0.1
@@ -26,7 +27,7 @@ def replace_node(
         NotDone: the timeout expired; a committed replacement continues in the background.
     """
     deadline = time.monotonic() + timeout_seconds
-    replacement_id = submit_replacement(target, old_id, new_id, deadline)
+    replacement_id = submit_replacement(target, old_id, new_id, deadline, show)
     show(f"node {replacement_id} replaces node {old_id}")
     last_line = ""
     while True:
@@ -44,7 +45,13 @@ def replace_node(
         sleep_before_retry(deadline, f"{line}; the operation continues in the background")
 
 
-def submit_replacement(target: Target, old_id: str, new_id: str, deadline: float) -> str:
+def submit_replacement(
+    target: Target,
+    old_id: str,
+    new_id: str,
+    deadline: float,
+    show: Callable[[str], None] | None = None,
+) -> str:
     """Submit a replacement, and return the new node's id once it is committed. Idempotent.
 
     Raises:
@@ -52,7 +59,9 @@ def submit_replacement(target: Target, old_id: str, new_id: str, deadline: float
         NotDone: the request was not committed by `deadline`, a `time.monotonic` value.
     """
     recipient = target
+    quorum = QuorumWatch(target.with_timeout(REQUEST_TIMEOUT_SECONDS), show)
     while True:
+        quorum.check()
         try:
             reply = recipient.with_timeout(REQUEST_TIMEOUT_SECONDS).call_json(
                 "RESPKV.REPLACE", old_id, new_id
@@ -73,7 +82,7 @@ def submit_replacement(target: Target, old_id: str, new_id: str, deadline: float
             if recipient is target:
                 raise
             recipient, reason = target, str(error)
-        sleep_before_retry(deadline, f"the change was not committed: {reason}")
+        sleep_before_retry(deadline, f"the change was not committed: {quorum.obstacle or reason}")
 
 
 def replacement_progress(target: Target, old_id: str) -> tuple[dict[str, str], int]:

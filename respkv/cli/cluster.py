@@ -4,12 +4,14 @@ import argparse
 import contextlib
 import json
 import sys
+from dataclasses import asdict
 from typing import Any
 
-from respkv.admin.check import joining_advice, quorum_problems
+from respkv.admin.check import joining_advice
 from respkv.admin.client import Refused, RespClient, TlsFailure, Unreachable
 from respkv.admin.cluster_health import collect_health
 from respkv.admin.health import tolerance_text
+from respkv.admin.quorum import quorum_problems
 from respkv.admin.replace import OperationTimeout, replace_node
 from respkv.admin.target import Target
 from respkv.admin.upgrade import COMMAND, finalize_upgrade
@@ -105,6 +107,7 @@ def fetch_health(target: Target, status: dict[str, Any]) -> dict[str, Any]:
         "health": health,
         "problems": problems,
         "failures_tolerated": report.failures_tolerated,
+        "backup": asdict(report.backup),
     }
 
 
@@ -175,7 +178,17 @@ def _format_status(status: dict[str, Any], unknown_releases: set[str]) -> str:
     if status["failures_tolerated"] is not None and status["health"] != "down":
         health += f", tolerates {tolerance_text(status['failures_tolerated'])}"
     lines += [health, *[f"       {problem['what']}" for problem in status["problems"]]]
+    lines += _format_backup(status["backup"])
     return "\n".join([*lines, _format_semantics(status, unknown_releases)])
+
+
+def _format_backup(backup: dict[str, Any]) -> list[str]:
+    if backup["age_seconds"] is None:
+        return []
+    line = f"backup {backup['age_seconds']:,.0f} s old"
+    if backup["is_follow_behind"]:
+        line += f"; respkv backup follow is {backup['follow_age_seconds']:,.0f} s behind"
+    return [line]
 
 
 def _format_nodes(nodes: list[dict[str, Any]]) -> str:

@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from respkv.admin.backup_status import backup_problems
 from respkv.admin.check import diagnose, unreachable_at
 from respkv.admin.cluster_health import collect_health
 from respkv.admin.formatting import megabytes, plural
@@ -84,7 +85,7 @@ def run_subcommand(
         _show_plan(plan, fetch_membership(target), show)
         return plan
     deadline = time.monotonic() + getattr(options, "timeout", 10.0)
-    plan = submit_change(target, deadline, *_request(options))
+    plan = submit_change(target, deadline, *_request(options), show=show)
     membership = fetch_membership(target)
     if subcommand == "add":
         _warn_of_shared_address(plan["new"], membership)
@@ -171,7 +172,7 @@ def _show_plan(
 def _check(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
     health = collect_health(target)  # first, because its refusal identifies a standalone server
     membership = target.call_json("RESPKV.MEMBERS")
-    problems = diagnose(target, membership, health.problems)
+    problems = diagnose(target, membership, health.problems + backup_problems(health.backup))
     for problem in problems:
         show(f"{problem['what']}.\n  {problem['do']}")
     if not problems:

@@ -94,7 +94,9 @@ class Bootstrapper:
             if own is not None:
                 refusal, replies = yield from self._ask_to_join(own)
                 instructions = (
-                    [refusal] if refusal else self._join_client.handle_replies(own, replies)
+                    [refusal]
+                    if refusal
+                    else self._join_client.handle_replies(own, self.peers, replies)
                 )
                 self.is_joining = bool(instructions)
                 if instructions or self.store.is_confirmed:
@@ -166,7 +168,7 @@ class Bootstrapper:
             return [refusal]
         self._note_missing(answers)
         problems = self._reply_errors(JOIN, answers)
-        instructions = self._join_client.handle_replies(member, answers)
+        instructions = self._join_client.handle_replies(member, self.peers, answers)
         self.peers = list(dict.fromkeys([*self._joins, *self._join_client.members]))
         return instructions or problems
 

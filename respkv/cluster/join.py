@@ -15,13 +15,14 @@ from respkv.cluster.replacements import MemberList, decode_replacements, encode_
 from respkv.cluster.storage import MembershipStore
 from respkv.cluster.topology import Topology, first_topology
 from respkv.entry import DEFAULT_SEMANTICS
-from respkv.errors import CommandError
+from respkv.errors import LOST_QUORUM_ADVICE, CommandError
 
 JOINED: Final = b"JOINED"  # request kind under which a member signs its reply to JOIN
 FIELDS: Final = 3  # in that reply
 JOINING_NODES_MAX: Final = 64
 JOINING_NODE_TTL_MS: Final = 10_000  # a joining node is forgotten this long after its last JOIN
 DIGEST_DIGITS: Final = 16  # length of the peer list digest, which older releases send in JOIN
+NO_CLUSTER: Final = b"ERR the cluster is not bootstrapped yet"  # also a wiped node's reply to JOIN
 
 # A peer's reply: its fields, a status or error line, or None after a timeout.
 Answer = list[bytes] | bytes | None
@@ -45,7 +46,7 @@ class JoiningNodes:
         """
         store = self._store
         if store.initial_cluster is None or not store.is_confirmed:
-            raise CommandError(b"ERR the cluster is not bootstrapped yet")
+            raise CommandError(NO_CLUSTER)
         try:
             member = Member(**json.loads(data))
             semantics = int(supported) if len(supported) < DIGEST_DIGITS else DEFAULT_SEMANTICS
@@ -85,8 +86,15 @@ class JoinClient:
         self._sign = sign
         self._databases = databases
 
-    def handle_replies(self, own: Member, answers: list[Answer]) -> list[str]:
-        """Join if a peer lists this node as a member; else return instructions for the operator."""
+    def handle_replies(
+        self, own: Member, peers: list[tuple[str, int]], answers: list[Answer]
+    ) -> list[str]:
+        """Join if a peer lists this node as a member; else return instructions for the operator.
+
+        `answers` are those of `peers`, in the same order.
+        """
+        pairs = zip(peers, answers, strict=True)
+        empty = [peer for peer, answer in pairs if answer == b"-" + NO_CLUSTER]
         instructions: list[str] = []
         for answer in answers:
             if not isinstance(answer, list) or len(answer) != FIELDS:
@@ -95,15 +103,24 @@ class JoinClient:
             if not hmac.compare_digest(signature, self._sign(JOINED, data, members)):
                 continue
             initial_cluster = InitialCluster.decode(data)
-            instruction = self._join(initial_cluster, members.decode(), own)
+            instruction = self._join(initial_cluster, members.decode(), own, empty)
             if not instruction:
                 return []
             if instruction not in instructions:
                 instructions.append(instruction)
         return instructions
 
-    def _join(self, initial_cluster: InitialCluster, members: str, own: Member) -> str:
-        """Join if the members include this node; else return an instruction for the operator."""
+    def _join(
+        self,
+        initial_cluster: InitialCluster,
+        members: str,
+        own: Member,
+        empty: list[tuple[str, int]],
+    ) -> str:
+        """Join if the members include this node; else return an instruction for the operator.
+
+        `empty` has the addresses at which a node without a cluster has answered.
+        """
         if (initial_cluster.databases > 0) != (self._databases > 0):
             wanted = "no" if initial_cluster.databases else "yes"
             return (
@@ -123,18 +140,46 @@ class JoinClient:
             return ""
         known = [each.member for each in topology.members.values()]
         self.members = [(member.peer_host or member.host, member.port) for member in known]
-        return _join_instruction(initial_cluster, known, own)
+        return _join_instruction(initial_cluster, topology, own, empty)
 
 
-def _join_instruction(initial_cluster: InitialCluster, members: list[Member], own: Member) -> str:
-    prefix = (
-        f"this node, {own.node_id}, is not a member of cluster {initial_cluster.cluster_id}, and "
-        "is waiting to be added. "
+def has_address_of(joining: Member, member: Member) -> bool:
+    """Return whether a joining node runs where a member used to."""
+    return (member.peer_host or member.host) == joining.peer_host and (
+        member.port == joining.port or member.bus_port == joining.bus_port
     )
-    for member in members:
-        if (member.peer_host or member.host) == own.peer_host and (
-            member.port == own.port or member.bus_port == own.bus_port
-        ):
+
+
+def is_quorum_lost(topology: Topology, wiped: set[int]) -> bool:
+    """Return whether some Raft group has no majority without the members numbered `wiped`."""
+    return any(
+        2 * len(wiped.intersection(placement.voters)) >= len(placement.voters) > 0
+        for placement in topology.placements.values()
+    )
+
+
+def _join_instruction(
+    initial_cluster: InitialCluster, topology: Topology, own: Member, empty: list[tuple[str, int]]
+) -> str:
+    prefix = f"this node, {own.node_id}, is not a member of cluster {initial_cluster.cluster_id}"
+    members = {number: each.member for number, each in topology.members.items()}
+    wiped = {
+        number: f"{member.peer_host or member.host}:{member.port}"
+        for number, member in members.items()
+        if has_address_of(own, member) or (member.peer_host or member.host, member.port) in empty
+    }
+    if is_quorum_lost(topology, set(wiped)):
+        return (
+            f"{prefix}, and cannot be added: the cluster has no quorum without the data of "
+            f"{', '.join(wiped.values())}. If the original directories still exist, start the "
+            f"nodes on them. Otherwise {LOST_QUORUM_ADVICE}"
+        )
+    prefix += (
+        ", and is waiting to be added. That needs a quorum of the members; without one, see "
+        "docs/cluster.md#loss-of-quorum. "
+    )
+    for member in members.values():
+        if has_address_of(own, member):
             return prefix + (
                 f"Its address belongs to node {member.node_id}, but it does not have that node's "
                 "data directory. If the data is permanently lost, run this against any running "

@@ -3,6 +3,7 @@
 import json
 import shutil
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
@@ -85,10 +86,28 @@ def test_a_wiped_node_is_to_be_replaced_and_adding_it_warns(tmp_path: Path) -> N
         wait_until(lambda: "no problems found: 3 nodes" in tool(queried, "cluster check").stdout)
 
 
-def test_a_leader_without_followers_reports_no_slots_and_advises_a_restart(tmp_path: Path) -> None:
+def test_check_and_status_report_a_follow_that_is_behind(tmp_path: Path) -> None:
     with LocalReplicated(tmp_path) as nodes:
-        survivor = nodes.leader()
-        for follower in nodes.followers():
+        queried, stale, _ = nodes.nodes
+        now_ms = time.time_ns() // 10**6
+        stale.call("RESPKV.BACKUP", "STORED", str(now_ms - 3_600_000), "1", "0")
+        check = tool(queried, "cluster check")
+        assert (check.returncode, "respkv backup follow is 3,6" in check.stdout) == (1, True)
+        status = tool(queried, "cluster status")
+        assert (status.returncode, "respkv backup follow is 3,6" in status.stdout) == (0, True)
+        queried.call("RESPKV.BACKUP", "STORED", str(time.time_ns() // 10**6), "1", "0")
+        assert "backup" not in tool(queried, "cluster check").stdout  # the newest report counts
+
+
+def test_the_advice_without_a_quorum_is_a_restart_and_after_a_wipe_a_restore(
+    tmp_path: Path,
+) -> None:
+    with LocalReplicated(tmp_path) as nodes:
+        survivor, lost = nodes.leader(), nodes.followers()
+        survivor.call("SET", "key", "precious")
+        listed = json.loads(tool(survivor, "cluster nodes --json").stdout)
+        (old_id,) = [each["id"] for each in listed if each["port"] == lost[0].port]
+        for follower in lost:
             follower.kill()
         wait_until(lambda: "slots  0 of 16384" in tool(survivor, "cluster status").stdout)
         listed = json.loads(tool(survivor, "cluster nodes --json").stdout)
@@ -101,6 +120,34 @@ def test_a_leader_without_followers_reports_no_slots_and_advises_a_restart(tmp_p
         assert "docs/cluster.md#loss-of-quorum" in result.stdout
         assert "cluster replace" not in result.stdout
         assert "cluster remove" not in result.stdout
+        assert "\n  start the nodes that are down" in result.stdout
+        waited = tool(survivor, f"cluster remove {old_id} --timeout 0")
+        assert waited.stdout.startswith("waiting, because the cluster has no quorum: start the")
+
+        for node in lost:
+            shutil.rmtree(node.directory)
+            node.launch()
+        way_out = "respkv restore --from-dir"
+        wait_until(lambda: all(way_out in node.log_text() for node in lost))
+        wait_until(lambda: "no node can be replaced" in tool(survivor, "cluster check").stdout)
+        check = tool(survivor, "cluster check").stdout
+        assert way_out in check
+        assert not any(f"cluster {change}" in check for change in ("replace", "remove", "add"))
+        with HttpServer(survivor.port) as http:
+            wait_until(lambda: "loading or waiting to join" in http.get("/status")["reason"])
+            status, problem = http.ask("/cluster/nodes", "POST", {"replaces": old_id})
+            assert (status, way_out in problem["detail"]) == (409, True)
+        for change in ("replace", "remove"):
+            refused = tool(survivor, f"cluster {change} {old_id}")
+            assert (refused.returncode, way_out in refused.stderr) == (1, True)
+
+        survivor.kill()
+        with ServerProcess(tmp_path / "new") as new:
+            restored = respkv(
+                "restore", "--from-dir", str(survivor.directory), "--port", str(new.port)
+            )
+            assert restored.returncode == 0, restored.stderr
+            assert redis.Redis(port=new.port).get("key") == b"precious"
 
 
 def test_http_sends_no_write_to_a_node_known_to_be_down(tmp_path: Path) -> None:

@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+import time
 from urllib.parse import quote
 
 import pytest
@@ -83,6 +84,21 @@ def test_every_page_opens_and_fits_a_phone(page):
         open_page(page, name)
         expect(page.get_by_role("heading", level=1)).to_be_visible()
         assert page.evaluate("document.documentElement.scrollWidth") == 390, name
+
+
+def test_the_overview_shows_the_age_of_the_backup(page, cluster):
+    tile = page.get_by_role("group", name="Backup")
+    expect(tile).to_contain_text("No backup")
+    expect(tile).to_contain_text("respkv backup create URL")
+    with redis.Redis(port=cluster.port) as node:  # the other nodes miss these reports
+        stored_ms = int(time.time() - 2 * 86400) * 1000
+        node.execute_command("RESPKV.BACKUP", "STORED", stored_ms, 0, 0)
+        expect(tile).to_contain_text("2 d 0 h old")
+        expect(tile).not_to_contain_text("behind")
+        node.execute_command("RESPKV.BACKUP", "STORED", stored_ms, 1, 0)
+        expect(tile).to_contain_text("respkv backup follow is 2 d 0 h behind")
+        node.execute_command("RESPKV.BACKUP", "RELEASE")
+    expect(tile).to_contain_text("No backup")
 
 
 def test_the_keyboard_alone_reaches_everything(page, client):

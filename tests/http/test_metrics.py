@@ -2,6 +2,7 @@
 
 import json
 import re
+import time
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +15,9 @@ from prometheus_client.samples import Sample
 from tests.cluster.tls import TlsCluster
 from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
+from tests.harness.dev_cluster import respkv
 from tests.harness.http_server import HttpServer
+from tests.harness.wait import wait_until
 
 pytestmark = pytest.mark.system
 
@@ -55,6 +58,8 @@ def test_every_query_of_the_dashboards_and_alerts_finds_its_series(tmp_path: Pat
         HttpServer(local_cluster.nodes[0].port) as http,
     ):
         local_cluster.nodes[0].call("EVAL", "return redis.error_reply('MINE is an error')", "0")
+        now_ms = str(time.time_ns() // 10**6)
+        local_cluster.nodes[0].call("RESPKV.BACKUP", "STORED", now_ms, "1", now_ms)
         found = samples_of(http)
     for query in [*queries, *EXPORTER_DASHBOARD]:
         names = SERIES.findall(query)
@@ -64,6 +69,22 @@ def test_every_query_of_the_dashboards_and_alerts_finds_its_series(tmp_path: Pat
         by = re.findall(r"by \((\w+)\)", query)
         labels = set().union(*(found[name][0].labels for name in SERIES.findall(query)))
         assert labels >= set(by), query
+
+
+def test_the_age_of_a_backup_is_absent_until_there_is_one(tmp_path: Path) -> None:
+    with ServerProcess(tmp_path / "data") as server, HttpServer(server.port) as http:
+        assert [name for name in samples_of(http) if "backup" in name] == [
+            "respkv_backup_kept_bytes"
+        ]
+        assert http.get("/status")["backup"]["age_seconds"] is None
+        began = time.time()
+        created = respkv("backup", "create", str(tmp_path / "backup"), "--port", str(server.port))
+        assert created.returncode == 0, created.stderr
+        found = samples_of(http)
+        assert 0 <= found["respkv_backup_age_seconds"][0].value <= time.time() - began + 1
+        assert "respkv_backup_follow_age_seconds" not in found
+        wait_until(lambda: http.get("/overview")["backup"]["age_seconds"] is not None)
+        assert not http.get("/status")["backup"]["is_follow_behind"]
 
 
 def test_metrics_match_the_nodes_state(server: ServerProcess) -> None:

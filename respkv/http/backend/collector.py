@@ -8,8 +8,10 @@ import asyncio
 import contextlib
 import time
 from collections import deque
-from typing import Any, Final, TypeAlias
+from dataclasses import asdict
+from typing import Any, Final, TypeAlias, cast
 
+from respkv.admin.backup_status import backup_status
 from respkv.admin.health import cluster_problems, failures_tolerated
 from respkv.cluster.info_parser import (
     parse_cluster_nodes,
@@ -19,7 +21,7 @@ from respkv.cluster.info_parser import (
 )
 from respkv.cluster.view import first_slot
 from respkv.http.backend.client import Nodes
-from respkv.http.backend.overview import Event, FollowerRow, NodeRow, Overview, PartitionRow
+from respkv.http.backend.overview import Backup, Event, FollowerRow, NodeRow, Overview, PartitionRow
 from respkv.keyspace.slots import SLOTS
 
 PERIOD_SECONDS: Final = 1.0
@@ -215,6 +217,7 @@ class Collector:
             reason=reason,
             problems=problems,
             failures_tolerated=failures_tolerated(infos) if self._known else 0,
+            backup=cast(Backup, asdict(backup_status(infos.values()))),
             is_cluster=is_cluster,
             can_grow=bool(self.ring_ids),
             is_dev=self._is_dev,
@@ -370,10 +373,13 @@ def _state(
         which = (
             f"No leader for partition{'s' if len(leaderless) > 1 else ''} {', '.join(leaderless)}"
         )
-        return (
-            "down",
-            f"{which}; {missing}" if unreachable else f"{which}: an election is in progress",
-        )
+        causes = [missing] if unreachable else []
+        if loading:  # INFO does not tell a wiped node from one that reads its log
+            names = ", ".join([f"{row['host']}:{row['port']}" for row in loading])
+            causes.append(f"loading or waiting to join: {names}")
+        if causes:
+            return "down", "; ".join([which, *causes])
+        return "down", f"{which}: an election is in progress"
     if unreachable:
         return "degraded", f"{missing}. All keys are available, with reduced redundancy"
     if problems:

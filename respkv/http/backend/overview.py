@@ -60,6 +60,16 @@ class Event(TypedDict):
     text: str
 
 
+class Backup(TypedDict):
+    """How current the backups are. An age is null if there was no such event."""
+
+    age_seconds: float | None  # of the newest moment that any backup can restore
+    follow_age_seconds: float | None  # the same, for `respkv backup follow` alone
+    gap_age_seconds: float | None  # since `respkv backup follow` last found a gap
+    is_follow_behind: bool  # by more than a minute
+    kept_bytes: int  # the most log that any node keeps for a backup that is behind
+
+
 class Overview(TypedDict):
     """Cluster health, throughput, latency, nodes, partitions and recent events."""
 
@@ -68,6 +78,7 @@ class Overview(TypedDict):
     reason: str
     problems: list[str]  # per node: unreachable, alarms, broken links
     failures_tolerated: int | None  # additional node failures; None if not reported
+    backup: Backup
     is_cluster: bool
     can_grow: bool  # other nodes can join: see `/cluster/nodes`
     is_dev: bool  # a dev-cluster, whose nodes can be killed: see `/dev`

@@ -3,7 +3,7 @@
 import { inPath, request } from "./api.js";
 import { devPanel } from "./dev.js";
 import { draw, h, s } from "./dom.js";
-import { bytes, clock, count, milliseconds, plural, rate, visible } from "./format.js";
+import { bytes, clock, count, duration, milliseconds, plural, rate, visible } from "./format.js";
 import { live } from "./live.js";
 import { chip, empty, sparkline, tile } from "./parts.js";
 import { drawRing } from "./ring.js";
@@ -78,9 +78,18 @@ function hero(overview) {
       s("circle", { cx: 12, cy: 12, r: 12 }),
       s("path", { d: mark }),
     ),
-    h("div", null, h("h1", null, headline(overview)), h("p", null, overview.state === "ok" ? safe : shortened(overview.reason))),
+    h(
+      "div",
+      null,
+      h("h1", null, headline(overview)),
+      h("p", null, overview.state === "ok" ? safe : shortened(overview.reason)),
+      overview.state === "down" && total > 1 && quorumAdvice(),
+    ),
   );
 }
+
+const quorumAdvice = () =>
+  h("p", null, "Start any nodes that are down. If their data is lost, ", h("code", null, "respkv cluster check"), " shows how to recover.");
 
 const latency = (mean) => (mean ? milliseconds(mean) : "–"); // no requests in the last second
 
@@ -104,6 +113,37 @@ function tiles(overview) {
         ["Clients", count(overview.clients)],
       ].map(([name, value]) => h("p", null, h("span", null, name), h("b", null, value))),
     ),
+    backupTile(overview),
+  );
+}
+
+const GAP_SHOWN_SECONDS = 3600;
+
+/** Return the tile's figure, whether it is a warning, and its explanation. */
+function backupFacts({ backup, nodes }) {
+  const command = (text) => h("code", null, `respkv backup ${text}`);
+  if (!nodes.some((node) => node.up)) return ["unknown", false, "No node is reachable."];
+  if (backup.age_seconds === null)
+    return ["No backup", false, "Make one with ", command("create URL"), ", or store every write with ", command("follow URL"), "."];
+  const age = `${duration(backup.age_seconds)} old`;
+  if (backup.is_follow_behind) {
+    const behind = ` is ${duration(backup.follow_age_seconds)} behind. Start it again, or end it permanently with `;
+    return [age, true, command("follow"), behind, command("release"), "."];
+  }
+  if ((backup.gap_age_seconds ?? Infinity) < GAP_SHOWN_SECONDS)
+    return [age, true, `A gap was found ${duration(backup.gap_age_seconds)} ago. `, command("list URL"), " shows the times that can be restored."];
+  if (backup.follow_age_seconds !== null) return [age, false, command("follow"), " is storing every write."];
+  return [age, false, "Later writes are in no backup. To store every write, run ", command("follow URL"), "."];
+}
+
+function backupTile(overview) {
+  const [figure, isWarning, ...explanation] = backupFacts(overview);
+  return h(
+    "div",
+    { class: `tile backup${isWarning ? " warning" : ""}`, role: "group", "aria-label": "Backup" },
+    h("h3", null, "Backup"),
+    h("b", null, figure),
+    h("p", { class: "hint" }, ...explanation),
   );
 }
 

@@ -53,6 +53,9 @@ GAUGES: Final = {
     "aof_enabled": "aof_enabled",
     "aof_rewrite_in_progress": "aof_rewrite_in_progress",
     "aof_rewrite_scheduled": "aof_rewrite_scheduled",
+    "aof_last_rewrite_time_sec": "aof_last_rewrite_duration_sec",
+    "aof_current_rewrite_time_sec": "aof_current_rewrite_duration_sec",
+    "aof_last_bgrewrite_status": "aof_last_bgrewrite_status",
     "aof_last_write_status": "aof_last_write_status",
     "aof_current_size": "aof_current_size_bytes",
     "pubsub_channels": "pubsub_channels",
@@ -158,6 +161,17 @@ OWN: Final = {
         "Time until tls-ca-cert-file expires",
     ),
     "respkv_pending_bytes": ("gauge", "pending_bytes", "Bytes of uncommitted writes"),
+    "respkv_backup_kept_bytes": (
+        "gauge",
+        "backup_kept_bytes",
+        "Log entries kept on disk for a backup that is behind",
+    ),
+}
+# Field of INFO and metric name -> help text. The metric is absent while the field is -1.
+BACKUP_AGES: Final = {
+    "respkv_backup_age_seconds": "Age of the newest moment that a backup can restore",
+    "respkv_backup_follow_age_seconds": "Age of the newest moment that backup follow has stored",
+    "respkv_backup_gap_age_seconds": "Time since backup follow last found a gap",
 }
 
 
@@ -296,6 +310,9 @@ def _add_own(page: Page, fields: dict[str, str], info: str) -> None:
     for field, (kind, name, help_text) in OWN.items():
         if field in fields:
             page.add(kind, f"respkv_{name}", fields[field], help_text)
+    for field, help_text in BACKUP_AGES.items():
+        if float(fields.get(field, -1)) >= 0:
+            page.add("gauge", field, fields[field], help_text)
     partitions = parse_partitions(info)
     leaderless = sum([row["leader"] == 0 for row in partitions])
     page.add(

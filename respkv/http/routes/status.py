@@ -84,6 +84,7 @@ async def status(request: Request) -> dict[str, Any]:
         "reason": latest["reason"],
         "problems": latest["problems"],
         "failures_tolerated": latest["failures_tolerated"],
+        "backup": latest["backup"],
         "nodes": len(latest["nodes"]),
         "nodes_up": sum([node["up"] for node in latest["nodes"]]),
         "partitions": len(latest["partitions"]),

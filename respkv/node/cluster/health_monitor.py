@@ -30,6 +30,8 @@ EVICTION_TICKS: Final = 10
 REPLAY_POLL_SECONDS: Final = 0.005
 REPLAY_STALLED_MS: Final = 1_500
 
+IF_DATA_IS_LOST: Final = "If most replicas have lost their data, see docs/backup.md#lost-quorum"
+
 CUT_OFF_ALARM: Final = "no_quorum"
 LEADERLESS_ALARM: Final = "no_leader"
 
@@ -155,7 +157,8 @@ class HealthMonitor:
             alarms.set(
                 CUT_OFF_ALARM,
                 f"the node has no quorum because it reaches {len(view.reachable_peers())} of "
-                f"{len(view.nodes) - 1} other nodes; start them, or repair the network between them",
+                f"{len(view.nodes) - 1} other nodes; start them, or repair the network between "
+                f"them. {IF_DATA_IS_LOST}",
             )
         else:
             alarms.clear(CUT_OFF_ALARM)
@@ -163,7 +166,8 @@ class HealthMonitor:
             alarms.set(
                 LEADERLESS_ALARM,
                 f"no known leader for {len(self._unavailable)} of {view.partitions} partitions; "
-                "start the nodes that hold their replicas, or repair the network between them",
+                "start the nodes that hold their replicas, or repair the network between them. "
+                f"{IF_DATA_IS_LOST}",
             )
         else:
             alarms.clear(LEADERLESS_ALARM)

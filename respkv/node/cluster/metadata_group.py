@@ -16,7 +16,7 @@ from respkv.cluster.view import ClusterView
 from respkv.commands.internal import serialized_topology, topology_version
 from respkv.config import Config
 from respkv.config.tokenizer import to_bytes, to_text
-from respkv.errors import CommandError
+from respkv.errors import LOST_QUORUM_ADVICE, CommandError
 from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.multiraft.partitions import Partitions
 from respkv.replica.replica import Replica
@@ -305,7 +305,7 @@ class MetadataGroup:
                 raise refusal(
                     f"partition {partition} would have no quorum: "
                     f"{', '.join(down) or 'another voter'} is also unreachable. "
-                    "Start that node first"
+                    f"Start that node first. If its data is lost too, {LOST_QUORUM_ADVICE}"
                 )
 
 

@@ -5,6 +5,7 @@ The keys of the reports are JSON fields that the CLI and the HTTP API read.
 
 from typing import Any
 
+from respkv.cluster.join import has_address_of, is_quorum_lost
 from respkv.cluster.redirect import ClientEndpoint, address_of
 from respkv.cluster.topology import METADATA, PartitionPlacement, Topology
 from respkv.node.cluster.coordinator import ClusterCoordinator
@@ -14,7 +15,9 @@ from respkv.replica.replica import Replica
 def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint) -> dict[str, Any]:
     """Return the members, the nodes waiting to join, and the progress of moves this node leads.
 
-    `bytes` is the memory used by each partition that this node leads.
+    `bytes` is the memory used by each partition that this node leads. `wiped` lists the
+    unreachable members at whose address a node without their data is waiting to join, and
+    `quorum_lost` is whether a partition or the metadata group has no majority without them.
     """
     topology, view = cluster.topology, cluster.view
     placements = [
@@ -40,16 +43,29 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
                 "decides": number in topology.placements[METADATA].voters,
             }
         )
-    waiting = [
-        {"id": member.node_id, "address": f"{member.peer_host or member.host}:{member.port}"}
+    joining = [
+        member
         for member in cluster.joining_nodes()
         if not topology.number_of(member.node_id) and member.node_id not in topology.removed
     ]
+    waiting = [
+        {"id": member.node_id, "address": f"{member.peer_host or member.host}:{member.port}"}
+        for member in joining
+    ]
+    wiped = {
+        number: each.member.node_id
+        for number, each in topology.members.items()
+        if number != view.own_number
+        and not view.nodes[number].up
+        and any([has_address_of(member, each.member) for member in joining])
+    }
     return {
         "version": topology.version,
         "copies": len(topology.members) if topology.on_every_node else topology.replication_factor,
         "members": members,
         "waiting": waiting,
+        "wiped": list(wiped.values()),
+        "quorum_lost": is_quorum_lost(topology, set(wiped)),
         "crowded": topology.count_zone_violations(),
         "without_majority": sum(
             [not _has_majority(cluster, placement) for placement in placements]
