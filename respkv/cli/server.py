@@ -136,7 +136,7 @@ def _check_http_port(config: Config) -> None:
             check_can_listen(config["bind"].split()[0], port, "--http-port")
             return
         except OSError as error:
-            if os.strerror(errno.EADDRINUSE) not in str(error) or time.monotonic() > deadline:
+            if error.errno != errno.EADDRINUSE or time.monotonic() > deadline:
                 raise
         time.sleep(0.1)
 

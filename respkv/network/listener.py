@@ -81,10 +81,12 @@ class ListeningPorts:
                     if name != address and number in _ADDRESS_UNAVAILABLE:
                         continue
                     why = os.strerror(number) if number > 0 else str(error)
-                    raise OSError(
+                    failure = OSError(
                         f"cannot listen on {name} port {port}: {why}; free it, or choose another "
                         f"with {self._options}"
-                    ) from None
+                    )
+                    failure.errno = number
+                    raise failure from None
                 opened.enter_context(sockets[-1])
             opened.pop_all()
             return sockets
