@@ -1,8 +1,9 @@
 """`respkv backup list` and `verify`: the time ranges that a backup restores, and its integrity."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from itertools import pairwise
+from zlib import crc32
 
 from respkv.backup.errors import Damaged
 from respkv.backup.generation import (
@@ -58,7 +59,8 @@ def read_catalog(store: Store) -> Catalog:
         try:
             catalog.heads.append(read_head(store, number))
         except Damaged as damage:
-            catalog.damaged[number] = damage
+            if number >= require_generations(store)[0]:  # otherwise it was pruned meanwhile
+                catalog.damaged[number] = damage
     return catalog
 
 
@@ -67,6 +69,28 @@ def read_log(store: Store, head: Head, first: int = 1) -> Iterator[tuple[LogHead
     names = (log_name(head.number, number) for number in range(first, head.log_objects + 1))
     for header, *blocks in read_objects(store, names):
         yield LogHeader.decode(header), blocks
+
+
+def check_snapshots(store: Store, head: Head, progressed: Callable[[int], object]) -> None:
+    """Read all snapshots of a generation. `progressed` gets the size of each chunk.
+
+    Raises:
+        Damaged: a part is damaged, or is intact but belongs to another snapshot.
+    """
+    names = [(at, name) for at in range(len(head.ranges)) for name in head.snapshot_names(at)]
+    crcs = [0] * len(head.ranges)
+    objects = read_objects(store, [name for _, name in names])
+    for (partition, _), chunks in zip(names, objects, strict=True):
+        for chunk in chunks:
+            crcs[partition] = crc32(chunk, crcs[partition])
+            progressed(len(chunk))
+    for partition, crc in enumerate(head.snapshot_crcs):
+        if crcs[partition] != crc:
+            raise Damaged(
+                f"{store.url}/{folder_name(head.number)}",
+                f"mixes objects of different backups: the snapshot of partition {partition} is "
+                "not the one that its head describes",
+            )
 
 
 class ContinuityCheck:
@@ -112,8 +136,7 @@ def verify(store: Store, catalog: Catalog) -> tuple[int, list[str]]:
             parts = [name for at in range(len(head.ranges)) for name in head.snapshot_names(at)]
             count += len(parts) + head.log_objects
             try:
-                for records in read_objects(store, parts):
-                    bar.update(sum(map(len, records)))
+                check_snapshots(store, head, bar.update)
                 check = ContinuityCheck(store, head)
                 for _, blocks in read_log(store, head):
                     for block in blocks:

@@ -6,7 +6,7 @@ The format is documented in `docs/backup-format.md`.
 
 import json
 import re
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from typing import Final
 
 from respkv.backup.errors import BackupError
@@ -32,6 +32,7 @@ class Head:
     created_ms: int  # when the base was begun
     ranges: list[LogRange]  # by partition
     snapshot_parts: list[int]  # the number of objects of each partition's snapshot
+    snapshot_crcs: list[int] = field(default_factory=list)  # of each snapshot's chunks, joined
     semantics: int = 0
     start_ms: int = 0
     end_ms: int = 0

@@ -18,7 +18,7 @@ from respkv.backup.history.cut import Cut, replay
 from respkv.backup.history.source import History
 from respkv.backup.progress import progress_bar
 from respkv.backup.writer.keys import Existing, KeyWriter
-from respkv.backup.writer.pipeline import Router
+from respkv.backup.writer.pipeline import Address, Router
 from respkv.cluster.info_parser import parse_info
 from respkv.commands.arguments import INT64_MAX
 from respkv.commands.common.glob import Matcher
@@ -29,6 +29,8 @@ from respkv.keyspace.keyspace import Keyspace
 
 MARKER: Final = b"respkv:restore:unfinished"
 PROGRESS_KEYS: Final = 1_000
+# As the rule `reset`, which would also give each user the flag sanitize-payload
+_RESET_RULES: Final = (b"resetpass", b"resetkeys", b"resetchannels", b"clearselectors", b"-@all")
 
 
 @dataclass
@@ -76,8 +78,8 @@ def unfinished_restore(router: Router, request: str) -> int | None:
     keys = router.retrying(lambda: _count_keys(router))
     if keys:
         raise BackupError(
-            f"the target is not empty: it has {keys:,} keys. Restore into a new deployment, or "
-            "bring keys back into this one with --match PATTERN ('*' for all)"
+            f"the target is not empty: it has {keys:,} key{'s' * (keys != 1)}. Restore into a new "
+            "deployment, or bring keys back into this one with --match PATTERN ('*' for all)"
         )
     return None
 
@@ -116,7 +118,7 @@ class Restore:
         self._now_ms = 1000 * seconds + microseconds // 1000
         if options.shifts_deadlines:
             outcome.shift_ms = max(0, self._now_ms - self._cut.time_ms)
-        evicted = self._evictions() if is_full else 0
+        evicted = self._evictions() if is_full else {}
         with progress_bar("restoring", None, " keys") as bar:
             for position in range(len(self._history.partitions)):
                 self._restore_partition(position, writer, request, bar)
@@ -124,7 +126,7 @@ class Restore:
         outcome.kept = writer.kept
         outcome.keys -= writer.kept
         if is_full:
-            self._finish(evicted)
+            self._finish(request, evicted)
 
     def _restore_partition(self, position: int, writer: KeyWriter, request: str, bar: Any) -> None:
         partitions, options = self._history.partitions, self._options
@@ -132,16 +134,21 @@ class Restore:
         databases = self._databases_of(keyspace)
         if not (self.outcome.has_begun or options.is_dry_run):
             if options.matches is None:
-                marker = json.dumps({"request": request, "time_ms": self._cut.time_ms})
-                self._router.call(b"SET", MARKER, marker, key=MARKER)
+                self._mark(request)
             self.outcome.has_begun = True
         keys = sum([len(database.keys) for _, database in databases])
         bar.total = (bar.n + keys) * len(partitions) // (position + 1)  # an estimate
+        # The log's last offset: if the clock was corrected after the cut, the earlier one is wrong.
+        offset_ms = partitions[position].log_range.offset_ms
         for db, database in databases:
             writer.select(db)
-            self._write_database(writer, database, keyspace.clock_offset_ms, bar.update)
+            self._write_database(writer, database, offset_ms, bar.update)
         writer.select(0)
         self._note_state(keyspace)
+
+    def _mark(self, request: str) -> None:
+        marker = json.dumps({"request": request, "time_ms": self._cut.time_ms})
+        self._router.call(b"SET", MARKER, marker, key=MARKER)
 
     def _databases_of(self, keyspace: Keyspace) -> list[tuple[int, Database]]:
         """Return the databases to restore, each with its number in the target.
@@ -203,16 +210,16 @@ class Restore:
         if keyspace.users.version > self._users.version:
             self._users = keyspace.users
 
-    def _evictions(self) -> int:
-        """Return the most keys that a node of the target has evicted."""
-        counts = [0]
+    def _evictions(self) -> dict[Address, int]:
+        """Return how many keys each reachable node of the target has evicted."""
+        counts = {}
         for address in self._router.nodes:
             with suppress(Unreachable):
                 info = self._router.call_once(address, b"INFO", b"stats")
-                counts.append(int(parse_info(info.decode())["evicted_keys"]))
-        return max(counts)
+                counts[address] = int(parse_info(info.decode())["evicted_keys"])
+        return counts
 
-    def _finish(self, evicted_before: int) -> None:
+    def _finish(self, request: str, evicted_before: dict[Address, int]) -> None:
         """Restore functions and users, and remove the marker."""
         router, outcome = self._router, self.outcome
         users = self._new_users() if self._options.restores_users else {}
@@ -220,7 +227,8 @@ class Restore:
         outcome.users = list(map(_text, users))
         if self._options.is_dry_run:
             return
-        if self._evictions() > evicted_before:
+        if any([count > evicted_before.get(at, count) for at, count in self._evictions().items()]):
+            self._mark(request)  # the marker may be among them, and the next run needs it
             raise BackupError("the target has evicted keys to free memory: raise its maxmemory")
         for library in self._libraries.by_name.values():
             router.call(b"FUNCTION", b"LOAD", b"REPLACE", library.code)
@@ -242,7 +250,7 @@ class Restore:
 
 
 def _set_user(name: bytes, rules: bytes) -> list[bytes]:
-    return [b"ACL", b"SETUSER", name, b"reset", *joined_selectors(rules.split())]
+    return [b"ACL", b"SETUSER", name, *_RESET_RULES, *joined_selectors(rules.split())]
 
 
 def _text(name: bytes) -> str:

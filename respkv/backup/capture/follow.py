@@ -19,6 +19,7 @@ from respkv.backup.capture.recorder import (
     Retrier,
     Unavailable,
 )
+from respkv.backup.errors import Damaged
 from respkv.backup.generation import Head
 from respkv.backup.retention import prune
 from respkv.backup.store.interface import Store
@@ -101,17 +102,17 @@ class Follower:
         while not self._stop.is_set():
             began = time.monotonic()
             has_backlog = self._continue()
+            if self._next is not None and self._next.done():
+                self._switch(self._next)
+            self._prune()
             if self._next is None and self._needs_base():
                 self._next = self._thread.submit(self._take_base, self._nodes.addresses())
-            self._prune()
             seconds = 0 if has_backlog else max(0, began + ROUND_SECONDS - time.monotonic())
             if self._next is None or self._current is not None:
                 self._stop.wait(seconds)
             else:  # there is nothing else to do, so publish the base as soon as it is complete
                 with suppress(TimeoutError):
                     self._next.exception(seconds)
-            if self._next is not None and self._next.done():
-                self._switch(self._next)
         self._finish()
 
     def _continue(self) -> bool:
@@ -137,11 +138,11 @@ class Follower:
         return not is_current
 
     def _end_generation(self, cause: Discontinuity, stored_ms: int) -> None:
-        self._current = None
+        self._current, self._gap = None, str(cause)
         if isinstance(cause, ClockChanged):
             self._report("clock", f"{cause}: taking a new base")
         else:
-            self._gap, self._gap_ms = str(cause), now_ms()
+            self._gap_ms = now_ms()
             self._report("gap", f"gap after {format_time(stored_ms)}: {cause}; taking a new base")
 
     def _needs_base(self) -> bool:
@@ -160,10 +161,16 @@ class Follower:
             return take_base(self._store, nodes, self._newest, retrier)
 
     def _switch(self, taken: "Future[Recorder]") -> None:
-        """Publish the new generation, and continue that one."""
+        """Publish the new generation, and continue that one.
+
+        The current one must first reach the new one's start, or the time between would be lost.
+        """
         self._next = None
         try:
             recorder = taken.result()
+            if self._current is not None and self._current.head.end_ms < recorder.head.start_ms:
+                self._next = taken
+                return
             self._nodes.ids, recorder.nodes = recorder.nodes.ids, self._nodes
             recorder.advance()
         except Cancelled:
@@ -183,8 +190,11 @@ class Follower:
             return
         if time.monotonic() >= self._prunes_at:
             self._prunes_at = time.monotonic() + min(PRUNE_SECONDS, self._options.keep_ms / 1000)
-            for head in prune(self._store, self._options.keep_ms, 1, is_dry_run=False):
-                self._report("pruned", f"deleted generation {head.number}")
+            try:
+                for head in prune(self._store, self._options.keep_ms, 1, is_dry_run=False):
+                    self._report("pruned", f"deleted generation {head.number}")
+            except Damaged as damage:  # of an old generation: no reason to stop storing writes
+                self._report("damaged", f"cannot prune: {damage}; delete that generation's folder")
 
     def _finish(self) -> None:
         recorder = self._current

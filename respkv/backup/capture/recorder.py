@@ -4,6 +4,7 @@ import threading
 import time
 from collections.abc import Callable
 from typing import Final
+from zlib import crc32
 
 from respkv.admin.client import Refused, Unreachable
 from respkv.admin.formatting import number_ranges
@@ -135,7 +136,7 @@ class Recorder:
         head, log_range = self.head, LogRange()
         sizes: list[int] = []
         chunks: list[bytes] = []
-        buffered = 0
+        buffered = crc = 0
 
         def store_part() -> None:
             name = generation.snapshot_name(head.number, replica.partition, len(sizes) + 1)
@@ -150,7 +151,7 @@ class Recorder:
             for number, chunk in enumerate(snapshot.chunks()):
                 log_range.add_snapshot_chunk(snapshot.name.index, snapshot.name.term, chunk, number)
                 chunks.append(chunk)
-                buffered += len(chunk)
+                buffered, crc = buffered + len(chunk), crc32(chunk, crc)
                 if buffered >= OBJECT_BYTES:
                     store_part()
                     buffered = 0
@@ -158,6 +159,7 @@ class Recorder:
                 store_part()
         head.ranges.append(log_range)
         head.snapshot_parts.append(len(sizes))
+        head.snapshot_crcs.append(crc)
 
     # --- the log -----------------------------------------------------------------------------
 
@@ -296,10 +298,11 @@ class Recorder:
         """
         self._store_blocks()
         generation.write_head(self._store, self.head)
+        if not self._is_published:  # before the hold moves on: the previous generation needs it
+            generation.mark_complete(self._store, self.head.number)
         if is_following:
             self.nodes.broadcast(*self._hold("follow", 0))
         if not self._is_published:
-            generation.mark_complete(self._store, self.head.number)
             self._is_published = True
             self.release_base_hold()
         self.nodes.broadcast("STORED", self.head.end_ms, int(is_following), gap_ms)

@@ -4,6 +4,7 @@ Nothing in the log links them, so they are matched by order and time. Cluster cl
 command to every node, and each node flushes all partitions: one call may be several flushes.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
@@ -57,12 +58,14 @@ def _flushes_near(partition: PartitionHistory, time_ms: int) -> list[_Flush]:
 
 def each_flush_once(writes: Iterable[Write]) -> Iterator[Write]:
     """Yield writes that are ordered by time, but only the first entry of each flush."""
-    flushed: set[int] = set()  # the partitions that the current flush has reached
-    began_ms = 0
+    counts: Counter[int] = Counter()  # of recent flushes by partition; their entries may interleave
+    shown = began_ms = 0
     for write in writes:
         if write.name in FLUSHES:
-            if write.id.partition not in flushed and write.time_ms - began_ms <= FAN_OUT_MS:
-                flushed.add(write.id.partition)
+            if write.time_ms - began_ms > FAN_OUT_MS:
+                counts, shown = Counter(), 0
+            counts[write.id.partition] += 1
+            if counts[write.id.partition] <= shown:
                 continue
-            flushed, began_ms = {write.id.partition}, write.time_ms
+            shown, began_ms = shown + 1, write.time_ms
         yield write

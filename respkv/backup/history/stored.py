@@ -12,7 +12,7 @@ from contextlib import ExitStack, closing
 from functools import partial
 from typing import Final
 
-from respkv.backup.catalog import Catalog, ContinuityCheck, read_log
+from respkv.backup.catalog import Catalog, ContinuityCheck, check_snapshots, read_log
 from respkv.backup.errors import BackupError, Damaged, OutOfRange
 from respkv.backup.generation import Head, LogHeader, folder_name, log_name
 from respkv.backup.history.cut import (
@@ -151,11 +151,9 @@ class StoredHistories:
             raise NewerFormat(location, f"commands of semantics {head.semantics}")
         spool = self._resources.enter_context(closing(Spool(len(head.ranges))))
         check, intact_ms, skew_ms = ContinuityCheck(store, head), 0, head.skew_ms
-        parts = [name for at in range(len(head.ranges)) for name in head.snapshot_names(at)]
         try:
             with progress_bar("reading", head.total_bytes, "B") as bar:
-                for records in read_objects(store, parts):
-                    bar.update(sum(map(len, records)))
+                check_snapshots(store, head, bar.update)
                 for header, blocks in read_log(store, head):
                     for block in blocks:
                         partition, entries = check.add(block)

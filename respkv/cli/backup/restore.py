@@ -136,7 +136,9 @@ def _read(
         history = history_of_directories(options.from_dir, options.accept_loss, resources)
         if options.before:
             return history, cut_before(history, options.before)
-        return history, cut_at(history, time_ms) if time_ms and options.at else cut_at_end(history)
+        if options.at and time_ms is not None:
+            return history, cut_at(history, time_ms)
+        return history, cut_at_end(history)
     store = open_store(options.url)
     stored = StoredHistories(store, read_catalog(store), resources)
     if options.before:
