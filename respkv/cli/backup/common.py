@@ -128,4 +128,6 @@ def _explain(error: Exception) -> str:
         return f"{text}. Log in as an administrator, with --user and --password."
     if text.startswith("OOM"):
         return f"the target is out of memory ({text}): raise its maxmemory."
+    if "exceeds the replication limit" in text:
+        return f"one element of a key is too large ({text}): choose a standalone server as target."
     return f"{text}."
