@@ -4,6 +4,7 @@ Each bug is a text replacement in a copy of the source. `python -m tests.planted
 """
 
 from tests.planted_bugs import (
+    backup,
     blocking,
     clocks,
     consensus,
@@ -31,4 +32,5 @@ BUGS = [
     *rollback.BUGS,
     *security.BUGS,
     *memory.BUGS,
+    *backup.BUGS,
 ]

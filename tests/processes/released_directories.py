@@ -1,4 +1,4 @@
-"""Checks that data directories of released versions open intact, and that a node can then join.
+"""Checks that data directories of released versions restore and open intact, and can then grow.
 
 python -m tests.processes.released_directories FOLDER
 
@@ -48,6 +48,23 @@ def check(fill: Path, expected: Path, port: int, *options: str) -> str:
             check=False,
         )
     return (done.stdout + done.stderr).strip().splitlines()[-1]
+
+
+def check_restore(fill: Path, folder: Path, name: str) -> str:
+    """Restore a standalone server's directory, or those of a cluster, and check the result."""
+    directories = sorted({path.parent for path in (folder / name).rglob("wal-*")})
+    with ServerProcess(folder / "restored") as server:
+        restore = [sys.executable, "-m", "respkv", "restore", "--port", str(server.port)]
+        done = subprocess.run(
+            [*restore, "--from-dir", *directories],
+            capture_output=True,
+            text=True,
+            timeout=WAIT_TIMEOUT_SECONDS,
+            check=False,
+        )
+        if done.returncode != 0:
+            return done.stderr.strip()
+        return check(fill, folder / f"{name}.json", server.port)
 
 
 def check_one(fill: Path, folder: Path) -> str:
@@ -167,8 +184,10 @@ def main() -> int:
             folder = Path(scratch)
             with tarfile.open(archive) as packed:
                 packed.extractall(folder, filter="data")
-            kind = check_one if archive.name.startswith("one") else check_three
-            verdict = kind(source / "fill.py", folder)
+            name = archive.name.partition(".")[0]
+            verdict = check_restore(source / "fill.py", folder, name)
+            if verdict == INTACT:
+                verdict = (check_one if name == "one" else check_three)(source / "fill.py", folder)
         print(f"{archive.relative_to(source)}: {verdict}", flush=True)
         wrong = wrong or verdict != INTACT
     return int(wrong)

@@ -1,0 +1,52 @@
+"""Writes a small backup in this release's format, which `test_format.py` keeps restoring.
+
+python -m tests.backup.format_fixture
+
+Run it once for each new format, and never change the fixture of a released one.
+"""
+
+import sys
+import tarfile
+import tempfile
+from pathlib import Path
+
+from respkv.backup.objects import VERSION
+from tests.backup.deployment import Deployment
+from tests.backup.tools import create
+from tests.backup.workload import write_sample
+from tests.harness.local_cluster import LocalCluster
+
+FIXTURES = Path(__file__).with_name("fixtures")
+
+
+def write_later(deployment: Deployment) -> None:
+    """Change the sample with writes that the fixture holds in its log."""
+    deployment.run("INCR counter", "LPOP list", "HSET hash c 3", "ZADD zset 2 two", "SADD set d")
+    deployment.run("FCALL sample_add 1 counter", key_at=3)
+    with deployment.connect(deployment.router()("stream")) as client:
+        client.pipeline("MULTI", "XADD stream 4-1 d 4", "XACK stream group 2-1", "EXEC")
+    deployment.call("ACL", "SETUSER", "later", "on", "nopass", "+ping")
+
+
+def _anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:
+    return member.replace(uid=0, gid=0, uname="", gname="", deep=False)
+
+
+def main() -> int:
+    """Write the archive, unless it exists."""
+    with tempfile.TemporaryDirectory() as scratch:
+        url = Path(scratch) / "backup"
+        with LocalCluster(Path(scratch), "--cluster-partitions", "2") as nodes:
+            deployment = Deployment(*nodes.nodes)
+            write_sample(deployment)
+            for node in nodes.nodes:
+                node.call("SAVE")
+            write_later(deployment)
+            create(url, deployment)
+        with tarfile.open(FIXTURES / f"format-{VERSION}.tar.xz", "x:xz") as archive:
+            archive.add(url / "generation-00000001", "generation-00000001", filter=_anonymous)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

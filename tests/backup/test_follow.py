@@ -1,0 +1,274 @@
+"""`respkv backup follow`: restarts, gaps, changes of the deployment, and pruning beside it."""
+
+import shutil
+import stat
+
+import pytest
+
+from respkv.backup.times import format_time, now_ms
+from tests.backup.deployment import Deployment
+from tests.backup.tools import (
+    Follow,
+    create,
+    fail,
+    logged_writes,
+    quiet_moment,
+    refused_restore,
+    restore_into,
+    run,
+    succeed,
+)
+from tests.conftest import ServerProcess
+from tests.harness.wait import wait_until
+from tests.processes.injection.wrong_clock import set_clock
+
+pytestmark = pytest.mark.system
+
+DAY_MS = 86_400_000
+
+
+def restored_value(target, *arguments):
+    target.clear()
+    restore_into(target, *arguments)
+    return target.run("GET key")[0]
+
+
+def kept_bytes(deployment):
+    return int(deployment.info("respkv_backup_kept_bytes"))
+
+
+def test_a_restart_resumes_without_a_gap_after_snapshots_and_a_node_restart(target, url, tmp_path):
+    with ServerProcess(tmp_path / "data") as server, Follow(url, server.port) as follow:
+        source, moments = Deployment(server), {}
+        follow.kill()
+        for value in (b"1", b"2", b"3"):
+            source.run(("SET", "key", value))
+            moments[value] = quiet_moment()
+            source.run("SET key between")
+            source.call("SAVE")
+            if value == b"2":
+                server.stop()
+                server.start()
+        assert kept_bytes(source) > 0
+        follow.start()
+        source.run("SET key last")
+        follow.stop()
+        wait_until(lambda: not list(server.directory.glob("backup-log-*")))
+    assert len(succeed("backup", "list", url)["generations"]) == 1
+    assert restored_value(target, url) == b"last"
+    for value, moment in moments.items():
+        assert restored_value(target, url, "--at", moment) == value
+
+
+def test_beyond_backup_keep_bytes_writes_continue_and_the_gap_is_reported(source, target, url):
+    source.run("SET key early")
+    source.call("CONFIG", "SET", "backup-keep-bytes", "10kb")
+    try:
+        with Follow(url, source.port) as follow:
+            follow.stop()
+            source.run(("SET", "key", "x" * 20_000))
+            lost = quiet_moment()
+            source.run("SET key late")
+            source.call("SAVE")
+            assert kept_bytes(source) == 0
+            assert "exceeds backup-keep-bytes" in source.servers[0].log.read_text()
+            assert source.info("respkv_backup_gap_age_seconds") == "-1"
+            follow.start()
+            follow.stop()
+    finally:
+        source.call("CONFIG", "SET", "backup-keep-bytes", "1gb")
+    assert "no longer have the entries" in follow.events("gap")[0]
+    assert float(source.info("respkv_backup_gap_age_seconds")) >= 0
+    listed = succeed("backup", "list", url)
+    (gap,) = listed["gaps"]
+    assert gap["start"] < lost < gap["end"]
+    assert "no longer have the entries" in gap["cause"]
+    assert "outside the stored range" in refused_restore(target, url, "--at", lost)
+    assert restored_value(target, url, "--at", gap["start"]) == b"early"
+    assert restored_value(target, url) == b"late"
+
+
+def test_a_running_follow_is_the_only_writer_and_its_files_are_private(source, url):
+    assert source.info("respkv_backup_age_seconds") == "-1"
+    create(url, source)
+    assert float(source.info("respkv_backup_age_seconds")) >= 0
+    assert source.info("respkv_backup_follow_age_seconds") == "-1"
+    with Follow(url, source.port) as follow:
+        error = fail("backup", "create", url, "--port", source.port)
+        assert f"already has a writer (process {follow.process.pid} on " in error
+        follow.wait(lambda: 0 <= float(source.info("respkv_backup_follow_age_seconds")) < 2)
+    source.run("SET key value")
+    source.call("SAVE")
+    kept = list(source.servers[0].directory.glob("backup-log-*"))
+    for path in (url, *url.rglob("*"), *kept):
+        assert stat.S_IMODE(path.stat().st_mode) == (0o700 if path.is_dir() else 0o600), path
+    assert kept_bytes(source) > 0
+    assert len(succeed("backup", "release", "--port", source.port)["released"]) == 1
+    source.run("SET key other")
+    source.call("SAVE")
+    assert (kept_bytes(source), source.info("respkv_backup_follow_age_seconds")) == (0, "-1")
+
+
+def test_a_store_that_fails_loses_no_write(source, target, url):
+    with Follow(url, source.port) as follow:
+        follow.kill()
+        (url / "generation-00000001" / "head.new").unlink(missing_ok=True)
+        (url / "generation-00000001" / "head.new").symlink_to("/dev/full")
+        source.run("SET key early")
+        moment = quiet_moment()
+        follow.launch()
+        wait_until(lambda: follow.process.poll() is not None)
+        assert follow.process.returncode == 1
+        assert "the disk is full" in follow.output()
+        source.run("SET key late")
+        source.call("SAVE")
+        follow.start()
+    assert follow.events("gap") == []
+    assert restored_value(target, url, "--at", moment) == b"early"
+
+
+def test_another_deployment_is_refused(source, target, url):
+    create(url, source)
+    message = "is not the deployment that this backup holds"
+    assert message in fail("backup", "create", url, "--port", target.port)
+    follow = Follow(url, target.port)
+    follow.launch()
+    try:
+        wait_until(lambda: follow.process.poll() is not None)
+    finally:
+        follow.kill()
+    assert follow.process.returncode == 1
+    assert message in follow.output()
+    assert len(succeed("backup", "list", url)["generations"]) == 1
+
+
+def test_a_rolled_back_directory_begins_a_new_generation(target, url, tmp_path):
+    with ServerProcess(tmp_path / "data") as server:
+        source = Deployment(server)
+        create(url, source)
+        copy = shutil.copytree(server.directory, tmp_path / "copy", ignore=_spares)
+        source.run("SET key undone", "SET only-undone 1")
+        for _ in range(3):
+            source.run("INCR count")
+        create(url, source)
+    shutil.rmtree(server.directory)
+    copy.rename(server.directory)
+    with server:
+        for _ in range(10):  # the new log is longer, so only the entries show the difference
+            source.run("SET key new")
+        with Follow(url, server.port) as follow:
+            assert "was rolled back" in follow.events("gap")[0]
+    assert restored_value(target, url) == b"new"
+    assert target.all_keys() == {(0, b"key")}
+
+
+def _spares(_, names):
+    return [name for name in names if name.startswith("spare-") or name.endswith(".new")]
+
+
+def test_a_server_is_followed_as_it_grows_into_replicated_mode(target, url, tmp_path):
+    with ServerProcess(tmp_path / "data") as server, Follow(url, server.port) as follow:
+        source = Deployment(server)
+        source.run("SET key alone")
+        moment = quiet_moment()
+        assert run("cluster", "grow", "--port", server.port).status == 0
+        source.run("SET key grown")
+        follow.stop()
+    (generation,) = succeed("backup", "list", url)["generations"]
+    assert generation["mode"] == "replicated"
+    assert restored_value(target, url, "--at", moment) == b"alone"
+    assert restored_value(target, url) == b"grown"
+
+
+def test_after_a_clock_correction_times_and_deadlines_follow_the_new_clock(target, url, tmp_path):
+    server = ServerProcess(tmp_path / "data", program=("tests.processes.injection.faulty_server",))
+    server.directory.with_name("data.clock").write_bytes(bytes(8))
+    set_clock(server.directory, -DAY_MS)
+    with server:
+        source, follow = Deployment(server), Follow(url, server.port)
+        source.run("SET key early EX 3600", "SET mark 1")
+        create(url, source)
+        follow.launch()
+        try:
+            follow.wait(lambda: follow.events("resumed"))
+            set_clock(server.directory, 0)
+            follow.wait(lambda: follow.events("base"))
+            source.run("SET key wanted KEEPTTL")
+            moment = quiet_moment()
+            source.run("SET key late KEEPTTL")
+            follow.stop()
+        finally:
+            follow.kill()
+    assert (len(follow.events("clock")), follow.events("gap")) == (1, [])
+    assert "clock was corrected" in succeed("backup", "list", url)["gaps"][0]["cause"]
+    assert restored_value(target, url, "--at", moment) == b"wanted"
+    assert 3000 < target.run("TTL key")[0] <= 3600
+    directory = "--from-dir", server.directory
+    (mark,) = logged_writes(*directory, "--match", "mark")
+    assert restored_value(target, *directory, "--before", mark["id"]) == b"early"
+    assert 3000 < target.run("TTL key")[0] <= 3600
+
+
+def test_a_frozen_leader_does_not_stop_the_backup(replicated_nodes, target, url):
+    leader, others = replicated_nodes.leader(), replicated_nodes.followers()
+    with Follow(url, leader.port) as follow:
+        leader.pause()
+        try:
+            wait_until(lambda: any(each.info("replication")["role"] == "master" for each in others))
+            wait_until(lambda: others[0].call("SET", "key", "value") == b"OK")
+            follow.wait_current()
+        finally:
+            leader.resume()
+    assert restored_value(target, url) == b"value"
+
+
+def test_new_bases_leave_no_gap_and_pruning_beside_follow_keeps_the_retention(source, target, url):
+    def generations():
+        return succeed("backup", "list", url)["generations"]
+
+    def write_until_base(count):
+        while len(follow.events("base")) < count:
+            source.run("INCR key")
+            source.call("SAVE")  # so each base begins as late as it can
+
+    with Follow(url, source.port, "--base-every", "0s") as follow:
+        write_until_base(3)
+        assert succeed("backup", "list", url)["gaps"] == []
+        assert succeed("backup", "prune", url, "--keep", "1h")["deleted"] == []
+        planned = succeed("backup", "prune", url, "--keep-last", "2", "--dry-run")["deleted"]
+        assert planned[0] == generations()[0]
+        assert succeed("backup", "prune", url, "--keep", "0s")["deleted"][0] == planned[0]
+        assert generations()[0]["generation"] >= 3
+        source.run("SET key last")
+        follow.stop()
+    assert succeed("backup", "verify", url)["ok"]
+    assert restored_value(target, url) == b"last"
+
+
+def test_follow_prunes_and_outlives_a_damaged_old_generation(source, url):
+    for _ in range(3):
+        create(url, source)
+    (url / "generation-00000001" / "head").write_bytes(b"")
+    with Follow(url, source.port, "--keep", "0s") as follow:
+        follow.wait(lambda: follow.events("damaged"))
+        shutil.rmtree(url / "generation-00000001")
+        follow.wait(lambda: follow.events("pruned") == ["deleted generation 2"])
+
+
+def test_log_finds_writes_by_time_command_and_key_once_each(source, url):
+    began = format_time(now_ms() - 1000)
+    source.run("SET user:1 secret", "DEL other")
+    create(url, source)
+    moment = quiet_moment()
+    source.run("HSET user:2 field secret", "DEL user:1", db=2)
+    create(url, source)  # it overlaps the first generation
+
+    def found(*options):
+        writes = logged_writes(url, *options)
+        return [f"{each['db']} {each['command']} {' '.join(each['keys'])}" for each in writes]
+
+    everything = ["0 SET user:1", "0 DEL other", "2 HSET user:2", "2 DEL user:1"]
+    assert found() == found("--since", began) == everything
+    assert (found("--until", moment), found("--since", moment)) == (everything[:2], everything[2:])
+    assert found("--command", "del", "--match", "user:*") == found("--limit", 1) == everything[3:]
+    assert "secret" not in run("backup", "log", url).out

@@ -1,0 +1,223 @@
+"""`respkv backup create` and `respkv restore`, within and between the modes."""
+
+import itertools
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from respkv.backup.restore import MARKER
+from respkv.backup.times import now_ms
+from tests.backup.deployment import Deployment
+from tests.backup.tools import (
+    Follow,
+    create,
+    fail,
+    logged_writes,
+    refused_restore,
+    restore_into,
+    run,
+    wait_past,
+)
+from tests.backup.workload import FAR_DEADLINE_MS, write_sample
+from tests.conftest import ServerProcess
+from tests.harness.wait import wait_until
+
+pytestmark = pytest.mark.system
+
+
+def fill(deployment, count, size=100):
+    deployment.run(*[("SET", f"key:{number}", "x" * size) for number in range(count)])
+
+
+def test_data_functions_and_users_pass_through_all_modes(
+    source, cluster, replicated, target, tmp_path
+):
+    write_sample(source)
+    expected = source.state()
+    for number, (one, other) in enumerate(
+        itertools.pairwise([source, cluster, replicated, target])
+    ):
+        create(tmp_path / str(number), one)
+        result = restore_into(other, tmp_path / str(number))
+        assert (result["keys"], result["users"]) == (len(expected.keys), ["reader"])
+        assert other.state() == expected
+
+
+def test_create_under_writes_stores_one_moment_with_all_earlier_writes(cluster, target, url):
+    stop, acknowledged = threading.Event(), []
+
+    def write_a_chain():
+        port_of = cluster.router()
+        clients = {port: cluster.connect(port) for port in cluster.ports}
+        while not stop.is_set():
+            key = str(len(acknowledged))
+            assert clients[port_of(key)].call("SET", key, "") == b"OK"
+            acknowledged.append(now_ms())
+        for client in clients.values():
+            client.close()
+
+    with ThreadPoolExecutor(1) as pool:
+        writing = pool.submit(write_a_chain)
+        try:
+            wait_until(lambda: len(acknowledged) > 30 or writing.done())
+            cluster.call("SAVE")
+            before = len(acknowledged)
+            create(url, cluster)
+            after = len(acknowledged)
+            wait_until(lambda: len(acknowledged) > after + 5 or writing.done())
+        finally:
+            stop.set()
+        writing.result()
+    bound_ms = int(restore_into(target, url)["exactness"].split("within ")[1].split()[0])
+    numbers = {int(key) for _, key in target.all_keys()}
+    first_absent = next(number for number in itertools.count() if number not in numbers)
+    assert before <= first_absent <= after + 1
+    if max(numbers) > first_absent:  # allowed only for writes that were this close
+        assert acknowledged[max(numbers) - 1] - acknowledged[first_absent] <= bound_ms
+
+
+def test_several_databases_need_db_to_go_into_cluster_mode(source, cluster, target, url):
+    source.run("SET zero 0")
+    source.run("SET three 3", db=3)
+    create(url, source)
+    assert "database 0, 3" in refused_restore(cluster, url)
+    restore_into(cluster, url, "--db", "3")
+    assert cluster.all_keys() == {(0, b"three")}
+    assert "it has 1 key" in refused_restore(cluster, url, "--db", "3")
+    restore_into(target, url)
+    assert target.all_keys() == {(0, b"zero"), (3, b"three")}
+
+
+def test_large_values_of_every_type_are_restored_whole(source, cluster, url):
+    items = [b"%d\xff" % number * 80 for number in range(4_100)]
+    source.run(
+        ("SET", b"", b"".join(items)),
+        ("RPUSH", b"list\0", *items),
+        ("SADD", "set", *items),
+        ("HSET", "hash", *items, *items[::-1]),
+        ("ZADD", "zset", *[word for each in items for word in ("0.1", each)], "-inf", "low"),
+        ("HSET", "few fields", "field", b"".join(items)),
+        *[("XADD", "stream", f"{at}-1", "field", item) for at, item in enumerate(items)],
+        ("PEXPIREAT", "set", str(FAR_DEADLINE_MS)),
+    )
+    source.run("XGROUP CREATE stream group 0", key_at=2)
+    source.run("XREADGROUP GROUP group reader COUNT 5 STREAMS stream >", key_at=7)
+    source.run("XDEL stream 0-1 2-1 4099-1")
+    create(url, source)
+    restore_into(cluster, url)
+    assert cluster.state() == source.state()
+    cluster.run("DEL set", "RPUSH list\0 changed")
+    assert restore_into(cluster, url, "--match", "[ls][ie][st]*", "--keep-existing")["kept"] == 1
+    assert cluster.all_keys() == source.all_keys()
+    assert cluster.run("SCARD set", "LLEN list\0") == [4_100, 4_101]
+
+
+def test_match_brings_keys_back_into_a_live_deployment(source, url):
+    source.run("SET user:1 old", "HSET user:2 old 1", "RPUSH user:3 old", "SET other old")
+    source.call("ACL", "SETUSER", "deleted")
+    create(url, source)
+    source.run("SET user:1 new", "HSET user:2 new 1", "DEL user:3", "SET other new", "SET user:4 x")
+    source.call("ACL", "DELUSER", "deleted")
+    reads = "GET user:1", "HKEYS user:2", "LRANGE user:3 0 -1", "GET other", "GET user:4"
+    result = restore_into(source, url, "--match", "user:*", "--keep-existing")
+    assert (result["keys"], result["kept"]) == (1, 2)
+    assert source.run(*reads) == [b"new", [b"old", b"new"], [b"old"], b"new", b"x"]
+    assert restore_into(source, url, "--match", "user:*")["keys"] == 3
+    assert source.run(*reads) == [b"old", [b"old"], [b"old"], b"new", b"x"]
+    assert source.call("ACL", "USERS") == [b"default"]
+
+
+def test_a_dry_run_reports_what_a_restore_does_and_writes_nothing(source, target, url):
+    write_sample(source)
+    create(url, source)
+    empty = target.state()
+    shown = run("restore", url, "--dry-run", "--port", target.port).out
+    assert "Nothing was written" in shown
+    planned = restore_into(target, url, "--dry-run")
+    assert target.state() == empty
+    assert restore_into(target, url) == planned | {"dry_run": False}
+
+
+def test_keys_that_have_expired_since_come_back_only_with_shifted_deadlines(source, target, url):
+    source.run("SET lasting value EX 1000", "SET gone value PX 1")
+    with Follow(url, source.port) as follow:
+        source.run("SET brief value PX 1500", "SET mark 1")
+        deadline_ms, lasting_ms = source.run("PEXPIRETIME brief", "PEXPIRETIME lasting")
+        source.run("DEL mark")
+        follow.stop()
+    wait_past(deadline_ms)
+    before = "--before", logged_writes(url, "--command", "del")[0]["id"]
+    assert restore_into(target, url, *before)["expired"] == 1
+    assert target.run("PEXPIRETIME brief", "PEXPIRETIME lasting") == [-2, lasting_ms]
+    target.clear()
+    result = restore_into(target, url, *before, "--shift-deadlines")
+    assert (result["keys"], result["expired"]) == (3, 0)
+    assert target.run("PEXPIRETIME lasting") == [lasting_ms + result["shift_ms"]]
+
+
+def test_users_are_restored_without_locking_the_restore_out(target, url, tmp_path):
+    with ServerProcess(tmp_path / "data") as server:
+        source = Deployment(server)
+        source.run("SET key value")
+        source.call("ACL", "SETUSER", "admin", "on", ">theirs", "~*", "+@all")
+        source.call("ACL", "SETUSER", "default", "resetpass", ">secret")
+        create(url, source, "--password", "secret")
+    assert restore_into(target, url, "--no-users")["users"] == []
+    assert target.call("ACL", "USERS") == [b"default"]
+    target.clear()
+    target.call("ACL", "SETUSER", "admin", "on", ">own", "~*", "+@all")
+    target.login = "admin", "own"
+    try:
+        result = restore_into(target, url)
+        assert (result["users"], result["kept_users"]) == (["default"], ["admin"])
+        assert target.servers[0].ask(b"GET key").startswith(b"-NOAUTH")
+        assert target.servers[0].ask(b"AUTH secret") == b"+OK\r\n"
+        assert target.all_keys() == {(0, b"key")}
+    finally:
+        target.call("ACL", "SETUSER", "default", "nopass")
+
+
+@pytest.mark.parametrize(
+    ("policy", "message"), [("noeviction", "out of memory"), ("allkeys-lru", "has evicted keys")]
+)
+def test_a_restore_that_exceeds_maxmemory_says_so_and_can_be_run_again(
+    source, target, url, policy, message
+):
+    source.run("RPUSH list a b")
+    fill(source, 800, size=10_000)
+    create(url, source)
+    target.call("CONFIG", "SET", "maxmemory", "2mb", "maxmemory-policy", policy)
+    try:
+        error = fail("restore", url, "--port", target.port)
+    finally:
+        target.call("CONFIG", "SET", "maxmemory", "0", "maxmemory-policy", "noeviction")
+    assert message in error
+    assert "run the same command again" in error
+    assert "holds an unfinished restore" in refused_restore(target, url, "--every-write")
+    restore_into(target, url)
+    assert target.state() == source.state()
+
+
+@pytest.mark.parametrize("mode", ["cluster", "replicated"])
+def test_a_restore_survives_the_death_of_a_leader(source, url, mode, request):
+    target, nodes = request.getfixturevalue(mode), request.getfixturevalue(f"{mode}_nodes")
+    source.run(*[f"RPUSH list:{number} a b" for number in range(300)])
+    fill(source, 1_500, size=4_000)
+    create(url, source)
+    leader = nodes.leader_of(MARKER) if mode == "cluster" else nodes.leader()
+
+    def kill_once_begun():
+        wait_until(lambda: leader.call("DBSIZE") > 0)
+        leader.kill()
+
+    with ThreadPoolExecutor(1) as pool:
+        killing = pool.submit(kill_once_begun)
+        try:
+            restore_into(Deployment(leader), url)
+            killing.result()
+            nodes.wait_ready()
+            assert target.state() == source.state()
+        finally:
+            killing.result()
+            nodes.start(leader)

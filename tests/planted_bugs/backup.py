@@ -1,0 +1,38 @@
+"""Planted bugs in backups and restores."""
+
+from tests.planted_bugs.bug import PlantedBug
+
+FOLLOW = "tests/backup/test_follow.py::"
+
+BUGS = [
+    PlantedBug(
+        "backup joins the logs of two histories",
+        "backup/capture/recorder.py",
+        [("if position_of(entries[known]) != log_range.last:", "if False:")],
+        test=FOLLOW + "test_a_rolled_back_directory_begins_a_new_generation",
+    ),
+    PlantedBug(
+        "backup moves its hold before the head is stored",
+        "backup/capture/recorder.py",
+        [
+            (
+                "        generation.write_head(self._store, self.head)\n",
+                '        self.nodes.broadcast(*self._hold("follow", 0))\n'
+                "        generation.write_head(self._store, self.head)\n",
+            )
+        ],
+        test=FOLLOW + "test_a_store_that_fails_loses_no_write",
+    ),
+    PlantedBug(
+        "snapshot replaces entries that a backup needs",
+        "node/backup/service.py",
+        [("self._kept.add(partition, entries)", "pass")],
+        test=FOLLOW + "test_a_store_that_fails_loses_no_write",
+    ),
+    PlantedBug(
+        "backup is cut without the clock offset",
+        "backup/history/cut.py",
+        [("cut.time_ms - partition.log_range.offset_ms", "cut.time_ms")],
+        test=FOLLOW + "test_after_a_clock_correction_times_and_deadlines_follow_the_new_clock",
+    ),
+]
