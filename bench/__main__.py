@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from bench import report
+from bench.backup import backup, large_backup
 from bench.cluster import cluster
 from bench.data_types import TYPES, containers, types
 from bench.elements import ELEMENT, elements
@@ -50,6 +51,8 @@ SCENARIOS = {
     "growing": growing,
     "twenty-nodes": twenty_nodes,
     "fixtures": fixtures,
+    "backup": backup,
+    "large-backup": large_backup,
     **FAULTS,
     **LONG_RUNS,
 }
