@@ -70,13 +70,16 @@ def read_object(store: Store, name: str) -> list[bytes]:
 def read_objects(store: Store, names: Iterable[str]) -> Iterator[list[bytes]]:
     """Yield the records of each object in order, reading ahead; raises like `read_object`."""
     ahead: deque[Future[list[bytes]]] = deque()
-    with ThreadPoolExecutor(READ_AHEAD) as pool:
+    pool = ThreadPoolExecutor(READ_AHEAD)
+    try:
         for name in names:
             ahead.append(pool.submit(read_object, store, name))
             if len(ahead) == READ_AHEAD:
                 yield ahead.popleft().result()
         while ahead:
             yield ahead.popleft().result()
+    finally:
+        pool.shutdown(wait=False, cancel_futures=True)  # a read may be waiting out an outage
 
 
 def _checksum(name: str, parts: Iterable[bytes | memoryview]) -> bytes:

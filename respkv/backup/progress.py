@@ -21,7 +21,7 @@ class _Lines:
 
 def progress_bar(label: str, total: int | None, unit: str) -> Any:
     """Return a context manager whose `update(amount)` advances the bar. `total` may be unknown."""
-    style: dict[str, Any] = {"leave": False}
+    style: dict[str, Any] = {}
     if not sys.stderr.isatty():
         style = {"file": _Lines(), "ncols": 0, "delay": LINE_SECONDS, "mininterval": LINE_SECONDS}
-    return tqdm(desc=label, total=total, unit=unit, unit_scale=True, **style)
+    return tqdm(desc=label, total=total, unit=unit, unit_scale=True, leave=False, **style)
