@@ -38,11 +38,12 @@ NOT_CONSTANT = {
     "respkv/replica/core/writes.py": "ENTRY_BYTES_MAX",
     "respkv/scripts/lua_state.py": "READ_CHECKPOINTS_MAX",
 }
-# The excluded modules define exception classes, which mypyc cannot compile, or run only once.
+# The excluded modules define exception classes, which mypyc cannot compile, or run only briefly.
 SIMULATOR_MODULES = sorted(
     path.relative_to(ROOT).as_posix()
     for path in Path(__file__).parent.rglob("[!_]*.py")
     if not path.name.startswith("test_")
+    and path.parent.name != "gray"
     and path.stem
     not in ("compiled", "data", "poison_entries", "growth", "replacement", "runs", "upgrades")
 )

@@ -109,7 +109,10 @@ def _results(
 
 
 def add_up(
-    simulation: Callable[[int], Cluster], seeds: list[int], arguments: argparse.Namespace
+    simulation: Callable[[int], Cluster],
+    seeds: list[int],
+    arguments: argparse.Namespace,
+    kind_of: Callable[[int], str] = profile_of,
 ) -> Totals:
     """Run seeds until all are done, --minutes or --failures is reached, or Ctrl-C is pressed."""
     totals = Totals()
@@ -122,7 +125,7 @@ def add_up(
                 print(
                     f"seed={result.seed} commit={commit()} command={arguments.command} "
                     f"--seed {result.seed} --seconds {arguments.seconds}\n"
-                    f"  ({profile_of(result.seed)}) {result.failure}",
+                    f"  ({kind_of(result.seed)}) {result.failure}",
                     flush=True,
                 )
             if sys.stderr.isatty():

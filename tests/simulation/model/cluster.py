@@ -1,5 +1,7 @@
 """The simulated cluster of one seed: nodes, clients, faults and the final checks."""
 
+from collections.abc import Sequence
+
 from respkv.cluster.topology import Topology
 from respkv.keyspace.slots import SLOTS, slot_of
 from respkv.replica.replica import Replica
@@ -20,6 +22,8 @@ from tests.simulation.workloads.scripts import SCRIPT_CLIENTS, Scripts
 HEAL_SECONDS = 18  # all faults are healed this long before the end of a run
 QUIET_SECONDS = 6  # clients stop this long before the end of a run
 
+Shape = tuple[int, int, int]
+
 # (nodes, partitions, databases). With five nodes, some have no replica of a given partition. Two
 # databases select replicated mode, in which any node accepts any command.
 SHAPES = ((3, 4, 1), (3, 1, 2), (3, 4, 1), (5, 4, 1), (3, 2, 1), (5, 1, 2))
@@ -33,12 +37,15 @@ LEADER_PROFILES = ("depositions", "stalls", "amnesia")
 class Cluster(Machines[SimulatedNode]):
     """One simulation: `run` drives it, and `world.counts` records what happened.
 
-    The first `size` nodes bootstrap the cluster. Another `spares` start empty and ask to join.
+    The first `size` nodes bootstrap the cluster. Another `spares` start empty and ask to join. A
+    `calm` cluster has no random faults and only the key-value workload.
     """
 
-    def __init__(self, seed: int, spares: int = 0) -> None:
+    def __init__(
+        self, seed: int, spares: int = 0, shapes: Sequence[Shape] = (), calm: bool = False
+    ) -> None:
         world = World(seed)
-        shapes = FEW_PARTITIONS if profile_of(seed) in LEADER_PROFILES else SHAPES
+        shapes = shapes or (FEW_PARTITIONS if profile_of(seed) in LEADER_PROFILES else SHAPES)
         self.size, self.partitions, self.databases = shapes[world.rng.below(len(shapes))]
         super().__init__(world, self.size + spares)
         self.invariants = Invariants(self)
@@ -46,7 +53,7 @@ class Cluster(Machines[SimulatedNode]):
         self.workload.databases = self.databases
         if self.partitions > 1:
             self.workload.families *= 2
-        self.faults = Faults(self)
+        self.faults = Faults(self, calm)
         numbers = range(1, self.size + spares + 1)
         self.nodes = {number: SimulatedNode(self, number) for number in numbers}
         self.poison_entries = PoisonEntryFaults(self.world)
@@ -114,12 +121,7 @@ class Cluster(Machines[SimulatedNode]):
         Raises:
             Violation: an invariant broke, a history is not linearizable, or recovery failed.
         """
-        self.faults.limits.apply()
-        self.faults.start()
-        for node in self.nodes.values():
-            self.world.after(self.world.between(0, 300 * MILLISECOND), node.boot)
-        for client in self.clients:
-            client.start()
+        self._start()
         end = seconds * SECOND
         self.world.run_until(end - HEAL_SECONDS * SECOND)
         self.faults.end()
@@ -127,6 +129,17 @@ class Cluster(Machines[SimulatedNode]):
         for client in self.clients:
             client.stopped = True
         self.world.run_until(end)
+        self._check()
+
+    def _start(self) -> None:
+        self.faults.limits.apply()
+        self.faults.start()
+        for node in self.nodes.values():
+            self.world.after(self.world.between(0, 300 * MILLISECOND), node.boot)
+        for client in self.clients:
+            client.start()
+
+    def _check(self) -> None:
         for node in self.nodes.values():
             node.count_events()
         self._check_healed()

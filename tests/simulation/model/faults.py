@@ -25,7 +25,7 @@ SHARES = ("", "shortages", "waiting", "scripts", "fatal")
 class Faults:
     """The faults of one run. Most rates are per mille of draws, made about four times a second."""
 
-    def __init__(self, cluster: "Cluster") -> None:
+    def __init__(self, cluster: "Cluster", calm: bool) -> None:
         self.cluster = cluster
         self.world = cluster.world
         self.over = False
@@ -62,7 +62,7 @@ class Faults:
         self.kills_of_scripts = 400  # per mille of long steps
         self.busy_after_ms = 150  # other clients get BUSY once a script has run this long
         self.limits = Limits()
-        share = share_of(self.world.seed)
+        share = "" if calm else share_of(self.world.seed)
         self.with_blocking = share == "waiting"
         self.with_scripts = share == "scripts"
         self.with_poison_entries = share == "fatal"
@@ -77,8 +77,7 @@ class Faults:
         is_mixed = self.world.seed // (2 * len(PROFILES)) % 3 == 2
         self.election_timeouts_ms = (600, 2000, 600, 1000) if is_mixed else (600,)
         self._isolated: list[set[tuple[int, int]]] = []
-        self.profile = profile_of(self.world.seed)
-        PROFILES[self.profile](self)
+        (_calm if calm else PROFILES[profile_of(self.world.seed)])(self)
         if self.with_poison_entries:  # nobody knows whether a lost voter applied a poison entry
             self.destructions, self.wipes = 0, False
 
@@ -384,6 +383,16 @@ class Faults:
                     node.crash(power_loss=True)
 
             self.world.after(self.world.between(0, MILLISECOND), lose_power)
+
+
+def _calm(faults: Faults) -> None:
+    """No random faults, so that a scenario can inject its own and measure the response."""
+    faults.over = True
+    faults.losses = faults.duplications = faults.straggles = faults.splits = faults.skew_ms = 0
+    faults.drift_per_mille = 10
+    faults.election_timeouts_ms = (600,)
+    faults.cluster.workload.clients = 3
+    faults.cluster.workload.late_chunks = 0
 
 
 def _mixed(faults: Faults) -> None:

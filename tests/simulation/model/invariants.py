@@ -33,7 +33,7 @@ class PartitionInvariants:
         self.applied_index = 0
         self._committed_in: dict[int, int] = {}  # index → a term in which it was committed
         self.digests: dict[int, bytes] = {}
-        self._votes: dict[int, tuple[int, int]] = {}  # member → the term and vote that it has sent
+        self.votes: dict[int, tuple[int, int]] = {}  # member → the term and vote that it has sent
 
     def watch(self, node: "SimulatedNode", replica: Replica) -> None:
         """Check a restarted replica's vote, and observe what it applies and persists."""
@@ -68,16 +68,16 @@ class PartitionInvariants:
 
     def voted(self, node: "SimulatedNode", term: int, candidate: int) -> None:
         """Check that a node votes once per term, even across restarts."""
-        known = self._votes.get(node.number)
+        known = self.votes.get(node.number)
         if known is not None and known[0] == term and known[1] != candidate:
             raise Violation(
                 f"{self._name(node)} votes for {known[1]} and {candidate} in term {term}"
             )
-        self._votes[node.number] = (term, candidate)
+        self.votes[node.number] = (term, candidate)
 
     def _check_vote_survived(self, node: "SimulatedNode", replica: Replica) -> None:
         """Check that a restarted node remembers the vote that it has sent."""
-        term, candidate = self._votes.get(node.number, (0, 0))
+        term, candidate = self.votes.get(node.number, (0, 0))
         raft = replica.raft
         if raft.term < term or (raft.term == term and raft.vote != candidate):
             raise Violation(
@@ -173,6 +173,7 @@ class Invariants:
             for partition in (*range(cluster.partitions), METADATA)
         }
         self.initial_cluster = b""  # the confirmed initial cluster, encoded
+        self.syncs_before_ack = True  # false while a node runs with appendfsync everysec
         self._committed = 0
 
     # --- partitions ----------------------------------------------------------------------------
@@ -201,7 +202,7 @@ class Invariants:
     def entry_committed(self) -> None:
         """Count a committed entry, and periodically check that a majority of disks hold it."""
         self._committed += 1
-        if self._committed % DURABILITY_EVERY == 0:
+        if self._committed % DURABILITY_EVERY == 0 and self.syncs_before_ack:
             self.check_durability()
 
     def check_durability(self) -> None:

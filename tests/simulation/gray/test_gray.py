@@ -1,0 +1,14 @@
+"""A few directed scenarios; CI runs all of them with `python -m tests.simulation.gray`."""
+
+import pytest
+
+from tests.simulation.gray.scenarios import SCENARIOS, SECONDS_MAX, build
+from tests.simulation.runs import run_seed
+
+
+@pytest.mark.parametrize("scenario", ["killed-consumer", "hung-disk", "clock-restart"])
+def test_nothing_is_violated(scenario: str) -> None:
+    result = run_seed(build, 1 + list(SCENARIOS).index(scenario), SECONDS_MAX)
+    assert result.failure == ""
+    assert result.counts[scenario] == 1
+    assert result.counts["ok"] > 50
