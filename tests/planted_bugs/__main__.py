@@ -19,7 +19,8 @@ from pathlib import Path
 
 from tests.harness.reports import write_report
 from tests.planted_bugs import BUGS
-from tests.planted_bugs.bug import ROOT, InvalidBug, PlantedBug
+from tests.planted_bugs.bug import GRAY, ROOT, InvalidBug, PlantedBug
+from tests.simulation.gray import scenarios
 from tests.simulation.model.faults import profile_of, share_of
 
 CI_SEEDS = 500
@@ -60,8 +61,10 @@ def find_catches(bug: PlantedBug, seeds: int, catches: int) -> list[Catch]:
     if bug.test:
         command = ["pytest", "-q", "-p", "no:cacheprovider", bug.test]
     else:
-        command = [bug.simulation, "--jobs", "1", "--seeds", f"1..{seeds}"]
-        command += ["--failures", f"{catches}"]
+        command = [GRAY if bug.scenario else bug.simulation, "--jobs", "1"]
+        command += ["--seeds", f"1..{seeds}", "--failures", f"{catches}"]
+        if bug.scenario:
+            command += ["--scenario", bug.scenario]
         if bug.profile:
             command += ["--profile", bug.profile]
         if bug.share:
@@ -96,6 +99,7 @@ def seeds_tried(bug: PlantedBug, last: int) -> int:
     return sum(
         (not bug.profile or profile_of(seed) == bug.profile)
         and (not bug.share or share_of(seed) == bug.share)
+        and (not bug.scenario or scenarios.scenario_of(seed) == bug.scenario)
         for seed in range(1, last + 1)
     )
 
@@ -103,7 +107,7 @@ def seeds_tried(bug: PlantedBug, last: int) -> int:
 def parse_arguments() -> argparse.Namespace:
     """Parse the command line."""
     parser = argparse.ArgumentParser(prog="python -m tests.planted_bugs")
-    parser.add_argument("--seeds", type=int, default=CI_SEEDS, help="the last seed to try per bug")
+    parser.add_argument("--seeds", type=int, help="the last seed to try per bug; default: as CI")
     parser.add_argument("--only", default="", help="only bugs whose name contains this text")
     parser.add_argument("--catches", type=int, default=1, help="failing seeds to find per bug")
     parser.add_argument("--minutes", type=float, default=0, help="start no bug later; 0: no limit")
@@ -137,10 +141,13 @@ def main() -> int:
             f"| {symptom[:SYMPTOM_WIDTH]:<{SYMPTOM_WIDTH}} |"
         )
 
+    def last_seed(bug: PlantedBug) -> int:
+        return arguments.seeds or (scenarios.CI_SEEDS if bug.scenario else CI_SEEDS)
+
     def run_unless_late(bug: PlantedBug) -> list[Catch] | None:
         if 0 < arguments.minutes * 60 < time.monotonic() - started:
             return None
-        return find_catches(bug, arguments.seeds, arguments.catches)
+        return find_catches(bug, last_seed(bug), arguments.catches)
 
     show_row("planted bug", "by seeds", "tried", "seen as")
     show(f"|{'-' * (NAME_WIDTH + 2)}|{'-' * (width + 1)}:|------:|{'-' * (SYMPTOM_WIDTH + 2)}|")
@@ -158,11 +165,11 @@ def main() -> int:
             if catches is None:
                 skipped += 1
             elif not catches:
-                show_row(bug.name, "NONE", seeds_tried(bug, arguments.seeds), "")
+                show_row(bug.name, "NONE", seeds_tried(bug, last_seed(bug)), "")
             else:
                 caught += 1
                 seeds = [seed for seed, _ in catches]
-                last = seeds[-1] if len(seeds) == arguments.catches else arguments.seeds
+                last = seeds[-1] if len(seeds) == arguments.catches else last_seed(bug)
                 caught_by = "a test" if bug.test else " ".join(map(str, seeds))
                 show_row(bug.name, caught_by, seeds_tried(bug, last), catches[0][1])
     finally:

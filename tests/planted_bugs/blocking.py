@@ -7,8 +7,7 @@ BUGS = [
         "blocked calls of a dead node are kept",
         "node/multiraft/partitions.py",
         [("            replica.node_changed(number, up)\n", "            pass\n")],
-        test="tests/cluster/test_replicated_mode.py::"
-        "test_a_blocked_client_of_a_dead_node_pops_nothing",
+        scenario="crashed-consumer",
     ),
     PlantedBug(
         "in-flight blocking call is not cancelled",
@@ -20,28 +19,25 @@ BUGS = [
         "blocked call served after its timeout",
         "replica/apply/unblock.py",
         [("0 < call.deadline_ms < keyspace.now_ms", "False")],
-        test="tests/cluster/failover/test_gone_consumers.py::test_a_timed_out_call_pops_nothing",
+        scenario="timed-out-consumer",
     ),
     PlantedBug(
         "blocked calls of a frozen follower are served",
         "replica/core/blocking.py",
         [("self._drop_calls_of_unresponsive(replica)", "pass")],
-        test="tests/cluster/failover/test_gone_consumers.py::"
-        "test_calls_of_a_frozen_follower_pop_nothing_until_it_resumes",
+        scenario="silent-consumer",
     ),
     PlantedBug(
         "cancellation lost while there is no leader",
         "replica/core/blocking.py",
         [("self._unlogged_unblocks.append((command, argvs[0]))", "pass")],
-        test="tests/cluster/failover/test_gone_consumers.py::"
-        "test_calls_that_a_follower_closed_without_a_leader_end_when_that_leader_is_back",
+        scenario="leaderless-consumer",
     ),
     PlantedBug(
         "CLIENT KILL replies before the cancellation",
         "node/commands/client_list.py",
         [("node.replica.answer_after_batch(caller)", "pass")],
-        test="tests/cluster/failover/test_gone_consumers.py::"
-        "test_a_killed_client_pops_nothing_after_client_kill_replies",
+        scenario="killed-consumer",
     ),
     PlantedBug(
         "blocked call served once per key",

@@ -6,6 +6,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 GROWTH = "tests.simulation.growth"
+GRAY = "tests.simulation.gray"
 REVOKING = "tests.simulation.revoking"
 
 # Exceptions that point to a replacement text that no longer fits the source around it.
@@ -34,6 +35,7 @@ class PlantedBug:
     profile: str = ""  # run only the seeds of this fault profile, to save time
     share: str = ""  # run only the seeds of this share of each profile
     simulation: str = "tests.simulation"  # the module that runs the seeds
+    scenario: str = ""  # run the seeds of this scenario of `GRAY` instead
     test: str = ""  # a pytest id that must fail; used instead of seeds
     expected_error: str = ""  # an exception that `coding_error` accepts as this bug's real symptom
 

@@ -24,13 +24,13 @@ BUGS = [
         "clock: backward correction is not logged",
         "replica/core/log_clock.py",
         [("abs(jump_ms) > SLEW_MAX_MS", "jump_ms > SLEW_MAX_MS")],
-        test="tests/replica/test_clock_corrections.py",
+        scenario="clock-correction",
     ),
     PlantedBug(
         "clock: snapshot omits the offset",
         "keyspace/keyspace.py",
         [("        if self.clock_offset_ms:\n", "        if False:\n")],
-        test="tests/replica/test_clock_corrections.py",
+        scenario="clock-correction",
     ),
     PlantedBug(
         "clock: small lead is never slewed away",
@@ -41,18 +41,18 @@ BUGS = [
                 "max(0, min(elapsed_ms, behind_tenths))",
             )
         ],
-        test="tests/replica/test_clock_corrections.py",
+        scenario="clock-slew",
     ),
     PlantedBug(
         "clock: jump counts as downtime after a restart",
         "replica/core/log_clock.py",
         [("= max(0, now_ms - self._monotonic_ms)", "= 0")],
-        test="tests/cluster/failover/test_clocks.py",
+        scenario="clock-restart",
     ),
     PlantedBug(
         "clock: jump counts as downtime after a reboot",
         "replica/cluster_time.py",
         [("self.now_ms() - self.recent_jump_ms", "self.now_ms()")],
-        test="tests/cluster/failover/test_clocks.py",
+        scenario="clock-reboots",
     ),
 ]

@@ -22,9 +22,7 @@ BUGS = [
                 "                self._follow(message.sender)\n",
             )
         ],
-        # Only a few seeds in a hundred catch this bug.
-        test="tests/consensus/elections/test_transfer.py::"
-        "test_a_voter_follows_the_winner_when_the_target_that_it_voted_for_loses",
+        scenario="lost-transfer",
     ),
     PlantedBug(
         "log truncated without a conflict",

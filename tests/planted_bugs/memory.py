@@ -7,7 +7,7 @@ BUGS = [
         "log cache is never evicted",
         "replica/replica.py",
         [("if self.raft.log.cached_bytes > share:", "if False:")],
-        test="tests/cluster/test_caches.py",
+        scenario="lagging-follower",
     ),
     PlantedBug(
         "entries applied during a live snapshot",

@@ -32,8 +32,7 @@ BUGS = [
         "streamed reply reads a discarded keyspace",
         "node/frontend/connection.py",
         [("            long.end_with(TryAgain())\n", "            pass\n")],
-        test="tests/cluster/failover/test_dirty_reads.py::"
-        "test_a_long_sort_does_not_resume_in_a_discarded_keyspace",
+        scenario="discarded-keyspace",
     ),
     PlantedBug(
         "read joins an already proposed batch",

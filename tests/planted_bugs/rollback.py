@@ -7,15 +7,13 @@ BUGS = [
         "copied directory dials the original cluster",
         "node/cluster/member_options.py",
         [("if configured and not _overlaps(", "if False and not _overlaps(")],
-        test="tests/cluster/membership/test_rollback.py::"
-        "test_a_copy_with_the_addresses_of_another_cluster_stops",
+        scenario="wrong-directory",
     ),
     PlantedBug(
         "rolled-back directory is accepted",
         "cluster/runs.py",
         [("run.start > reported.start and run.lsn < reported.lsn", "False")],
-        test="tests/cluster/membership/test_rollback.py::"
-        "test_no_number_of_starts_gets_a_rolled_back_node_in",
+        scenario="wrong-directory",
     ),
     PlantedBug(
         "restart forgets the commit index",
@@ -28,14 +26,12 @@ BUGS = [
         "follower that lost its log tail stays behind",
         "node/cluster/rollback_guard.py",
         [("            self._probe(number)\n", "            pass\n")],
-        test="tests/cluster/membership/test_rollback.py::"
-        "test_a_follower_that_lost_its_unsynced_tail_catches_up",
+        scenario="unsynced-tail",
     ),
     PlantedBug(
         "unsynced log position is reported",
         "node/cluster/rollback_guard.py",
         [('"lsn": lsn,', '"lsn": self._node.runtime.wal.next_lsn - 1,')],
-        test="tests/cluster/membership/test_rollback.py::"
-        "test_a_follower_that_lost_its_unsynced_tail_catches_up",
+        scenario="unsynced-tail",
     ),
 ]
