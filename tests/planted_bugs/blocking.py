@@ -34,6 +34,18 @@ BUGS = [
         scenario="leaderless-consumer",
     ),
     PlantedBug(
+        "push overtakes a saved cancellation",
+        "replica/core/writes.py",
+        [("        self._blocked.log_saved_unblocks(self)\n        batch =", "        batch =")],
+        scenario="push-after-disconnect",
+    ),
+    PlantedBug(
+        "retransmission backs off without a limit",
+        "replica/protocol/forward.py",
+        [("min(2 * self.timeout_ticks, RESENT_AFTER_TICKS_MAX)", "2 * self.timeout_ticks")],
+        scenario="reconnected-follower",
+    ),
+    PlantedBug(
         "CLIENT KILL replies before the cancellation",
         "node/commands/client_list.py",
         [("node.replica.answer_after_batch(caller)", "pass")],

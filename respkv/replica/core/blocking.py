@@ -62,12 +62,17 @@ class BlockedClients:
         """Forget closed calls, log saved cancellations, and check for frozen followers."""
         while self._closed_calls:
             self._calls.pop(self._closed_calls.pop(), None)
-        if self._unlogged_unblocks and replica.raft.leader_id:
+        if replica.raft.leader_id:
+            self.log_saved_unblocks(replica)
+        if replica.forwards_writes:
+            self._drop_calls_of_unresponsive(replica)
+
+    def log_saved_unblocks(self, replica: ReplicaBase) -> None:
+        """Add the saved cancellations to the current batch, so that they precede later pushes."""
+        if self._unlogged_unblocks:
             saved, self._unlogged_unblocks = self._unlogged_unblocks, []
             for command, argv in () if replica.redirects else saved:
                 replica.log_internal(command, *argv[1:])
-        if replica.forwards_writes:
-            self._drop_calls_of_unresponsive(replica)
 
     def save_unblock_commands(self, batch: Batch) -> None:
         """Save the UNPARK and CANCEL commands of a failed batch, to log once there is a leader.

@@ -79,6 +79,7 @@ class WritePath(ReadPath):
                 return
         elif len(raw) > RECORDED_WRITE_BYTES and len(argvs[0]) > 1:
             self._record_cost(client.db, argvs[0][1], UNPACKED_FACTOR * len(raw))
+        self._blocked.log_saved_unblocks(self)
         batch = self.proposals.current
         if batch.payload_bytes + len(raw) > ENTRY_BYTES_MAX and batch.payload:
             batch = self._seal_batch()
@@ -140,6 +141,7 @@ class WritePath(ReadPath):
                 lambda: self.submit_transaction(client, transaction, raws, argv, changes_db),
             )
             return
+        self._blocked.log_saved_unblocks(self)
         if (
             self.proposals.current.payload_bytes + size > ENTRY_BYTES_MAX
             and self.proposals.current.payload

@@ -23,6 +23,7 @@ REFUSED: Final = 3  # nothing was executed; the answer carries the error
 UNANSWERED_MAX: Final = 4  # batches in flight; later commands accumulate in one further batch
 REFUSED_MAX: Final = 10_000  # batches whose refusal is remembered
 RESENT_AFTER_TICKS: Final = 3  # initial retransmission timeout; it doubles with each retry
+RESENT_AFTER_TICKS_MAX: Final = 24  # bounds the wait for writes after a network partition heals
 LOST_REFUSAL: Final = (
     b"TRYAGAIN the leader refused this command and the reason was lost; nothing was changed"
 )
@@ -211,7 +212,7 @@ class ForwardingState:
         if self.ticks < self.timeout_ticks:
             return False
         self.ticks = 0
-        self.timeout_ticks *= 2
+        self.timeout_ticks = min(2 * self.timeout_ticks, RESENT_AFTER_TICKS_MAX)
         return True
 
     def accept(self, message: Forward) -> bool:

@@ -5,7 +5,6 @@ import time
 
 from tests.simulation.gray.scenarios import (
     CI_SEEDS,
-    KNOWN_FAILURES,
     SCENARIOS,
     SECONDS_MAX,
     build,
@@ -21,10 +20,6 @@ def main() -> int:
     parser.set_defaults(seeds=f"1..{CI_SEEDS}")
     arguments = parser.parse_args()
     names = [arguments.scenario] if arguments.scenario else list(SCENARIOS)
-    if arguments.scenario is None and arguments.seed is None:
-        names = [name for name in names if name not in KNOWN_FAILURES]
-        for name in KNOWN_FAILURES:
-            print(f"skipped as a known failure: --scenario {name}")
     seeds = [seed for seed in seeds_of(arguments) if scenario_of(seed) in names]
     started = time.monotonic()
     totals = add_up(build, seeds, arguments, scenario_of)

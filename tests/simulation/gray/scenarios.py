@@ -32,8 +32,6 @@ SCENARIOS = {
     "reconnected-follower": (health.reconnected_follower, REPLICATED),
     "push-after-disconnect": (blocking.push_after_disconnect, REPLICATED),
 }
-# The product fails these. They run only when `--scenario` or `--seed` selects them.
-KNOWN_FAILURES = ("reconnected-follower", "push-after-disconnect")
 CI_SEEDS = 3 * len(SCENARIOS)
 
 
