@@ -5,10 +5,11 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from zlib import crc32
 
-from respkv.backup.errors import Damaged
+from respkv.backup.errors import BackupError, Damaged
 from respkv.backup.generation import (
     Head,
     LogHeader,
+    check_objects_exist,
     find_generations,
     folder_name,
     log_name,
@@ -29,6 +30,19 @@ class Catalog:
 
     heads: list[Head] = field(default_factory=list)
     damaged: dict[int, Damaged] = field(default_factory=dict)  # by generation
+
+    def only(self, number: int) -> "Catalog":
+        """Return the catalog of one generation.
+
+        Raises:
+            BackupError: there is no such generation, or its head is damaged.
+        """
+        heads = [head for head in self.heads if head.number == number]
+        if not heads:
+            raise self.damaged.get(number) or BackupError(
+                f"there is no generation {number}; see respkv backup list"
+            )
+        return Catalog(heads)
 
     def ranges(self) -> list[tuple[int, int]]:
         """Return the restorable Unix time ranges, with overlapping generations merged."""
@@ -127,14 +141,25 @@ class ContinuityCheck:
         )
 
 
+def find_missing(store: Store, catalog: Catalog) -> list[str]:
+    """Return a line for each generation with an unreadable head or a missing object."""
+    problems = list(map(str, catalog.damaged.values()))
+    for head in catalog.heads:
+        try:
+            check_objects_exist(store, head)
+        except Damaged as damage:
+            if head.number in find_generations(store)[0]:  # otherwise it was pruned meanwhile
+                problems.append(str(damage))
+    return problems
+
+
 def verify(store: Store, catalog: Catalog) -> tuple[int, list[str]]:
     """Read every object of every generation; return their number, and a line for each problem."""
     count, problems = len(catalog.heads), list(map(str, catalog.damaged.values()))
     total = sum([head.total_bytes for head in catalog.heads])
     with progress_bar("verifying", total, "B") as bar:
         for head in catalog.heads:
-            parts = [name for at in range(len(head.ranges)) for name in head.snapshot_names(at)]
-            count += len(parts) + head.log_objects
+            count += sum(head.snapshot_parts) + head.log_objects
             try:
                 check_snapshots(store, head, bar.update)
                 check = ContinuityCheck(store, head)
@@ -145,8 +170,7 @@ def verify(store: Store, catalog: Catalog) -> tuple[int, list[str]]:
                 check.finish()
             except Damaged as damage:
                 if head.number in find_generations(store)[0]:  # otherwise it was pruned meanwhile
-                    logs = [log_name(head.number, at + 1) for at in range(head.log_objects)]
-                    problems += _damaged_objects(store, parts + logs) or [str(damage)]
+                    problems += _damaged_objects(store, head.object_names()) or [str(damage)]
     return count, problems
 
 

@@ -9,12 +9,13 @@ import re
 from dataclasses import asdict, dataclass, field
 from typing import Final
 
-from respkv.backup.errors import BackupError
+from respkv.backup.errors import BackupError, Damaged
 from respkv.backup.log_range import LogRange, Position
 from respkv.backup.objects import read_object, write_object
 from respkv.backup.store.interface import Store
 
 _FOLDER: Final = re.compile(r"generation-(\d{8})")
+_ROUND_MS: Final = 250  # under load, a round also fetches entries that are about this much too new
 
 
 @dataclass
@@ -41,6 +42,18 @@ class Head:
     base_bytes: int = 0  # `total_bytes` when the base was complete
     total_bytes: int = 0
     gap: str = ""  # why the previous generation could not be continued
+    has_password: bool = False  # whether the source asked its clients for one
+
+    @property
+    def later_writes_ms(self) -> int | None:
+        """The time of the last stored write, if an unavailable partition has held `end_ms` back."""
+        time_ms = max([each.to_unix_ms(each.last.time_ms) for each in self.ranges])
+        return time_ms if time_ms > self.end_ms + self.skew_ms + _ROUND_MS else None
+
+    def object_names(self) -> list[str]:
+        """Return the names of the snapshot objects and the log objects."""
+        names = [name for at in range(len(self.ranges)) for name in self.snapshot_names(at)]
+        return names + [log_name(self.number, at + 1) for at in range(self.log_objects)]
 
     def snapshot_names(self, partition: int) -> list[str]:
         """Return the names of the objects that hold a partition's snapshot."""
@@ -122,6 +135,22 @@ def delete_generation(store: Store, number: int) -> None:
     store.delete([marker])
 
 
+def check_objects_exist(store: Store, head: Head) -> None:
+    """Raise `Damaged` if an object of a generation is missing. No object is read."""
+    present = set(store.objects(folder_name(head.number)))
+    for name in head.object_names():
+        if name not in present:
+            raise Damaged(f"{store.url}/{name}", "is missing")
+
+
+def refuse_data_directory(store: Store) -> None:
+    """Raise a `BackupError` if the URL is a node's data directory."""
+    if store.get("identity") is not None:
+        raise BackupError(
+            f"{store.url} is the data directory of a node, not a backup. To read it, use --from-dir"
+        )
+
+
 def find_generations(store: Store) -> tuple[list[int], list[int]]:
     """Return the numbers of the complete generations and of the incomplete ones, oldest first."""
     found = sorted([int(match[1]) for match in map(_FOLDER.fullmatch, store.folders()) if match])
@@ -137,6 +166,7 @@ def require_generations(store: Store) -> list[int]:
     """
     complete, incomplete = find_generations(store)
     if not complete:
+        refuse_data_directory(store)
         found = "only an unfinished backup" if incomplete else "no backup"
         raise BackupError(
             f"{store.url} holds {found}: check the URL, or make one with respkv backup create"

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from respkv.acl.user import DEFAULT, joined_selectors, user_of
 from respkv.admin.client import Refused, Unreachable
+from respkv.admin.formatting import megabytes
 from respkv.backup.errors import BackupError
 from respkv.backup.history.cut import Cut, replay
 from respkv.backup.history.source import History
@@ -57,6 +58,8 @@ class Outcome:
     libraries: list[str] = field(default_factory=list)
     users: list[str] = field(default_factory=list)
     kept_users: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+    is_open: bool = False  # the target needs no password, and its `default` user is not replaced
     has_begun: bool = False  # the target has been changed
 
 
@@ -157,6 +160,11 @@ class Restore:
         """
         options, router = self._options, self._router
         matches = options.matches
+        if options.db is not None and not 0 <= options.db < len(keyspace.databases):
+            raise BackupError(
+                f"the source has no database {options.db}: choose one from 0 to "
+                f"{len(keyspace.databases) - 1}"
+            )
         found = [
             (db, database)
             for db, database in enumerate(keyspace.databases)
@@ -205,6 +213,10 @@ class Restore:
     def _note_state(self, keyspace: Keyspace) -> None:
         """Note what all partitions share. They adopt each change in turn, so the newest counts."""
         self.outcome.memory_bytes += keyspace.used_bytes()
+        if MARKER in keyspace.databases[0].values:
+            self.outcome.warnings.append(
+                "At that moment the source itself was being restored, so it lacked keys."
+            )
         if keyspace.libraries.version > self._libraries.version:
             self._libraries = keyspace.libraries
         if keyspace.users.version > self._users.version:
@@ -225,7 +237,9 @@ class Restore:
         users = self._new_users() if self._options.restores_users else {}
         outcome.libraries = [_text(name) for name in self._libraries.by_name]
         outcome.users = list(map(_text, users))
+        outcome.is_open = not (router.has_password or DEFAULT in users)
         if self._options.is_dry_run:
+            self._check_memory()
             return
         if any([count > evicted_before.get(at, count) for at, count in self._evictions().items()]):
             self._mark(request)  # the marker may be among them, and the next run needs it
@@ -238,6 +252,15 @@ class Restore:
         router.call(b"DEL", MARKER, key=MARKER)
         if default_rules is not None:  # last, because it may lock this connection out
             router.call(*_set_user(DEFAULT, default_rules))
+
+    def _check_memory(self) -> None:
+        """Warn if the data cannot fit. In cluster mode, each node holds an unknown share of it."""
+        router, outcome = self._router, self.outcome
+        limit = int(parse_info(router.call(b"INFO", b"memory").decode())["maxmemory"])
+        if 0 < limit * (len(router.nodes) if router.is_cluster_mode else 1) < outcome.memory_bytes:
+            outcome.warnings.append(
+                f"The target's maxmemory of {megabytes(limit)} is too low for this data."
+            )
 
     def _new_users(self) -> dict[bytes, bytes]:
         """Return the users to create. The target's own are kept, so its logins go on working."""

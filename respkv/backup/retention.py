@@ -2,6 +2,7 @@
 
 from respkv.backup.generation import (
     Head,
+    check_objects_exist,
     delete_generation,
     find_generations,
     read_head,
@@ -17,7 +18,7 @@ def prune(store: Store, keep_ms: int, keep_last: int, is_dry_run: bool) -> list[
     Return their heads. This needs no lock: a writer changes only the newest generation and later ones.
 
     Raises:
-        BackupError: a head cannot be read; nothing was deleted.
+        BackupError: a head cannot be read, or the newest generation lacks an object; nothing was deleted.
     """
     numbers = require_generations(store)
     heads = [read_head(store, number) for number in numbers]
@@ -26,6 +27,8 @@ def prune(store: Store, keep_ms: int, keep_last: int, is_dry_run: bool) -> list[
         if head.end_ms >= now_ms() - keep_ms:
             break  # only from the oldest on, so that a missing generation is always damage
         expired.append(head)
+    if expired:
+        check_objects_exist(store, heads[-1])
     if not is_dry_run:
         interrupted = [number for number in find_generations(store)[1] if number < numbers[-1]]
         for number in [*interrupted, *[head.number for head in expired]]:

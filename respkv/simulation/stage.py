@@ -44,7 +44,7 @@ class NoSnapshots(SnapshotScheduler):
         )
         self._machine = machine
 
-    def start(self, then: Callable[[bool], None] | None = None) -> None:
+    def start(self, then: Callable[[bool], None] | None = None, cause: str = "") -> None:
         """Refuse BGSAVE, and make SAVE fail."""
         if then is None:
             raise CommandError(b"ERR a simulated node does not take snapshots on request")

@@ -150,6 +150,7 @@ def test_a_rolled_back_directory_begins_a_new_generation(target, url, tmp_path):
         source.run("SET key undone", "SET only-undone 1")
         for _ in range(3):
             source.run("INCR count")
+        moment = quiet_moment()
         create(url, source)
     shutil.rmtree(server.directory)
     copy.rename(server.directory)
@@ -160,6 +161,15 @@ def test_a_rolled_back_directory_begins_a_new_generation(target, url, tmp_path):
             assert "was rolled back" in follow.events("gap")[0]
     assert restored_value(target, url) == b"new"
     assert target.all_keys() == {(0, b"key")}
+    (gap,) = succeed("backup", "list", url)["gaps"]
+    assert "was rolled back" in gap["cause"]
+    assert restored_value(target, url, "--at", moment) == b"undone"
+    first_incr = succeed("backup", "log", url, "--command", "INCR")["writes"][0]["id"]
+    target.clear()
+    assert "--generation 2 for the first" in fail(
+        "restore", url, "--before", first_incr, "--port", target.port
+    )
+    assert restored_value(target, url, "--before", first_incr, "--generation", 2) == b"undone"
 
 
 def _spares(_, names):

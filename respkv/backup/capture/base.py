@@ -9,7 +9,13 @@ from respkv.admin.target import Target
 from respkv.backup.capture.nodes import Nodes
 from respkv.backup.capture.recorder import Discontinuity, Recorder, Retrier
 from respkv.backup.errors import BackupError
-from respkv.backup.generation import Head, delete_generation, find_generations, read_head
+from respkv.backup.generation import (
+    Head,
+    delete_generation,
+    find_generations,
+    read_head,
+    refuse_data_directory,
+)
 from respkv.backup.progress import progress_bar
 from respkv.backup.store.interface import Store
 from respkv.backup.times import now_ms
@@ -25,6 +31,7 @@ def create_backup(store: Store, seed: Target, timeout: float) -> Head:
     """
     with closing(Nodes(seed, [])) as nodes:
         nodes.connect()  # before the store, so that a wrong address leaves no directory behind
+        refuse_data_directory(store)
         with store.lock():
             previous = newest_head(store)
             nodes.ids = previous.deployment_ids if previous else []

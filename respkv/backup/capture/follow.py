@@ -17,10 +17,11 @@ from respkv.backup.capture.recorder import (
     Discontinuity,
     Recorder,
     Retrier,
+    RolledBack,
     Unavailable,
 )
 from respkv.backup.errors import Damaged
-from respkv.backup.generation import Head
+from respkv.backup.generation import Head, refuse_data_directory
 from respkv.backup.retention import prune
 from respkv.backup.store.interface import Store
 from respkv.backup.times import format_time, now_ms
@@ -54,6 +55,7 @@ def follow(
     """
     with closing(Nodes(seed, [])) as nodes:
         nodes.connect()
+        refuse_data_directory(store)
         with store.lock(), ThreadPoolExecutor(1) as thread:
             try:
                 Follower(store, seed, nodes, options, thread, stop, report).run()
@@ -90,6 +92,7 @@ class Follower:
         self._next: Future[Recorder] | None = None
         self._gap = ""  # the cause of the gap that the next generation will end
         self._gap_ms = 0
+        self._is_rolled_back = False  # that cause is a rollback
         self._incomplete_rounds = 0
         self._prunes_at = 0.0
 
@@ -139,6 +142,7 @@ class Follower:
 
     def _end_generation(self, cause: Discontinuity, stored_ms: int) -> None:
         self._current, self._gap = None, str(cause)
+        self._is_rolled_back = isinstance(cause, RolledBack)
         if isinstance(cause, ClockChanged):
             self._report("clock", f"{cause}: taking a new base")
         else:
@@ -179,7 +183,9 @@ class Follower:
             self._report("waiting", f"the new base begins again: {error}")
             return
         head = recorder.head
-        head.gap, self._gap = self._gap, ""
+        if self._is_rolled_back:  # the earlier states in its log may never have been current
+            head.start_ms = max(head.start_ms, head.end_ms)
+        head.gap, self._gap, self._is_rolled_back = self._gap, "", False
         recorder.publish(True, self._gap_ms)
         self._current, self._newest = recorder, head
         self._report("base", f"stored generation {head.number}; following {_after(head)}")
@@ -193,8 +199,8 @@ class Follower:
             try:
                 for head in prune(self._store, self._options.keep_ms, 1, is_dry_run=False):
                     self._report("pruned", f"deleted generation {head.number}")
-            except Damaged as damage:  # of an old generation: no reason to stop storing writes
-                self._report("damaged", f"cannot prune: {damage}; delete that generation's folder")
+            except Damaged as damage:  # no reason to stop storing writes
+                self._report("damaged", f"cannot prune: {damage}; run respkv backup verify")
 
     def _finish(self) -> None:
         recorder = self._current

@@ -33,6 +33,15 @@ class ClockChanged(Discontinuity):
     """The deployment's clock was corrected. No write is lost, but times have a new meaning."""
 
 
+class RolledBack(Discontinuity):
+    """The deployment has lost entries that the backup holds, and has continued without them."""
+
+    def __init__(self, partition: int) -> None:
+        super().__init__(
+            f"the log of partition {partition} was rolled back, and no longer continues the backup"
+        )
+
+
 class Unavailable(BackupError):
     """Some partition has had no reachable leader for too long."""
 
@@ -192,7 +201,9 @@ class Recorder:
         self.problem = _leaderless(leaderless, poll) if leaderless else ""
         is_current = all([self._advance_partition(number, poll) for number in partitions])
         if poll.nodes:
-            head.mode, head.deployment_ids = poll.nodes[0].fields["mode"], self.nodes.ids
+            status = poll.nodes[0].fields
+            head.mode, head.has_password = status["mode"], status["has_password"]
+            head.deployment_ids = self.nodes.ids
         if not leaderless:
             head.skew_ms = self._skew_ms(poll)
         if self._is_published:
@@ -212,7 +223,7 @@ class Recorder:
             if confirmed.applied_index < last.entry or (
                 confirmed.applied_index == last.entry and confirmed.applied_term != last.term
             ):
-                raise Discontinuity(_rolled_back(partition))
+                raise RolledBack(partition)
             replicas = sorted(replicas, key=lambda each: each is not confirmed)
         self.head.semantics = max([self.head.semantics, *[each.semantics for each in replicas]])
         wanted = max([each.applied_index for each in replicas], default=0)
@@ -249,7 +260,7 @@ class Recorder:
         entries = unpack_block(block)[1]
         known = log_range.last.entry - entries[0].index  # a kept block may begin earlier
         if position_of(entries[known]) != log_range.last:
-            raise Discontinuity(_rolled_back(partition))
+            raise RolledBack(partition)
         if self._is_published and any(map(changes_clock, entries[known + 1 :])):
             raise ClockChanged("the deployment's clock was corrected")
         log_range.add_entries(entries[known + 1 :])
@@ -323,10 +334,6 @@ def _leaderless(partitions: list[int], poll: Poll) -> str:
     shown = number_ranges(partitions)
     causes = f" ({'; '.join(poll.problems)})" if poll.problems else ""
     return (
-        f"no leader is reachable for partition {shown}{causes}. Run respkv cluster check; without "
-        "a quorum, stop the nodes and use respkv restore --from-dir"
+        f"no leader is reachable for partition {shown}{causes}. Start the nodes that are "
+        "down. If their data is lost, stop the others and use respkv restore --from-dir"
     )
-
-
-def _rolled_back(partition: int) -> str:
-    return f"the log of partition {partition} was rolled back, and no longer continues the backup"

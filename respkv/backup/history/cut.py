@@ -67,6 +67,10 @@ def cut_before(history: History, write_id: WriteId) -> Cut:
     if write.name in FLUSHES and history.partition_count > 1:
         writes, earlier = entries_of_flush(history, write)
         write, margin_ms = writes[write_id.partition], FAN_OUT_MS
+        if write.id != write_id:
+            history.warnings.append(
+                f"{write_id} only repeated an earlier flush, so the state is that before both."
+            )
         if earlier is not None:
             history.warnings.append(
                 f"Another flush came {write.time_ms - earlier.time_ms} ms earlier, and cluster "

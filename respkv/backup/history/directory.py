@@ -6,7 +6,7 @@ snapshot file. Each unbroken run of batches is a candidate log, and so is each s
 
 import os
 from collections.abc import Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass
 
 from respkv.backup.errors import BackupError
@@ -19,7 +19,14 @@ from respkv.log.directory import has_identity, refuse_missing_log
 from respkv.log.entry_index import EntryIndex
 from respkv.log.files import join
 from respkv.log.filesystem import RealFile, RealFileSystem
-from respkv.log.records import Batch, Dropped, LoggedEntry, SnapshotMark, unpack_records
+from respkv.log.records import (
+    BATCH_HEADER,
+    Batch,
+    Dropped,
+    LoggedEntry,
+    SnapshotMark,
+    unpack_records,
+)
 from respkv.log.recovery import recover
 from respkv.log.segment import read_damaged_segment, segment_names
 from respkv.log.snapshot import SNAPSHOT_PREFIX, SnapshotName, read_snapshot, snapshot_name
@@ -81,6 +88,7 @@ class DataDirectory:
         self.initial_cluster: InitialCluster | None = None
         self.damage = ""  # why a server would refuse to start on it
         self.has_log = False
+        self.torn: list[str] = []  # the segments that end in an unreadable batch; see `candidates`
         if os.path.isdir(path):
             self._lock(resources)
             names = self.fs.names(self.path)
@@ -156,6 +164,8 @@ class DataDirectory:
                     logs = {}
                 next_lsn = batch.lsn + 1
                 _index_batch(logs, file, batch)
+            if segment.salt and _has_batch_header(file, segment.end):
+                self.torn.append(file.path)
         yield from logs.values()
 
 
@@ -163,6 +173,12 @@ def describe_damage(damage: LogDamaged) -> str:
     """Return what is damaged, without the advice for a server."""
     where = f" at byte {damage.offset}" if os.path.isfile(damage.file) else ""
     return f"{damage.file} is damaged{where}: {damage.why}"
+
+
+def _has_batch_header(segment: SegmentFile, offset: int) -> bool:
+    with closing(segment.fs.open(segment.path)) as file:
+        header = file.read_at(offset, BATCH_HEADER.size)
+    return len(header) == BATCH_HEADER.size and BATCH_HEADER.unpack(header)[2] == segment.salt
 
 
 def _index_batch(logs: dict[int, EntryIndex], file: SegmentFile, batch: Batch) -> None:

@@ -12,11 +12,12 @@ from respkv.backup.history.source import History, PartitionHistory
 from respkv.backup.history.writes import FLUSHES, Write, writes_in
 
 FAN_OUT_MS: Final = 5_000  # a flush reaches all partitions within this time, or its client fails
+REPEAT_MS: Final = 1_000  # flushes that are this close, with no write between them, count as one
 
 
 class _Flush(NamedTuple):
     write: Write
-    is_repeat: bool  # the partition's previous write was a flush too
+    is_repeat: bool  # the partition's previous write was a flush, at most `REPEAT_MS` before
 
 
 def entries_of_flush(history: History, flush: Write) -> tuple[dict[int, Write], Write | None]:
@@ -44,15 +45,15 @@ def _nearest(flushes: list[_Flush], time_ms: int) -> int:
 
 
 def _flushes_near(partition: PartitionHistory, time_ms: int) -> list[_Flush]:
-    found, follows_flush = [], False
+    found, flushed_ms = [], 0  # the time of the previous write, if that was a flush
     for entry in partition.entries():
         distance_ms = partition.log_range.to_unix_ms(entry.time_ms) - time_ms
         if distance_ms > FAN_OUT_MS:
             break
         for write in writes_in(partition, entry) if distance_ms >= -FAN_OUT_MS else ():
             if write.name in FLUSHES:
-                found.append(_Flush(write, follows_flush))
-            follows_flush = write.name in FLUSHES
+                found.append(_Flush(write, write.time_ms - flushed_ms <= REPEAT_MS))
+            flushed_ms = write.time_ms if write.name in FLUSHES else 0
     return found
 
 

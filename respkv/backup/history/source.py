@@ -34,4 +34,5 @@ class History:
     start_ms: int
     end_ms: int
     skew_ms: int | None  # the most by which the leaders' clocks differed; None: not measured
+    has_password: bool = False  # whether the source is known to have required one
     warnings: list[str] = field(default_factory=list)

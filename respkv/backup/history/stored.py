@@ -8,9 +8,8 @@ import tempfile
 from array import array
 from bisect import bisect_left
 from collections.abc import Iterator
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from functools import partial
-from typing import Final
 
 from respkv.backup.catalog import Catalog, ContinuityCheck, check_snapshots, read_log
 from respkv.backup.errors import BackupError, Damaged, OutOfRange
@@ -32,8 +31,6 @@ from respkv.backup.store.interface import Store
 from respkv.backup.times import format_time
 from respkv.entry import SEMANTICS, Entry
 from respkv.log.entry_block import unpack_block
-
-LATER_WRITES_MS: Final = 5_000  # writes this far past the last common moment deserve a warning
 
 
 class Spool:
@@ -83,51 +80,85 @@ class StoredHistories:
         self._refuse_damage_after(self._catalog.heads[-1].number if self._catalog.heads else 0)
         head = self._catalog.heads[-1]
         history = self._load(head, None, None)
-        everything = cut_at_end(history)
         if has_every_write:
-            return history, everything
-        if everything.time_ms > head.end_ms + LATER_WRITES_MS:
+            return history, cut_at_end(history)
+        if head.later_writes_ms is not None:
             history.warnings.append(
-                f"Some partitions have writes until {format_time(everything.time_ms)}, after the "
+                f"Some partitions have writes until {format_time(head.later_writes_ms)}, after the "
                 "last moment that all have reached; --every-write restores those too."
             )
         return history, cut_at(history, head.end_ms)
 
     def at(self, time_ms: int) -> tuple[History, Cut]:
-        """Return the state at a Unix time, from the newest intact generation that holds it."""
+        """Return the state at a Unix time, from the generation that was current then.
+
+        A later generation may reach back to that time too, but with the log of a rolled-back node.
+        """
         heads = [head for head in self._catalog.heads if head.start_ms <= time_ms <= head.end_ms]
         if not heads:
             self._refuse_damage_after(0)
             raise outside(self._store.url, time_ms, self._catalog.ranges())
-        history = self._load(heads[-1], time_ms, None)
+        begun = [head for head in heads if head.created_ms <= time_ms]
+        history = self._load(begun[-1] if begun else heads[0], time_ms, None)
         return history, cut_at(history, time_ms)
 
     def before(self, write_id: WriteId) -> tuple[History, Cut]:
         """Return the state before a write, from the newest generation that holds it."""
         error = unknown_write(self._store.url, write_id)
-        for head in reversed(self._catalog.heads):
-            held = head.ranges[write_id.partition : write_id.partition + 1]
-            if held and held[0].base.entry < write_id.entry <= held[0].last.entry:
-                history = self._load(head, None, write_id)
-                try:
-                    return history, cut_before(history, write_id)
-                except OutOfRange as problem:
-                    error = problem
+        heads = [
+            head
+            for head in self._catalog.heads
+            for held in head.ranges[write_id.partition : write_id.partition + 1]
+            if held.base.entry < write_id.entry <= held.last.entry
+        ]
+        if len(heads) > 1:
+            self._refuse_ambiguous(write_id, heads[0], heads[-1])
+        for head in reversed(heads):
+            history = self._load(head, None, write_id)
+            try:
+                return history, cut_before(history, write_id)
+            except OutOfRange as problem:
+                error = problem
         self._refuse_damage_after(0)
         raise error
 
+    def _refuse_ambiguous(self, write_id: WriteId, older: Head, newer: Head) -> None:
+        """Refuse an ID that names different writes, as it does after a rollback."""
+        one, other = self._log_time_of(write_id, older), self._log_time_of(write_id, newer)
+        if one is not None and other is not None and one != other:
+            raise BackupError(
+                f"{write_id} names two writes, because the deployment's log was rolled back: add "
+                f"--generation {older.number} for the first, or --generation {newer.number} for the "
+                "second"
+            )
+
+    def _log_time_of(self, write_id: WriteId, head: Head) -> int | None:
+        """Return the time of a write's entry in a generation; None if damage hides it."""
+        with suppress(Damaged):
+            for _, blocks in read_log(self._store, head):
+                for partition, (_, *entries) in map(unpack_block, blocks):
+                    if partition == write_id.partition and write_id.entry <= entries[-1].index:
+                        return entries[write_id.entry - entries[0].index].time_ms
+        return None
+
     def logs(self, since_ms: int | None, until_ms: int | None) -> Iterator[History]:
-        """Yield the entries of each generation, at least those between two Unix times."""
-        self._refuse_damage_after(0)
+        """Yield the entries of each generation, at least those between two Unix times.
+
+        A generation's entries end at a damaged object, which its history's warnings name.
+        """
         for head in self._catalog.heads:
-            first = 1 if since_ms is None else self._first_object_since(head, since_ms)
             with closing(Spool(len(head.ranges))) as spool:
-                for header, blocks in read_log(self._store, head, first):
-                    for block in blocks:
-                        spool.add(unpack_block(block)[0], block)
-                    if until_ms is not None and header.complete_ms > until_ms + FAN_OUT_MS:
-                        break
-                yield self._history(head, spool, head.skew_ms)
+                history = self._history(head, spool, head.skew_ms)
+                try:
+                    first = 1 if since_ms is None else self._first_object_since(head, since_ms)
+                    for header, blocks in read_log(self._store, head, first):
+                        for block in blocks:
+                            spool.add(unpack_block(block)[0], block)
+                        if until_ms is not None and header.complete_ms > until_ms + FAN_OUT_MS:
+                            break
+                except Damaged as damage:
+                    history.warnings.append(str(damage))
+                yield history
 
     def _first_object_since(self, head: Head, time_ms: int) -> int:
         def newest_ms(number: int) -> int:
@@ -177,7 +208,7 @@ class StoredHistories:
         if intact_ms or earlier:
             return f"an earlier state can be restored: --at {format_time(intact_ms or earlier[-1])}"
         if head is not self._catalog.heads[0]:
-            return f"move {folder_name(head.number)} away to restore from the generation before it"
+            return f"try the generation before it: --generation {head.number - 1}"
         return "restore this object from a copy of the backup"
 
     def _history(self, head: Head, spool: Spool, skew_ms: int) -> History:
@@ -191,7 +222,7 @@ class StoredHistories:
         ]
         return History(
             self._store.url, partitions, len(partitions), head.databases, head.start_ms,
-            head.end_ms, skew_ms,
+            head.end_ms, skew_ms, head.has_password,
         )  # fmt: skip
 
 

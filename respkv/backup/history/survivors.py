@@ -32,12 +32,14 @@ def history_of_directories(paths: list[str], accepts_loss: bool, resources: Exit
     try:
         with progress_bar("reading", len(unique), " directories") as bar:
             directories = [DataDirectory(path, resources) for path in unique]
-            _refuse_mixed(directories)
             candidates: defaultdict[int, list[Candidate]] = defaultdict(list)
             for directory in directories:
                 for candidate in directory.candidates():
                     candidates[candidate.partition].append(candidate)
                 bar.update(1)
+            # A node that has lost its disk and was restarted has a log, but no entries.
+            with_data = {each.directory for found in candidates.values() for each in found}
+            _refuse_mixed([each for each in directories if each in with_data])
             chosen = [found for at in sorted(candidates) if (found := _choose(candidates[at]))]
     except UnknownFormat as error:
         raise BackupError(f"{str(error).partition(';')[0]}: upgrade respkv") from None
@@ -106,6 +108,12 @@ def _history(
     databases = (cluster.databases or 1) if cluster else DEFAULT_DATABASES
     history = History(origin, partitions, count, databases, start_of(ranges, end_ms), end_ms, None)
     history.warnings += [f"{text}. Writes after the damage may be missing." for text in damage]
+    history.warnings += [
+        f"The last batch of {path} is unreadable, and was ignored. After a crash, that is a write "
+        "that was never acknowledged; otherwise the file is damaged."
+        for directory in directories
+        for path in directory.torn
+    ]
     if not any([each.has_log for each in directories]):
         history.warnings.append(
             "There are only snapshots, without a log: all writes after them are missing. If they "

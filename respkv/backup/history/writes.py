@@ -7,9 +7,10 @@ from typing import Final, NamedTuple
 
 import respkv.node.commands  # noqa: F401 - declares all commands, which entries and ACL rules name
 from respkv.backup.history.source import PartitionHistory
-from respkv.commands.table import INTERNAL, WRITE, keys_of, lookup, resolve_logged
+from respkv.commands.table import INTERNAL, SCRIPT, WRITE, keys_of, lookup, resolve_logged
 from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import CommandError
+from respkv.keyspace.cluster_wide.versioned import ALL, DROP, PUT
 from respkv.replica.principal import PRINCIPAL_COMMAND
 from respkv.replica.protocol.forward import commands_of
 from respkv.wire.request import RequestParser
@@ -18,6 +19,10 @@ from respkv.wire.run import Argv, encode_command
 FLUSHES: Final = (b"FLUSHALL", b"FLUSHDB")
 # The internal commands that are shown, and their names. Their arguments may hold password hashes.
 _SHOWN_AS: Final = {b"RESPKV.USERS": b"ACL", b"RESPKV.LIBRARIES": b"FUNCTION"}
+_SUBCOMMANDS: Final = {
+    b"ACL": {PUT: b"SETUSER", DROP: b"DELUSER", ALL: b"LOAD"},
+    b"FUNCTION": {PUT: b"LOAD", DROP: b"DELETE", ALL: b"FLUSH|RESTORE"},
+}
 
 
 class WriteId(NamedTuple):
@@ -51,6 +56,7 @@ class Write(NamedTuple):
     user: bytes  # empty if unknown
     name: bytes  # in upper case
     argv: Argv
+    subcommand: bytes = b""
 
     def named_keys(self) -> list[bytes]:
         """Return the keys that the command names."""
@@ -59,6 +65,24 @@ class Write(NamedTuple):
         with suppress(CommandError):
             return keys_of(resolve_logged(self.argv), self.argv)
         return []
+
+
+def parse_command_name(text: str) -> bytes:
+    """Return a command's name as `Write` has it.
+
+    Raises:
+        ValueError: no write has this name.
+    """
+    name = text.upper().encode(errors="replace")
+    command = lookup(name)
+    if command is None:
+        raise ValueError(f"'{text}' is not a command; give one name, without a subcommand")
+    if command.flags & SCRIPT:
+        raise ValueError("a script is logged as the commands that it called; search for those")
+    writes = any([each.flags & WRITE for each in (command, *command.subcommands.values())])
+    if not writes and name not in _SHOWN_AS.values():
+        raise ValueError(f"{text} is not a write, so it is not in the log")
+    return name
 
 
 def commands_in(entry: Entry) -> list[Argv]:
@@ -85,14 +109,20 @@ def writes_in(partition: PartitionHistory, entry: Entry) -> Iterator[Write]:
             user = argv[1]
         else:
             write_id = WriteId(partition.number, entry.index, position)
-            command = lookup(name)
+            command, subcommand = lookup(name), b""
+            if command is not None and command.subcommands and len(argv) > 1:
+                subcommand = argv[1].upper()
+                command = command.subcommands.get(subcommand)
             if name in _SHOWN_AS:
                 if partition.number == 0:  # the others only copy its changes
-                    yield Write(time_ms, write_id, 0, b"", _SHOWN_AS[name], [_SHOWN_AS[name]])
+                    name = _SHOWN_AS[name]
+                    yield Write(
+                        time_ms, write_id, 0, b"", name, [name], _SUBCOMMANDS[name][argv[2]]
+                    )
             elif name == b"RESPKV.EVICT":
                 yield Write(time_ms, write_id, int(argv[1]), b"", name, argv)
             elif command is not None and command.flags & (WRITE | INTERNAL) == WRITE:
-                yield Write(time_ms, write_id, db, user, name, argv)
+                yield Write(time_ms, write_id, db, user, name, argv, subcommand)
 
 
 def entry_before(entry: Entry, position: int) -> Entry:

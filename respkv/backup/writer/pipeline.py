@@ -34,6 +34,7 @@ class Router:
 
     def __init__(self, seed: Target, timeout: float) -> None:
         self.is_cluster_mode = False
+        self.has_password = bool(seed.password)
         self.nodes: list[Address] = [(seed.host, seed.port)]  # reachable; the first is the default
         self._seed = seed
         self._timeout = timeout

@@ -12,7 +12,7 @@ from respkv.admin.formatting import megabytes, plural
 from respkv.backup.capture.base import create_backup
 from respkv.backup.capture.follow import FollowOptions, follow
 from respkv.backup.capture.nodes import Nodes
-from respkv.backup.catalog import read_catalog, verify
+from respkv.backup.catalog import find_missing, read_catalog, verify
 from respkv.backup.generation import Head
 from respkv.backup.retention import prune
 from respkv.backup.store import open_store
@@ -124,9 +124,10 @@ def _follow(options: argparse.Namespace) -> int:
 
 
 def _list(options: argparse.Namespace) -> int:
-    catalog = read_catalog(open_store(options.url))
+    store = open_store(options.url)
+    catalog = read_catalog(store)
     ranges, gaps = catalog.ranges(), list(catalog.gaps())
-    damage = list(map(str, catalog.damaged.values()))
+    damage = find_missing(store, catalog)
     lines = [f"{'generation':>10}  {'from':24}  {'to':24}  {'size':>12}"]
     lines += [
         f"{head.number:10}  {format_time(head.start_ms)}  {format_time(head.end_ms)}  "
@@ -141,6 +142,12 @@ def _list(options: argparse.Namespace) -> int:
     age_ms = max(0, now_ms() - ranges[-1][1]) if ranges else None
     if age_ms is not None:
         lines.append(f"The latest state is {format_duration(age_ms)} old.")
+    later_ms = catalog.heads[-1].later_writes_ms if catalog.heads else None
+    if later_ms is not None:
+        lines.append(
+            f"Some partitions have writes until {format_time(later_ms)}; see respkv restore "
+            "--every-write."
+        )
     result = {
         "ranges": [{"start": format_time(start), "end": format_time(end)} for start, end in ranges],
         "gaps": [

@@ -67,12 +67,29 @@ def option_type(parse: Callable[[str], Parsed]) -> Callable[[str], Parsed]:
     return checked
 
 
-def parse_pattern(text: str) -> Matcher:
+def add_match_option(parser: argparse.ArgumentParser, help_text: str) -> None:
+    """Add --match. After `parse`, it is one predicate for all its patterns, or None."""
+    parser.add_argument(
+        "--match",
+        type=option_type(_parse_pattern),
+        action="append",
+        metavar="PATTERN",
+        help=f"{help_text}; may be repeated",
+    )
+
+
+def _parse_pattern(text: str) -> Matcher:
     """Return the predicate for a glob pattern, as KEYS interprets it."""
     try:
         return matcher(os.fsencode(text))
     except CommandError as error:
         raise ValueError(error.text.decode().removeprefix("ERR ")) from None
+
+
+def _any_of(matchers: list[Matcher]) -> Matcher:
+    if len(matchers) == 1:
+        return matchers[0]
+    return lambda key: any(matches(key) for matches in matchers)
 
 
 def parse(parser: argparse.ArgumentParser, arguments: list[str]) -> argparse.Namespace:
@@ -93,6 +110,8 @@ def parse(parser: argparse.ArgumentParser, arguments: list[str]) -> argparse.Nam
         parser.error("give either the URL of a backup, or --from-dir DIR")
     if "match" in options and options.tls_key and not options.tls:
         parser.error("--key is the private key for --tls; to choose keys, use --match PATTERN")
+    if getattr(options, "match", None):
+        options.match = _any_of(options.match)
     try:
         tls = tls_context(options)
     except ValueError as error:

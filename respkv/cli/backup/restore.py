@@ -35,6 +35,8 @@ def restore(arguments: list[str]) -> int:
     options = common.parse(parser, arguments)
     if options.keep_existing and options.match is None:
         parser.error("--keep-existing requires --match; use --match '*' for all keys")
+    if options.generation is not None and options.from_dir:
+        parser.error("--generation applies only to a backup, not to --from-dir")
     gc.disable()  # collections would take longer than the replay; see `Restore.run`
     return common.run_reporting_errors("respkv restore", options, _run)
 
@@ -60,12 +62,10 @@ def _parser() -> argparse.ArgumentParser:
         action="store_true",
         help="each partition up to its last stored write, instead of one moment for all",
     )
-    add(
-        "--match",
-        type=option_type(common.parse_pattern),
-        metavar="PATTERN",
-        help="restore only these keys, into a live deployment; they replace keys of the same name",
+    common.add_match_option(
+        parser, "restore only these keys, into a live deployment, replacing keys of the same name"
     )
+    add("--generation", type=int, metavar="NUMBER", help="use only this generation of the backup")
     add("--keep-existing", action="store_true", help="with --match: do not replace any key")
     add("--db", type=int, metavar="NUMBER", help="only this database; in cluster mode it becomes 0")
     add("--shift-deadlines", action="store_true", help="give each key the TTL that it had then")
@@ -104,15 +104,19 @@ def _run(options: argparse.Namespace) -> int:
                 if isinstance(error, KeyboardInterrupt):
                     print(f"respkv restore: interrupted. {_INCOMPLETE}", file=sys.stderr)
             raise
+    if history.has_password and run.outcome.is_open and options.match is None:
+        run.outcome.warnings.append(
+            "The source required a password, and the target does not: set its requirepass."
+        )
     result = asdict(run.outcome) | {
         "time": format_time(cut.time_ms),
         "exactness": exactness(history, cut),
         "partitions": [each.number for each in history.partitions],
         "partition_count": history.partition_count,
-        "warnings": history.warnings,
+        "warnings": history.warnings + run.outcome.warnings,
         "dry_run": options.dry_run,
     }
-    del result["has_begun"]
+    del result["has_begun"], result["is_open"]
     common.show(options, result, _summary(run.outcome, options))
     return 0
 
@@ -123,7 +127,12 @@ def _request(options: argparse.Namespace) -> str:
         words = ["--from-dir", *sorted(map(os.path.abspath, options.from_dir))]
     else:
         words = [options.url if "://" in options.url else os.path.abspath(options.url)]
-    given = {"--at": options.at and options.at[0], "--before": options.before, "--db": options.db}
+    given = {
+        "--at": options.at and options.at[0],
+        "--before": options.before,
+        "--generation": options.generation,
+        "--db": options.db,
+    }
     words += [word for name, value in given.items() if value is not None for word in (name, value)]
     return shlex.join(map(str, words + ["--every-write"] * options.every_write))
 
@@ -140,7 +149,10 @@ def _read(
             return history, cut_at(history, time_ms)
         return history, cut_at_end(history)
     store = open_store(options.url)
-    stored = StoredHistories(store, read_catalog(store), resources)
+    catalog = read_catalog(store)
+    if options.generation is not None:
+        catalog = catalog.only(options.generation)
+    stored = StoredHistories(store, catalog, resources)
     if options.before:
         return stored.before(options.before)
     if time_ms is None or options.every_write:
@@ -176,6 +188,11 @@ def _summary(outcome: Outcome, options: argparse.Namespace) -> list[str]:
             lines.append(f"The data takes about {megabytes(outcome.memory_bytes)} of memory.")
         elif not options.keep_existing:
             lines.append("Existing keys of the same names would be replaced; see --keep-existing.")
+    if not (outcome.keys or outcome.kept or outcome.expired):
+        lines.append(
+            "No key existed at that moment, or none was selected. respkv backup log shows when "
+            "keys were written and deleted."
+        )
     if outcome.kept:
         lines.append(f"Kept the target's value for {plural(outcome.kept, 'key')}.")
     if outcome.kept_users:
@@ -187,4 +204,4 @@ def _summary(outcome: Outcome, options: argparse.Namespace) -> list[str]:
             f"Left out {plural(outcome.expired, 'key')} whose deadline has passed since then; "
             "--shift-deadlines restores each key with the TTL that it had."
         )
-    return lines
+    return lines + [f"Warning: {warning}" for warning in outcome.warnings]

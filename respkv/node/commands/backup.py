@@ -115,6 +115,7 @@ class StatusRequest:
             else "standalone",
             "partitions": cluster.view.partitions if cluster else 1,
             "databases": node.config["databases"],
+            "has_password": node.users.requires_password,
             "nodes": nodes_text(cluster, session.endpoint) if cluster else "",
             "waited_ms": node.runtime.monotonic_ms() - self._began_ms,
             "replicas": [

@@ -1,0 +1,47 @@
+"""`respkv backup log`: what it shows, and filters that could never match."""
+
+import pytest
+
+from tests.backup.tools import create, fail, logged_writes, run, succeed
+
+pytestmark = pytest.mark.system
+
+
+def test_subcommands_are_shown_and_patterns_add_up(source, url):
+    source.run("XGROUP CREATE jobs workers 0 MKSTREAM", "XGROUP DESTROY jobs workers")
+    source.run("ACL SETUSER reader on", "ACL DELUSER reader", "SET a 1", "SET b 1", "SET c 1")
+    create(url, source)
+    found = logged_writes(url, "--command", "xgroup", "--command", "acl")
+    assert [(each["subcommand"], each["keys"]) for each in found] == [
+        ("CREATE", ["jobs"]), ("DESTROY", ["jobs"]), ("SETUSER", []), ("DELUSER", []),
+    ]  # fmt: skip
+    found = logged_writes(url, "--match", "a", "--match", "c")
+    assert [each["keys"] for each in found] == [["a"], ["c"]]
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        (("--command", "FLUSHAL"), "is not a command"),
+        (("--command", "eval"), "logged as the commands that it called"),
+        (("--command", "get"), "is not a write"),
+        (("--since", "-1m", "--until", "-1h"), "swap them"),
+        (("--key", "user:1"), "use --match"),
+    ],
+)
+def test_a_filter_that_cannot_match_is_refused(url, options, message):
+    assert message in fail("backup", "log", url, *options)
+
+
+def test_a_missing_object_is_named_and_stops_a_prune(source, target, url):
+    source.run("SET early 1")
+    create(url, source)
+    source.run("SET late 1")
+    create(url, source)
+    (url / "generation-00000002" / "log-0000000001").unlink()
+    searched = run("backup", "log", url)
+    assert (searched.status, "SET early" in searched.out) == (1, True)
+    for arguments in (("log", url), ("list", url), ("prune", url, "--keep-last", 1)):
+        assert "log-0000000001 is missing" in fail("backup", *arguments)
+    assert "--generation 1" in fail("restore", url, "--port", target.port)
+    assert succeed("restore", url, "--generation", 1, "--port", target.port)["keys"] == 1
