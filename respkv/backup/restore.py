@@ -9,6 +9,7 @@ import json
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Any, Final
 
 from respkv.acl.user import DEFAULT, joined_selectors, user_of
@@ -197,9 +198,11 @@ class Restore:
         outcome, matches = self.outcome, self._options.matches
         is_dry_run, deadlines = self._options.is_dry_run, database.deadlines.by_key
         shift_ms = offset_ms + outcome.shift_ms
-        for start in range(0, len(database.keys), PROGRESS_KEYS):
-            keys = database.keys[start : start + PROGRESS_KEYS]
-            for key in keys if matches is None else filter(matches, keys):
+        items = iter(database.values.items())  # looking up each key would miss the CPU's cache
+        while some := list(islice(items, PROGRESS_KEYS)):
+            for key, value in some:
+                if matches is not None and not matches(key):
+                    continue
                 deadline_ms = deadlines.get(key)
                 if deadline_ms is not None and deadline_ms + shift_ms <= self._now_ms:
                     outcome.expired += deadline_ms + offset_ms >= self._cut.time_ms
@@ -207,8 +210,8 @@ class Restore:
                     outcome.keys += 1
                     if not is_dry_run:
                         unix_ms = 0 if deadline_ms is None else deadline_ms + shift_ms
-                        writer.put(key, database.values[key], min(unix_ms, INT64_MAX), shift_ms)
-            progressed(len(keys))
+                        writer.put(key, value, min(unix_ms, INT64_MAX), shift_ms)
+            progressed(len(some))
 
     def _note_state(self, keyspace: Keyspace) -> None:
         """Note what all partitions share. They adopt each change in turn, so the newest counts."""
