@@ -79,6 +79,12 @@ def _failover(fault: str) -> list[Cell]:
     return [Cell("faults", f"{fault}: writes of the leader's keys resume after")]
 
 
+def _backup(figure: str) -> list[Cell]:
+    return [Cell("backup", figure.format(size)) for size in ("one node", "three nodes")]
+
+
+_MILLION: Final = "1,000,000 keys and writes, {}"
+_TEN_MILLION: Final = "10,000,000 keys and writes, one node"
 _COMPARED: Final = ("respkv", REDIS, VALKEY)
 TABLES: Final = {
     "headline": Table(
@@ -155,6 +161,25 @@ TABLES: Final = {
             "sorted set member": _element("sorted set"),
             "list item": _element("list"),
             "stream entry": _element("stream"),
+        },
+    ),
+    "backup": Table(
+        PAGE,
+        ("`appendfsync always`", "standalone", "cluster of 3"),
+        {
+            "longest lag of `follow`, s": _backup("backup follow, {}: longest lag"),
+            "extra CPU per write with `follow`, %": _backup("backup follow, {}: more CPU a write"),
+            "`create` of 1,000,000 keys, s": _backup(f"backup create of {_MILLION}"),
+            "`restore` of them, s": _backup(f"restore of {_MILLION}"),
+            "memory of `restore`, MB": _backup(f"restore of {_MILLION}: peak memory of the tool"),
+        },
+    ),
+    "large-backup": Table(
+        PAGE,
+        ("standalone, 10,000,000 keys", "respkv"),
+        {
+            "`create`, s": [Cell("large-backup", f"backup create of {_TEN_MILLION}")],
+            "`restore`, s": [Cell("large-backup", f"restore of {_TEN_MILLION}")],
         },
     ),
     "other": Table(
