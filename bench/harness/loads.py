@@ -24,11 +24,18 @@ _UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0}
 
 def compiled_load(scratch: Path) -> str:
     """Compile `load` and return its path."""
-    program = scratch / "load"
+    return compiled_program(SOURCE, scratch)
+
+
+def compiled_program(source: Path, scratch: Path) -> str:
+    """Compile a load generator into `scratch`, unless it is there already; return its path."""
+    program = scratch / source.stem
+    if program.exists():
+        return str(program)
     compiler = shutil.which("cc")
     if compiler is None:
         raise SystemExit("no C compiler (cc) found; install one to build the load generator")
-    subprocess.run([compiler, "-O2", "-o", str(program), str(SOURCE)], check=True)
+    subprocess.run([compiler, "-O2", "-o", str(program), str(source)], check=True)
     return str(program)
 
 

@@ -19,25 +19,33 @@ from bench.harness.three_nodes import RespkvNodes, cluster_directory, running_no
 from bench.replicated import ReplicatedNodes
 
 BURST_SECONDS = 0.15
-PAIRS = 20  # of bursts, for each load and each start of the clusters
-STARTS = 2  # a process's memory layout affects its speed too
+PAIRS = 16  # of bursts, for each load and each start of the clusters
+STARTS = 4  # a process's memory layout affects its speed too
 CLIENTS = (1, 32, 128)
 
 
-def _log_ratios(program: str, clusters: list[RespkvNodes], load: Load) -> list[float]:
+def _ratios(program: str, clusters: list[RespkvNodes], load: Load) -> list[float]:
     ratios = []
     for number in range(PAIRS):
         order = clusters if number % 2 else clusters[::-1]
         rate = {each: drive_resp(program, each, load, BURST_SECONDS, number).rps for each in order}
-        ratios.append(math.log(rate[clusters[1]] / rate[clusters[0]]))
+        ratios.append(rate[clusters[1]] / rate[clusters[0]])
     return ratios
 
 
+def _median_with_interval(ratios: list[float]) -> str:
+    """Format the median and its 95 % confidence interval. One stalled fsync would ruin a mean."""
+    ordered = sorted(ratios)
+    outside = max(0, round(len(ordered) / 2 - math.sqrt(len(ordered))) - 1)
+    low, high = ordered[outside], ordered[-1 - outside]
+    return f"{statistics.median(ordered):.3f} | {low:.3f} to {high:.3f}"
+
+
 def main() -> None:
-    """Print a Markdown table with the geometric mean of the ratios, and twice its standard error."""
+    """Print a Markdown table with the ratios."""
     if len(sys.argv) != 3:
         raise SystemExit(__doc__)
-    print("| SETs per second | new / old | ± |\n|---|--:|--:|")
+    print("| SETs per second | new / old | 95 % interval |\n|---|--:|--:|")
     with tempfile.TemporaryDirectory(prefix="respkv-bench-") as name:
         program = compiled_load(Path(name))
         for mode, kind in (("replicated", ReplicatedNodes), ("cluster", RespkvNodes)):
@@ -50,11 +58,9 @@ def main() -> None:
                         clusters.append(kind(Build(path, path, False), home))
                         stack.enter_context(running_nodes(clusters[-1]))
                     for clients, found in ratios.items():
-                        found += _log_ratios(program, clusters, Load("set", clients))
+                        found += _ratios(program, clusters, Load("set", clients))
             for clients, found in ratios.items():
-                mean = math.exp(statistics.mean(found))
-                error = 2 * statistics.stdev(found) / math.sqrt(len(found))
-                print(f"| {mode}, {clients} clients | {mean:.3f} | {error:.3f} |", flush=True)
+                print(f"| {mode}, {clients} clients | {_median_with_interval(found)} |", flush=True)
 
 
 if __name__ == "__main__":

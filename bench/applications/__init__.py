@@ -1,0 +1,1 @@
+"""Workloads like those of applications: mixed commands, TTLs, MULTI, scripts and ACL users."""

@@ -1,0 +1,103 @@
+"""The workloads. A *unit* is what an application sends at once, and then waits for."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from hashlib import sha1
+from random import Random
+
+from respkv.wire.run import Argv
+
+Unit = list[Argv]
+
+USERS = 20_000  # distinct sessions, rate limits and locks
+CACHED = 100_000  # distinct cache keys
+QUEUES = 8
+RELEASE = b"""if redis.call('get', KEYS[1]) == ARGV[1] then
+    return redis.call('del', KEYS[1])
+end
+return 0"""
+_RELEASE_SHA = sha1(RELEASE).hexdigest().encode()
+
+
+@dataclass(frozen=True)
+class Workload:
+    """A kind of work: `unit` returns a client's next unit, given how many it has sent."""
+
+    name: str
+    unit: Callable[[Random, int], Unit]
+    cpu_ratio_max: float  # the target: server CPU per unit, as a multiple of the best peer's
+    server_setup: Unit = field(default_factory=list)  # sent once to each server
+    client_setup: Unit = field(default_factory=list)  # sent once on each connection
+
+
+def _words(text: str) -> Unit:
+    return [line.encode().split() for line in text.split(";")]
+
+
+def _token(rng: Random) -> str:
+    return f"{rng.getrandbits(128):032x}"
+
+
+def _session(rng: Random, number: int) -> Unit:
+    user = rng.randrange(USERS)
+    key = f"session:{user}"
+    choice = rng.random()
+    if choice < 0.2:
+        fields = f"user {user} token {_token(rng)} role member cart 0 seen {number}"
+        return _words(f"HSET {key} {fields}; EXPIRE {key} 1800")
+    if choice < 0.5:
+        return _words(f"HGET {key} token; HSET {key} seen {number}; EXPIRE {key} 1800")
+    return _words(f"HGETALL {key}; EXPIRE {key} 1800")
+
+
+def _cache(rng: Random, _: int) -> Unit:
+    one, two, three = [f"cache:{rng.randrange(CACHED)}" for _ in range(3)]
+    choice = rng.random()
+    if choice < 0.3:
+        return _words(f"GET {one}; SET {one} {_token(rng) * 4} EX {rng.randrange(60, 3600)}")
+    if choice < 0.5:
+        return _words(f"MGET {one} {two} {three}; TTL {one}")
+    return _words(f"GET {one}; EXISTS {two}")
+
+
+def _rate_limit(rng: Random, number: int) -> Unit:
+    key, now_ms = f"limit:{rng.randrange(USERS)}", 1_800_000_000_000 + number
+    return _words(
+        f"MULTI; ZREMRANGEBYSCORE {key} 0 {now_ms - 1000}; ZADD {key} {now_ms} {_token(rng)[:12]};"
+        f"ZCARD {key}; PEXPIRE {key} 60000; EXEC"
+    )
+
+
+def _job(rng: Random, number: int) -> Unit:
+    queue = f"{{queue{rng.randrange(QUEUES)}}}"
+    job = f"{queue}:job:{rng.randrange(USERS // QUEUES)}"
+    if number % 2:
+        return _words(
+            f"LMOVE {queue}:wait {queue}:active RIGHT LEFT; HGETALL {job};"
+            f"HINCRBY {job} attempts 1; RPOP {queue}:active"
+        )
+    return _words(
+        f"HSET {job} name send data {_token(rng)} attempts 0; LPUSH {queue}:wait {job};"
+        f"XADD {queue}:events MAXLEN ~ 1000 * event added job {job}"
+    )
+
+
+def _lock(rng: Random, _: int) -> Unit:
+    key, token = f"lock:{rng.randrange(USERS)}", _token(rng)
+    return _words(f"SET {key} {token} NX PX 30000; EVALSHA {_RELEASE_SHA.decode()} 1 {key} {token}")
+
+
+WORKLOADS = (
+    Workload("sessions", _session, 1.4),
+    Workload("cache", _cache, 1.4),
+    Workload(
+        "cache as a restricted user",
+        _cache,
+        1.6,
+        _words("ACL SETUSER app on >secret ~session:* ~cache:* %R~config:* +@all -@admin"),
+        _words("AUTH app secret"),
+    ),
+    Workload("rate limiter", _rate_limit, 2),
+    Workload("job queue", _job, 1.8),
+    Workload("lock", _lock, 2, [[b"SCRIPT", b"LOAD", RELEASE]]),
+)
