@@ -38,7 +38,9 @@ class Replay:
             RuntimeError: the server replied with an error.
         """
         before = cpu_seconds()
-        text, own_cpu = DriverProcess([self._program, str(self._path), str(seconds), str(port)]).end()
+        text, own_cpu = DriverProcess(
+            [self._program, str(self._path), str(seconds), str(port)]
+        ).end()
         server_cpu = cpu_seconds() - before
         found = json.loads(text)
         figures = {f"{name}_latency_ms": found[f"{name}_ms"] for name in ("p50", "p99", "max")}

@@ -10,7 +10,7 @@ EACH_COMMAND = {  # compiled with optimization
     "keyspace/": ("command_stats", "database", "expires", "key_index", "keyspace", "lru_lfu"),
     "keyspace/types/": ("indexed_set",),
     "node/clients/": ("session",),
-    "node/frontend/": ("connection", "dispatch"),
+    "node/frontend/": ("connection", "dispatch", "multi"),
     "node/runtime/": ("asyncio_runtime",),
     "replica/": ("batch", "client"),
     "replica/apply/": ("replay",),
@@ -19,7 +19,8 @@ EACH_COMMAND = {  # compiled with optimization
 }
 OTHERS = {
     "": ("entry",),
-    "commands/": ("arguments", "hashes", "routing", "sets", "table"),
+    "acl/": ("prepared",),
+    "commands/": ("arguments", "hashes", "key_specs", "routing", "sets", "table"),
     "commands/common/": ("blocking", "scores"),
     "commands/generic/": ("expire", "keys"),
     "commands/zsets/": ("basic", "pops", "ranges"),
@@ -28,6 +29,7 @@ OTHERS = {
         *("progress", "raft", "read_rounds", "ready"),
     ),
     "keyspace/": ("blocked", "slots", "snapshot_format"),
+    "keyspace/cluster_wide/": ("functions", "users", "versioned"),
     "keyspace/types/": (
         *("encoding_limits", "hash", "list", "list_block", "set"),
         *("stream", "values", "zset", "zset_index"),
@@ -48,9 +50,13 @@ OTHERS = {
     "node/routing/": ("fan_out", "reply_order", "router"),
     "node/runtime/": ("fsync", "fsync_process", "no_peers"),
     "replica/": ("admission", "cluster_time", "log_writer", "principal", "replica", "runtime"),
-    "replica/apply/": ("poison_entries", "transaction"),
+    "replica/apply/": ("effects_log", "poison_entries", "speculative_run", "transaction"),
     "replica/core/": ("blocking", "forwarding", "log_clock", "read_index_queue"),
     "replica/protocol/": ("codec", "forward"),
+    "scripts/": (
+        *("as_user", "cache", "commands", "engine", "invoke", "lua_state", "lua_values"),
+        *("preemption", "redis_call"),
+    ),
     "wire/": ("frames", "inline", "streamed_reply"),
 }
 

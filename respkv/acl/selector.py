@@ -29,6 +29,7 @@ AFTER_ALL_CHANNELS: Final = (
 
 _ONE_CHANNEL: Final = frozenset((b"PUBLISH", b"SPUBLISH"))
 _MANY_CHANNELS: Final = frozenset((b"SUBSCRIBE", b"SSUBSCRIBE"))
+CHANNEL_COMMANDS: Final = _ONE_CHANNEL | _MANY_CHANNELS | {b"PSUBSCRIBE"}
 
 
 class BadRule(Exception):
@@ -205,10 +206,7 @@ class Selector:
 
     def allows_key(self, key: bytes, access: str) -> bool:
         """Return whether a key pattern grants `access`, given as key specification flags."""
-        words = access.split()
-        needed = READ if "access" in words else 0
-        if {"insert", "update", "delete"}.intersection(words):
-            needed |= WRITE
+        needed = needed_access(access)
         return any(
             [
                 allowed & needed == needed and matcher(pattern)(key)
@@ -286,6 +284,13 @@ class Selector:
         if not self.all_channels:
             channels = b" ".join([b"resetchannels", *filter(None, [channels])])
         return b" ".join([*filter(None, [self.key_rules()]), channels, self.command_rules()])
+
+
+def needed_access(access: str) -> int:
+    """Return the READ and WRITE bits that a key pattern needs for these key specification flags."""
+    words = access.split()
+    needed = READ if "access" in words else 0
+    return needed | WRITE if {"insert", "update", "delete"}.intersection(words) else needed
 
 
 def _command(name: bytes) -> Command:

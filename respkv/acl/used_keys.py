@@ -19,10 +19,15 @@ _OPTIONS: Final = {
 }
 
 
+def has_undeclared_keys(command: Command) -> bool:
+    """Return whether the command may use keys that its key specifications miss."""
+    return command.name in _OPTIONS
+
+
 def used_keys(command: Command, argv: Argv) -> list[tuple[int, str]]:
     """Return the result of `accesses`, plus the keys that the key specifications miss."""
     found = accesses(command, argv)
-    if command.name not in _OPTIONS:
+    if not has_undeclared_keys(command):
         return found
     at, arguments = _OPTIONS[command.name]
     stored: list[tuple[int, str]] = []

@@ -1,11 +1,12 @@
 """An ACL user: passwords and permissions."""
 
 import hmac
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from hashlib import sha256
 from typing import Final
 
 from respkv.acl.denial import COMMAND, Denial
+from respkv.acl.prepared import PreparedPermissions
 from respkv.acl.selector import SYNTAX, BadRule, Selector
 from respkv.commands.table import Argv, Command
 
@@ -118,11 +119,15 @@ class User:
             ]
         )
 
+    @cached_property
+    def prepared(self) -> PreparedPermissions:
+        """The permissions in the form that is fastest to check; no rule may be applied afterwards."""
+        return PreparedPermissions([self.root, *self.selectors])
+
     @property
     def is_unrestricted(self) -> bool:
         """Whether all commands, keys and channels are allowed, so that checks can be skipped."""
-        root = self.root
-        return root.all_keys and root.all_channels and root.allows_all_commands()
+        return self.prepared.is_unrestricted
 
     def flags(self) -> list[bytes]:
         """Return the user's flags: on or off, nopass, and the sanitize-payload setting."""

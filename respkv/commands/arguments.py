@@ -9,6 +9,8 @@ from respkv.wire.digits import short_number
 
 INT64_MIN: Final = -(1 << 63)
 INT64_MAX: Final = (1 << 63) - 1
+# Compiled, integers below this are machine words, and a comparison with INT64_MAX is slow.
+SMALL_INT_MAX: Final = 1 << 61
 INT32_MIN: Final = -(1 << 31)
 INT32_MAX: Final = (1 << 31) - 1
 

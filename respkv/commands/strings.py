@@ -5,6 +5,7 @@ from typing import Final
 from respkv.commands.arguments import (
     INT64_MAX,
     INT64_MIN,
+    SMALL_INT_MAX,
     int64_or_none,
     lookup_string,
     parse_int64,
@@ -139,13 +140,16 @@ def getset(keyspace: Keyspace, argv: Argv) -> Reply:
 def mget(keyspace: Keyspace, argv: Argv) -> Reply:
     """Return the value of each key; a key of another type counts as missing."""
     replies: list[bytes | None] = []
-    for key in argv[1:]:
-        value = keyspace.lookup(key)
+    size = 0
+    for position in range(1, len(argv)):
+        value = keyspace.lookup(argv[position])
         if value is None or isinstance(value, Container):
             replies.append(None)
         else:
-            replies.append(bytes(value))
-    return stepped_if_large(replies, sum([len(reply) for reply in replies if reply is not None]))
+            string = bytes(value)
+            size += len(string)
+            replies.append(string)
+    return stepped_if_large(replies, size)
 
 
 @command(arity=-3, flags=WRITE | DENYOOM, group="string", keys=(1, -1, 2), access="OW update",
@@ -318,6 +322,8 @@ _TIMES: Final = {
     b"EXAT": (1000, False),
     b"PXAT": (1, False),
 }
+# The usual options: a lookup is faster than `upper`, and its result has a cached hash.
+_UPPER_CASE: Final = {word: word.upper() for word in b"EX PX NX XX ex px nx xx".split()}
 
 
 class StringOptions:
@@ -350,7 +356,7 @@ class StringOptions:
         """
         position = first
         while position < len(argv):
-            option = argv[position].upper()
+            option = _UPPER_CASE.get(argv[position]) or argv[position].upper()
             position += 1
             if option in _TIMES:
                 if (
@@ -396,7 +402,7 @@ def parse_deadline(
     number = parse_int64(raw)
     offset_ms = keyspace.clock_offset_ms
     unix_ms = number * unit_ms + (keyspace.now_ms + offset_ms if relative else 0)
-    if number <= 0 or unix_ms > INT64_MAX:
+    if number <= 0 or (unix_ms > SMALL_INT_MAX and unix_ms > INT64_MAX):
         raise InvalidExpireTime(command_name)
     return unix_ms - offset_ms
 

@@ -10,6 +10,7 @@ from typing import Any, Final, TypeVar
 from respkv.commands.key_specs import KeySpec, positions
 from respkv.errors import CommandError, WrongArity, quoted
 from respkv.wire.reply import Reply
+from respkv.wire.scan import intern_name
 
 Argv = list[bytes]
 # handler(keyspace, argv); for a CONNECTION command handler(session, argv).
@@ -101,7 +102,7 @@ class Command:
         if movable:
             self.flags |= MOVABLE_KEYS
         self.group = group
-        self.categories: tuple[str, ...] = acl_categories(self.flags, group, categories)
+        self.categories: tuple[str, ...] = categories
         self.tips = tips
         self.subcommands: dict[bytes, Command] = {}
         self.own_handler: Handler = handler
@@ -271,7 +272,7 @@ def command(
             flags,
             specs,
             group,
-            categories,
+            acl_categories(flags, group, categories),
             tips,
             in_transaction,
         )
@@ -302,8 +303,10 @@ def container(
             return chosen.own_handler(subject, argv)
         return chosen.handler(subject, argv)
 
-    declared = Command(name, run, arity, flags, (), "", categories, tips)
-    declared.group = group  # a container is not in its group's category
+    # A container is not in its group's category.
+    declared = Command(
+        name, run, arity, flags, (), group, acl_categories(flags, "", categories), tips
+    )
     if handler is not None:
         declared.own_handler = handler
     add(declared)
@@ -315,5 +318,6 @@ def add(declared: Command) -> None:
     if child:
         TABLE[parent].subcommands[child] = declared
     else:
-        TABLE[parent] = declared
-        TABLE[parent.lower()] = declared
+        for spelling in (parent, parent.lower()):
+            TABLE[spelling] = declared
+            intern_name(spelling)

@@ -7,6 +7,14 @@ STEPS: Final = 32  # histogram buckets per power of two
 MICROSECOND: Final = 1_000
 SECOND: Final = 1_000_000_000  # longer durations share the last bucket
 SLOW_NEVER: Final = 1e9
+SPELLINGS_MAX: Final = 1_024  # of command names, cached for handlers that are wrapped
+
+
+class Counter:
+    """A number that changes in place: compiled, an integer in a list or dict is allocated anew."""
+
+    def __init__(self) -> None:
+        self.value: int = 0
 
 
 class CommandTimes:
@@ -15,11 +23,11 @@ class CommandTimes:
     def __init__(self) -> None:
         self.calls: int = 0
         self.seconds: float = 0.0
-        self.by_bucket: list[int] = []  # calls per histogram bucket, indexed by `bucket_of`
+        self.by_bucket: list[Counter] = []  # calls per histogram bucket, indexed by `bucket_of`
 
     def durations(self) -> dict[int, int]:
         """Return the call count of each non-empty bucket, in ascending order of duration."""
-        return {bucket: calls for bucket, calls in enumerate(self.by_bucket) if calls}
+        return {bucket: calls.value for bucket, calls in enumerate(self.by_bucket) if calls.value}
 
 
 def bucket_of(nanoseconds: int) -> int:
@@ -57,10 +65,11 @@ class CommandStats:
         self.users_changed: Callable[[], None] = lambda: None
         # Receives a script's ACL denial: the user, the kind of denial and the denied object.
         self.on_script_denied: Callable[[bytes, int, bytes], None] = lambda *_: None
-        self._names = {} if names is None else names
-        self._quick = quick
+        self._names = {} if names is None else dict(names)
+        self._quick = frozenset(quick)
         self._by_handler: dict[Any, CommandTimes] = {}
-        self.calls: dict[str, int] = {}
+        self._by_spelling: dict[bytes, CommandTimes] = {}
+        self._calls: dict[str, Counter] = {}
         self.rejected: dict[str, int] = {}  # calls that were refused before they ran
         self.failed: dict[str, int] = {}
         self.spent: dict[str, CommandTimes] = {}
@@ -71,7 +80,14 @@ class CommandStats:
 
     def call(self, name: str, calls: int = 1) -> None:
         """Count calls; a negative number retracts calls that will be retried."""
-        self.calls[name] = self.calls.get(name, 0) + calls
+        counter = self._calls.get(name)
+        if counter is None:
+            counter = self._calls[name] = Counter()
+        counter.value += calls
+
+    def calls(self) -> dict[str, int]:
+        """Return the number of calls of each command that has any."""
+        return {name: counter.value for name, counter in self._calls.items() if counter.value}
 
     def reject(self, name: str) -> None:
         """Count a call that is refused before it runs."""
@@ -100,37 +116,36 @@ class CommandStats:
         `ends` is the list from `ends_of`, filled with each call's end time.
         """
         now = self.clock()
-        spent = self._by_handler.get(handler)
-        if spent is None:
-            spent = self._find(handler, argvs[0])
-        spent.calls += calls
-        spent.seconds += now - began
+        spent = self._times_of(handler, argvs[0])
         if ends:
-            for argv, end in zip(argvs, ends, strict=False):
-                self._record_each(spent, handler, [argv], 1, end - began, client)
+            for position, end in enumerate(ends):
+                if self._add(spent, 1, end - began):
+                    self.on_slow_call(handler, argvs[position], end - began, client)
                 began = end
-        else:
-            self._record_each(spent, handler, argvs, calls, (now - began) / calls, client)
+        elif self._add(spent, calls, now - began):
+            for argv in argvs[:calls]:
+                self.on_slow_call(handler, argv, (now - began) / calls, client)
         return now
 
-    def _record_each(
-        self,
-        spent: CommandTimes,
-        handler: Any,
-        argvs: list[list[bytes]],
-        calls: int,
-        seconds: float,
-        client: object,
-    ) -> None:
+    def record_one(self, handler: Any, argv: list[bytes], began: float, client: object) -> float:
+        """Like `record`, for a single call."""
+        now = self.clock()
+        if self._add(self._times_of(handler, argv), 1, now - began):
+            self.on_slow_call(handler, argv, now - began, client)
+        return now
+
+    def _add(self, spent: CommandTimes, calls: int, total_seconds: float) -> bool:
+        """Add calls that took equally long; return whether they were slow."""
+        spent.calls += calls
+        spent.seconds += total_seconds
+        seconds = total_seconds / calls
         if self.counts_durations:
             bucket = bucket_of(int(seconds * 1e9) if seconds < 1.0 else SECOND)
-            by_step = spent.by_bucket
-            while len(by_step) <= bucket:
-                by_step.append(0)
-            by_step[bucket] += calls
-        if seconds >= self.slow_seconds:
-            for argv in argvs[:calls]:
-                self.on_slow_call(handler, argv, seconds, client)
+            by_bucket = spent.by_bucket
+            while len(by_bucket) <= bucket:
+                by_bucket.append(Counter())
+            by_bucket[bucket].value += calls
+        return seconds >= self.slow_seconds
 
     def record_wait(self, kind: str, calls: int, since: float) -> None:
         """Record calls that waited together from `since`, the arrival of the first, until now."""
@@ -144,12 +159,22 @@ class CommandStats:
 
     def reset(self) -> None:
         """Reset all counts and times (CONFIG RESETSTAT)."""
-        for counted in (self.calls, self.rejected, self.failed, self.spent, self._by_handler):
-            counted.clear()
+        self._by_handler.clear()
+        self._by_spelling.clear()
+        self._calls, self.rejected, self.failed, self.spent = {}, {}, {}, {}
         self.waits = {"read": CommandTimes(), "write": CommandTimes()}
 
-    def _find(self, handler: Any, argv: list[bytes]) -> CommandTimes:
-        spent = self.spent.setdefault(self.name_of(handler, argv), CommandTimes())
-        if handler in self._names:
-            self._by_handler[handler] = spent
+    def _times_of(self, handler: Any, argv: list[bytes]) -> CommandTimes:
+        spent = self._by_handler.get(handler)
+        if spent is not None:
+            return spent
+        is_named = handler in self._names
+        spent = None if is_named else self._by_spelling.get(argv[0])
+        if spent is None:
+            name = self.name_of(handler, argv)
+            spent = self.spent[name] = self.spent.get(name) or CommandTimes()
+            if is_named:
+                self._by_handler[handler] = spent
+            elif len(self._by_spelling) < SPELLINGS_MAX:
+                self._by_spelling[argv[0]] = spent
         return spent

@@ -188,7 +188,7 @@ def _stats(node: Node) -> Fields:
     tracking = node.tracking
     return {
         "total_connections_received": node.connections_received,
-        "total_commands_processed": sum(node.command_stats.calls.values()),
+        "total_commands_processed": sum(node.command_stats.calls().values()),
         "total_net_input_bytes": node.input_bytes,
         "total_net_output_bytes": node.output_bytes,
         "rejected_connections": node.connections_rejected,
@@ -303,12 +303,12 @@ def _commandstats(node: Node) -> Fields:
     """Return the commandstats section. A script's commands are counted, but timed as the script."""
     usage = node.command_stats
     fields: Fields = {}
-    called = [name for name, calls in usage.calls.items() if calls]
-    for name in sorted({*called, *usage.rejected}):
+    calls = usage.calls()
+    for name in sorted({*calls, *usage.rejected}):
         spent = usage.spent.get(name, CommandTimes())
         microseconds = spent.seconds * 1e6
         fields[f"cmdstat_{name}"] = (
-            f"calls={usage.calls.get(name, 0)},usec={microseconds:.0f},"
+            f"calls={calls.get(name, 0)},usec={microseconds:.0f},"
             f"usec_per_call={microseconds / max(spent.calls, 1):.2f},"
             f"rejected_calls={usage.rejected.get(name, 0)},"
             f"failed_calls={usage.failed.get(name, 0)}"
@@ -331,9 +331,10 @@ def _latencystats(node: Node) -> Fields:
 
 def _percentile(spent: CommandTimes, percent: float) -> float:
     """Return a latency percentile in microseconds: the upper bound of its histogram bucket."""
-    calls = percent / 100 * sum(spent.by_bucket)
-    for step in spent.durations():
-        calls -= spent.by_bucket[step]
+    durations = spent.durations()
+    calls = percent / 100 * sum(durations.values())
+    for step in durations:
+        calls -= durations[step]
         if calls <= 0:
             break
     return bucket_upper_bound(step) / MICROSECOND

@@ -50,6 +50,7 @@ from respkv.node.stats.slowlog import SlowCommandRecorder
 from respkv.replica.admission import busy_error_line
 from respkv.replica.client import Client
 from respkv.replica.cluster_time import ClusterTime
+from respkv.replica.core.base import internal_command
 from respkv.replica.maxmemory import MemoryGuard
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
@@ -167,6 +168,7 @@ class Node:
             self.close_soon,
             self.update_guard,
         )
+        self._barrier_command = internal_command(b"RESPKV.USERS").with_handler(_read_nothing)
         self.command_stats.on_script_denied = self.users.log_script_denial
         self.command_stats.users_changed = self.users.changed
         self.keyless_scripts = KeylessScripts(
@@ -315,6 +317,17 @@ class Node:
         else:
             router.submit_write(client, resolve_logged(argv), [argv], encode_command(argv))
 
+    def has_current_acl(self) -> bool:
+        """Return whether the ACL in effect is known to be current, without asking other nodes."""
+        router = self.router
+        replica = router.serving_replica() if isinstance(router, ClusterRouter) else router
+        confirmed_version: int = self.users.confirmed_version
+        return (
+            replica is not None
+            and replica.keyspace.users.version <= confirmed_version
+            and replica.is_current()
+        )
+
     def _confirm_acl(self, done: Callable[[bool], None]) -> None:
         self.mode.confirm_acl(done)
 
@@ -330,8 +343,7 @@ class Node:
         reader = InternalClient(
             0, lambda reply: done(not isinstance(reply, CommandError)), lambda: done(False)
         )
-        argv = [b"RESPKV.USERS", b"", b""]
-        command = resolve_logged(argv).with_handler(lambda *_: OK)
+        command, argv = self._barrier_command, [b"RESPKV.USERS", b"", b""]
         router = self.router
         if isinstance(router, ClusterRouter):
             router.calls.read_any(command, argv, reader)
@@ -367,6 +379,7 @@ class Node:
         limits = config["client-output-buffer-limit"]
         self.output_limit: BufferLimit = limits["normal"]
         self.subscriber_limit: BufferLimit = limits["pubsub"]
+        self.limits_output: bool = self.output_limit.hard > 0
         self.slow_calls.config_changed()
         if self.notifications.configure(config["notify-keyspace-events"]):
             self.tracking.update_watching()
@@ -480,3 +493,7 @@ class Node:
         self.input_bytes = 0
         self.output_bytes = 0
         self.connections_rejected = 0
+
+
+def _read_nothing(_: object, argv: Argv) -> Reply:
+    return OK

@@ -142,7 +142,7 @@ class Batch:
         """
         for position, item in enumerate(self.items):
             if item[2] is call.argvs:
-                self.items[position] = (client, lambda _, __: reply, [[]], item[3], LOCAL, item[5])
+                self.items[position] = (client, replying(reply), [[]], item[3], LOCAL, item[5])
                 self.payload = [raw for raw in self.payload if raw is not call.raw]
                 return True
         return False
@@ -164,6 +164,11 @@ class Batch:
         """Append one command's RESP bytes to the payload."""
         self.payload.append(raw)
         self.payload_bytes += len(raw)
+
+
+def replying(reply: Reply) -> Handler:
+    """Return the handler of a LOCAL item whose reply is already known."""
+    return lambda _, __: reply
 
 
 def is_script(argvs: list[Argv]) -> bool:

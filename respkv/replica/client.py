@@ -41,6 +41,7 @@ class Client:
 
     def __init__(self) -> None:
         self.replies: list[Encoded] = []
+        self.coalesced_replies: int = 0  # the length of `replies` when they began to wait for more
         self.resp: int = 2
         self.db: int = 0
         # The replica maintains the next three fields, so that no command overtakes an earlier one.

@@ -2,16 +2,15 @@
 
 from collections import OrderedDict
 from contextlib import suppress
+from functools import partial
 from sys import getsizeof
 from typing import Final
 
 from respkv.commands.table import READONLY, Argv, Command, lookup
 from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.cluster_wide.functions import Libraries
-from respkv.keyspace.keyspace import Keyspace
 from respkv.scripts.engine import engine
 from respkv.scripts.shebang import COMPATIBLE, NO_WRITES, flags_of, sha_of
-from respkv.wire.reply import Reply
 
 EVAL_SCRIPTS_MAX: Final = 500  # as in Redis 7.4
 
@@ -121,7 +120,9 @@ class ScriptCache:
     def as_eval(self, command: Command, argv: Argv, source: bytes) -> tuple[Command, Argv]:
         """Return the EVAL of `source` that replaces an EVALSHA."""
         plain = self._read if command.flags & READONLY else self._write
-        return plain, [plain.name, source, *argv[2:]]
+        rewritten = argv.copy()
+        rewritten[0], rewritten[1] = plain.name, source
+        return plain, rewritten
 
 
 def is_evalsha(command: Command) -> bool:
@@ -139,9 +140,4 @@ def _by_name(name: bytes) -> Command:
     command = lookup(name)
     if command is None:
         raise InvariantViolation(f"{name!r} is not declared")
-    evaluate = command.handler
-
-    def run(keyspace: Keyspace, argv: Argv) -> Reply:
-        return evaluate(keyspace, argv)
-
-    return command.with_handler(run)
+    return command.with_handler(partial(command.handler))

@@ -77,8 +77,9 @@ class Engine:
         keyspace.in_script = True
         state = self._idle.pop() if self._idle else self._acquire_state()
         preemption.begin(program, argv, keyspace.command_stats.clock())
+        reply: Reply
         try:
-            result = state.run(program, keyspace, caller, count, argv[3:])
+            result = state.run(program, keyspace, caller, count, argv)
             kind = type(result)
             if kind is bytes or result is None:
                 reply = result

@@ -1,7 +1,5 @@
 """Checks a script's or function's flags against the node's state, then runs it for a client."""
 
-from typing import Final
-
 from respkv.commands.arguments import parse_int64
 from respkv.commands.table import Argv
 from respkv.errors import CommandError
@@ -12,8 +10,6 @@ from respkv.scripts.redis_call import OUT_OF_MEMORY, Caller
 from respkv.scripts.shebang import ALLOW_OOM, COMPATIBLE, NO_CLUSTER, NO_WRITES, Program
 from respkv.wire.reply import Reply
 
-_FEW: Final = {b"0": 0, b"1": 1, b"2": 2, b"3": 3}
-
 
 def count_of_keys(argv: Argv) -> int:
     """Parse and validate `numkeys`, the third argument of EVAL and FCALL.
@@ -21,10 +17,7 @@ def count_of_keys(argv: Argv) -> int:
     Raises:
         CommandError: it is not an integer, is negative, or exceeds the number of arguments.
     """
-    if argv[2] in _FEW:
-        number = _FEW[argv[2]]
-    else:
-        number = parse_int64(argv[2])
+    number = parse_int64(argv[2])
     if number > len(argv) - 3:
         raise CommandError(b"ERR Number of keys can't be greater than number of args")
     if number < 0:

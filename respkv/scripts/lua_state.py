@@ -171,7 +171,7 @@ class LuaState:
         self._loaded = code
         self._load_until = keyspace.command_stats.clock() + LOAD_SECONDS_MAX
         try:
-            problem = self._guarded(self._load_library, source[source.index(b"\n") :])
+            problem = self._guarded(self._load_library, [source[source.index(b"\n") :]])
         finally:
             self._loaded = None
         if problem is not None:
@@ -197,27 +197,31 @@ class LuaState:
         return self._functions[key]
 
     def run(
-        self, program: Program, keyspace: Keyspace, caller: Caller, count: int, values: list[bytes]
+        self, program: Program, keyspace: Keyspace, caller: Caller, count: int, argv: list[bytes]
     ) -> Any:
-        """Run a program with `values`, of which `count` are keys; return the sandbox's result.
+        """Run a program with `argv[3:]`, of which `count` are keys; return the sandbox's result.
 
         Raises:
             BaseException: an exception that aborted the script and is not the script's own error.
         """
-        function = self._functions.get(program.key) or self._find(program, keyspace)
+        function = self._functions.get(program.key)
+        if function is None:
+            function = self._find(program, keyspace)
         self._keyspace = keyspace
         self._caller = caller
         self._is_inline_read = keyspace.effects is None
         self._checkpoints = 0
         self.resp = 2
-        if len(values) > PORTION or sum(map(len, values)) > SMALL_BYTES:
+        arguments: list[Any] = argv[1:]
+        if len(argv) > PORTION + 3 or sum(len(each) for each in argv) > SMALL_BYTES:
             self._runtime.set_max_memory(0)
-            for first in range(0, len(values), PORTION):
-                self._add(*values[first : first + PORTION])
-            values = []
-        return self._guarded(self._run, function, count, *values)
+            for first in range(3, len(argv), PORTION):
+                self._add(*argv[first : first + PORTION])
+            del arguments[2:]
+        arguments[0], arguments[1] = function, count
+        return self._guarded(self._run, arguments)
 
-    def _guarded(self, run: Any, *arguments: Any) -> Any:
+    def _guarded(self, run: Any, arguments: list[Any]) -> Any:
         self._is_running = True
         try:
             return run(*arguments)
@@ -277,10 +281,9 @@ class LuaState:
             return False, b"ended"
         try:
             reply = self._caller.call(argv)
-            kind = type(reply)
-            if kind is bytes and len(reply) < SMALL_BYTES:
+            if type(reply) is bytes and len(reply) < SMALL_BYTES:
                 return reply
-            if kind is int and -EXACT_MAX <= reply <= EXACT_MAX:
+            if type(reply) is int and -EXACT_MAX <= reply <= EXACT_MAX:
                 return reply
             if reply is OK:
                 return True

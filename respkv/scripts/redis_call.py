@@ -111,7 +111,6 @@ class Caller:
         self._checked = (WRITE if read_only else 0) | (DENYOOM if refuses_growth else 0)
         self._wrote = False
         self._on_read = keyspace.on_script_read
-        self._calls = keyspace.command_stats.calls
         self._on_call = keyspace.command_stats.on_script_call
         self._user = keyspace.user
         self._permissions = permissions_in(keyspace, self._user)
@@ -135,8 +134,7 @@ class Caller:
             self._check_slot(command, argv)
         if self._on_read is not None and command.flags & READONLY:
             self._on_read()
-        name = command.display_name
-        self._calls[name] = self._calls.get(name, 0) + 1
+        self._keyspace.command_stats.call(command.display_name)
         if command.flags & WRITE:
             return self._write(command, argv)
         return command.handler(self._keyspace, argv)
@@ -189,6 +187,8 @@ class Caller:
         return reply
 
     def _check_permissions(self, user: User, command: Command, argv: Argv) -> None:
+        if user.prepared.surely_allows(command, argv):
+            return
         refusal = user.denial(command, argv)
         if refusal is not None:
             self._keyspace.command_stats.on_script_denied(self._user, refusal.kind, refusal.target)

@@ -237,6 +237,10 @@ class Host(Runtime):
         """Send the replies immediately, since only one client is read at a time."""
         client.send_replies()
 
+    def input_partly_answered(self, client: Client) -> None:
+        """Send the replies immediately: coalescing them would only save system calls."""
+        client.send_replies()
+
     def fail(self, error: BaseException) -> None:
         """Raise the error, so that the simulation fails."""
         raise error

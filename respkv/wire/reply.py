@@ -183,16 +183,33 @@ CRLF: Final = b"\r\n"
 # Headers of short bulk strings come from a table: formatting one takes three times as long.
 SHORT_BULK_BYTES: Final = 1025
 BULK_HEADERS: Final = [b"$%d\r\n" % length for length in range(SHORT_BULK_BYTES)]
+SHORT_ARRAY_ITEMS: Final = 129
+ARRAY_HEADERS: Final = [b"*%d\r\n" % count for count in range(SHORT_ARRAY_ITEMS)]
 SMALL_INTEGERS: Final = 1025
 INTEGERS: Final = [b":%d\r\n" % number for number in range(SMALL_INTEGERS)]
 JOINED_ITEMS_MIN: Final = 8  # with fewer, items are written one by one
 
 
+def bulk_header(length: int) -> bytes:
+    """Return the line that precedes a bulk string of `length` bytes."""
+    return BULK_HEADERS[length] if length < SHORT_BULK_BYTES else b"$%d\r\n" % length
+
+
+def array_header(count: int) -> bytes:
+    """Return the line that precedes an array of `count` items."""
+    return ARRAY_HEADERS[count] if count < SHORT_ARRAY_ITEMS else b"*%d\r\n" % count
+
+
 def bulk(value: bytes) -> bytes:
     """Return a bulk string."""
-    length = len(value)
-    header = BULK_HEADERS[length] if length < SHORT_BULK_BYTES else b"$%d\r\n" % length
-    return b"%b%b\r\n" % (header, value)
+    return b"%b%b\r\n" % (bulk_header(len(value)), value)
+
+
+def is_error(reply: Reply) -> bool:
+    """Return whether a reply is an error. Compiled, ruling out the usual types first is faster."""
+    if reply is None or isinstance(reply, (bytes, int, str, list, MapReply)):
+        return False
+    return isinstance(reply, CommandError)
 
 
 def format_double(number: float) -> bytes:
@@ -210,17 +227,18 @@ def _double(text: bytes, resp: int) -> bytes:
     return bulk(text) if resp == 2 else b",%b\r\n" % text
 
 
-_MUTABLE: Final = frozenset((bytearray, list))  # mutable, or may contain mutable items
-
-
 def frozen(reply: Reply) -> Reply:
     """Return a copy that later commands do not change, since they may change values in place."""
-    if isinstance(reply, SteppedReply):
+    if isinstance(reply, (bytes, int, str)):
+        return reply
+    if isinstance(reply, list):
+        for item in reply:
+            if type(item) is not bytes and isinstance(item, (list, bytearray)):
+                return [frozen(each) for each in reply]
+    elif isinstance(reply, SteppedReply):
         return reply.finish() if reply.looks_up else reply
-    if isinstance(reply, bytearray):
+    elif isinstance(reply, bytearray):
         return bytes(reply)
-    if isinstance(reply, list) and not _MUTABLE.isdisjoint(map(type, reply)):
-        return [frozen(item) for item in reply]
     return reply
 
 
@@ -228,23 +246,37 @@ def encode(reply: Reply, resp: int) -> bytes:
     """Return the bytes of one reply in protocol version `resp` (2 or 3)."""
     if type(reply) is bytes:
         return bulk(reply)
-    if reply is None:
-        return NULL_RESP2 if resp == 2 else NULL_RESP3
-    if type(reply) is str:
-        return _COMMON_STATUSES.get(reply) or b"+%b\r\n" % reply.encode("utf-8", "surrogateescape")
-    if type(reply) is int:
-        return INTEGERS[reply] if 0 <= reply < SMALL_INTEGERS else b":%d\r\n" % reply
-    if type(reply) is list and not reply:
-        return b"*0\r\n"
     parts: list[bytes] = []
-    _encode_into(reply, resp, parts)
+    encode_into(reply, resp, parts)
     return b"".join(parts)
 
 
-def _encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
-    if isinstance(reply, (list, tuple)):
-        parts.append(b"*%d\r\n" % len(reply))
+def encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
+    """Append the bytes of one reply to `parts`, in any number of pieces."""
+    if type(reply) is bytes:
+        parts.append(bulk_header(len(reply)))
+        parts.append(reply)
+        parts.append(CRLF)
+    elif reply is OK:
+        parts.append(OK_RESP)
+    elif type(reply) is int:
+        number: int = reply
+        parts.append(INTEGERS[number] if 0 <= number < SMALL_INTEGERS else b":%d\r\n" % number)
+    elif reply is None:
+        parts.append(NULL_RESP2 if resp == 2 else NULL_RESP3)
+    elif isinstance(reply, str):
+        known = _COMMON_STATUSES.get(reply)
+        parts.append(known or b"+%b\r\n" % reply.encode("utf-8", "surrogateescape"))
+    elif isinstance(reply, (list, tuple)):
+        parts.append(array_header(len(reply)))
         encode_items(reply, resp, parts)
+    elif isinstance(reply, MapReply):
+        count = len(reply.keys)
+        parts.append(array_header(2 * count) if resp == 2 else b"%%%d\r\n" % count)
+        values = reply.values
+        for position, key in enumerate(reply.keys):
+            encode_into(key, resp, parts)
+            encode_into(values[position], resp, parts)
     elif isinstance(reply, float):
         parts.append(_double(format_double(reply), resp))
     elif isinstance(reply, Pairs):
@@ -263,10 +295,6 @@ def _encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
         parts.append(b"*%d\r\n" % (2 * len(reply)) if resp == 2 else b"%%%d\r\n" % len(reply))
         for entry in reply.items():
             encode_items(entry, resp, parts)
-    elif isinstance(reply, MapReply):
-        count = len(reply.keys)
-        parts.append(b"*%d\r\n" % (2 * count) if resp == 2 else b"%%%d\r\n" % count)
-        encode_items(interleave(reply.keys, reply.values), resp, parts)
     elif isinstance(reply, bool):
         if resp == 2:
             parts.append(b":1\r\n" if reply else b":0\r\n")
@@ -281,12 +309,12 @@ def _encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
         encode_items(reply.items, resp, parts)
     elif isinstance(reply, PairMap):
         if resp == 2:
-            _encode_into(reply.items, resp, parts)
+            encode_into(reply.items, resp, parts)
         else:
             parts.append(b"%%%d\r\n" % len(reply.items))
             for one, other in reply.items:
-                _encode_into(one, resp, parts)
-                _encode_into(other, resp, parts)
+                encode_into(one, resp, parts)
+                encode_into(other, resp, parts)
     elif isinstance(reply, Verbatim):
         if resp == 2:
             parts.append(bulk(reply.text))
@@ -305,7 +333,7 @@ def _encode_into(reply: Reply, resp: int, parts: list[bytes]) -> None:
     elif isinstance(reply, EncodedReply):
         parts.append(reply.encoded)
     else:
-        parts.append(encode(reply, resp))
+        raise TypeError(f"{type(reply)} is not a type of reply")
 
 
 def interleave(items: list[Any], values: Sequence[Any]) -> list[Any]:
@@ -345,7 +373,7 @@ def encode_items(items: list[Any] | tuple[Any, ...], resp: int, parts: list[byte
         elif type(item) is float:
             parts.append(_double(format_double(item), resp))
         else:
-            _encode_into(item, resp, parts)
+            encode_into(item, resp, parts)
 
 
 def _join_equal_length(items: list[bytes], parts: list[bytes]) -> bool:

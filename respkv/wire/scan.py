@@ -13,6 +13,19 @@ if TYPE_CHECKING:
 
 LENGTH_MAX: Final = 1 << 30  # `request.py` reads longer arguments
 COMPARED_BYTES_MAX: Final = 32
+NAME_SLOTS: Final = 4_096  # a power of two, and several times the number of names
+
+# Command names, in a hash table with linear probing; b"" marks a free slot.
+_names: Final[list[bytes]] = [b""] * NAME_SLOTS
+
+
+def intern_name(name: bytes) -> None:
+    """Make the parser return this very object for a command name, instead of a new copy.
+
+    A dictionary lookup of the name then neither hashes nor compares its bytes.
+    """
+    slot = _find_slot(name, 0, len(name))
+    _names[slot] = _names[slot] or name
 
 
 def parse_by_scanning(data: bytes, runs: list[Run]) -> int:
@@ -54,16 +67,17 @@ def parse_by_scanning(data: bytes, runs: list[Run]) -> int:
                 stop = at + length
                 if data[stop + 1] != 0x0A or data[stop] != 0x0D:
                     break
-                known = key if argv else name
-                if len(argv) < 2 and length == len(known) and _matches_at(known, data, at):
-                    argv.append(known)  # reuse the object, and its cached hash
+                if not argv and length:
+                    argv.append(_names[_find_slot(data, at, length)] or data[at:stop])
+                elif len(argv) == 1 and length == len(key) and _matches_at(key, data, at):
+                    argv.append(key)  # reuse the object, and its cached hash
                 else:
                     argv.append(data[at:stop])
                 at = stop + 2
                 missing -= 1
             if missing:
                 break
-            if argv[0] != name or len(argv) != count:
+            if len(argv) != count or argv[0] != name:
                 if run:
                     runs.append((run, data[run_start:start]))
                     run = []
@@ -78,6 +92,19 @@ def parse_by_scanning(data: bytes, runs: list[Run]) -> int:
     if run:
         runs.append((run, data[run_start:start] if run_start or start < end else data))
     return start
+
+
+def _find_slot(data: bytes, start: "i64", length: "i64") -> "i64":
+    """Return the slot of `_names` that holds the non-empty name at `start`, or else a free one."""
+    first: i64 = data[start]
+    middle: i64 = data[start + (length >> 1)]
+    last: i64 = data[start + length - 1]
+    slot: i64 = (((first * 31 + middle) * 31 + last) * 31 + length) & (NAME_SLOTS - 1)
+    while True:
+        name = _names[slot]
+        if not len(name) or (len(name) == length and _matches_at(name, data, start)):
+            return slot
+        slot = (slot + 1) & (NAME_SLOTS - 1)
 
 
 def _matches_at(expected: bytes, data: bytes, start: "i64") -> bool:

@@ -243,12 +243,9 @@ def _bytes_in(item: Reply) -> int:
 Encoded = bytes | StreamedReply
 
 
-_SINGLE: Final = frozenset((bytes, bytearray, str, int, float, type(None)))
-
-
 def joined(replies: list[Reply]) -> Reply:
     """Return the reply to a transaction, made of the replies to its commands."""
-    return Replies(replies) if any(map(is_long, replies)) else replies
+    return Replies(replies) if any(is_long(reply) for reply in replies) else replies
 
 
 def encode_or_begin(reply: Reply, resp: int) -> Encoded:
@@ -258,7 +255,9 @@ def encode_or_begin(reply: Reply, resp: int) -> Encoded:
 
 def is_long(reply: Reply) -> bool:
     """Return whether a reply must be computed or encoded incrementally."""
-    return type(reply) not in _SINGLE and _items_in(reply) >= LONG_ITEMS
+    if reply is None or isinstance(reply, (bytes, int, str)):
+        return False
+    return _items_in(reply) >= LONG_ITEMS
 
 
 def _is_long_inside(reply: list[Any]) -> bool:
@@ -269,10 +268,10 @@ def _is_long_inside(reply: list[Any]) -> bool:
 def _items_in(reply: Reply) -> int:
     if isinstance(reply, list):
         return LONG_ITEMS if _is_long_inside(reply) else len(reply)
-    if isinstance(reply, (SetReply, Pairs)):
-        return len(reply.items)
     if isinstance(reply, MapReply):
         return len(reply.keys)
+    if isinstance(reply, (SetReply, Pairs)):
+        return len(reply.items)
     if isinstance(reply, PairMap):
         return sum([len(items) for _, items in reply.items if isinstance(items, list)])
     return LONG_ITEMS if isinstance(reply, (SteppedReply, Replies)) else 0

@@ -91,7 +91,7 @@ BUGS = [
             (
                 "            if type(reply) is BlockedReply:\n",
                 """\
-            if kind == COMPOSED and isinstance(reply, CommandError):
+            if kind == COMPOSED and is_error(reply):
                 effects._called = []
             if type(reply) is BlockedReply:
 """,

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from respkv.commands.arguments import INT64_MAX, INT64_MIN, parse_int64
+from respkv.commands.arguments import INT64_MAX, INT64_MIN, SMALL_INT_MAX, parse_int64
 from respkv.commands.table import FAST, READONLY, VARIES, WRITE, Argv, command
 from respkv.errors import CommandError, InvalidExpireTime, quoted
 from respkv.keyspace.event_classes import GENERIC
@@ -94,14 +94,14 @@ def _expire(keyspace: Keyspace, argv: Argv, base_ms: int, unit_ms: int, name: by
 
     Errors are checked in the same order as in Redis' expireGenericCommand.
     """
-    conditions = _parse_conditions(argv)
+    conditions = _parse_conditions(argv) if len(argv) > 3 else 0
     when = parse_int64(argv[2])
     if unit_ms == 1000 and not INT64_MIN // 1000 < when <= INT64_MAX // 1000:
         raise InvalidExpireTime(name)
-    deadline_ms = when * unit_ms
-    if deadline_ms > INT64_MAX - base_ms:
+    unix_ms = when * unit_ms + base_ms
+    if unix_ms > SMALL_INT_MAX and unix_ms > INT64_MAX:
         raise InvalidExpireTime(name)
-    deadline_ms = keyspace.to_log_ms(deadline_ms + base_ms)
+    deadline_ms = keyspace.to_log_ms(unix_ms)
     key = argv[1]
     if keyspace.lookup(key) is None:
         return 0

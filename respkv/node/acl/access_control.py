@@ -93,6 +93,9 @@ class AccessControl:
         self.rules: dict[bytes, bytes] = {}
         self.log = AclLog()
         self.acl_unverified = False  # `rules` not yet checked against the log: even `default` waits
+        # The ACL version that `_synchronize` confirmed last, or -1 if it has had work since. Until
+        # a replica applies a newer version, a replica that is current confirms it again.
+        self.confirmed_version = -1
         self._marker = b""
         self._file: AclFile | None = None  # read at startup; None once the log has recorded it
         self._waiting_for_file: list[Callable[[bool], None]] = []
@@ -161,6 +164,7 @@ class AccessControl:
 
     def _log_in(self, client: Session, name: bytes, user: User, hashed: bytes) -> None:
         self._logins += 1
+        self.confirmed_version = -1
         client.login, client.password = self._logins, hashed
         client.switch_user(self._principal(name), user)
 
@@ -208,7 +212,7 @@ class AccessControl:
     def mark_unverified_if_new(self) -> None:
         """Mark the ACL unverified on a joined node that has never known the cluster's users."""
         if self._awaits_data and not self._marker:
-            self.acl_unverified = True
+            self.acl_unverified, self.confirmed_version = True, -1
             for client in list(self._clients.values()):
                 if client.subscriptions is not None or client.monitors:
                     self._close(client)
@@ -289,6 +293,7 @@ class AccessControl:
                 self._is_persisted = True
 
     def _apply(self, users: Users) -> None:
+        self.confirmed_version = -1
         is_first = self._version < 0
         is_loaded = users.loads != self._loads and not is_first
         if users.version > self._version + 1:  # a user may have been deleted in between
@@ -380,6 +385,8 @@ class AccessControl:
             self.poll()
             if are_current:
                 self._logins_confirmed = max(logins, self._logins_confirmed)
+                if self._logins_confirmed == self._logins and not self.acl_unverified:
+                    self.confirmed_version = self._version
             done(are_current and not self.acl_unverified)
 
         self._confirm_acl(confirmed)

@@ -5,13 +5,14 @@ from typing import Final
 
 from respkv.acl.user import User
 from respkv.cluster.redirect import ClientEndpoint
-from respkv.commands.table import Command
+from respkv.commands.table import SCRIPT, Command
 from respkv.config import BufferLimit
 from respkv.node.clients.tracking_prefixes import ClientPrefixes
 from respkv.node.pubsub.broker import Subscriptions
 from respkv.replica.apply.transaction import Transaction
 from respkv.replica.client import BlockedCallHandle, Client
 from respkv.replica.principal import Principal
+from respkv.scripts.as_user import AsUser
 from respkv.wire.run import Argv, Run
 from respkv.wire.streamed_reply import Encoded
 
@@ -69,6 +70,7 @@ class Session(Client):
         self.user_name = b"default"
         self.permissions: User | None = None  # None: unrestricted
         self.limited_user = b""  # the user whose permissions limit its scripts; empty: no limit
+        self._as_user: dict[Command, Command] = {}  # the results of `as_user`
         self.authenticated = False
         self.password = b""  # hash of the password that the client authenticated with
         self.login = 0  # sequence number of that login on this node
@@ -80,6 +82,16 @@ class Session(Client):
     def endpoint(self) -> ClientEndpoint:
         """The endpoint that the client connected to, which selects the advertised addresses."""
         raise NotImplementedError
+
+    def as_user(self, command: Command) -> Command:
+        """Return the command, wrapped so that a script runs with the client's permissions."""
+        if not (command.flags & SCRIPT and self.limited_user):
+            return command
+        wrapped = self._as_user.get(command)
+        if wrapped is None:
+            handler = AsUser(self.limited_user, command.handler)
+            wrapped = self._as_user[command] = command.with_handler(handler)
+        return wrapped
 
     def authenticate(self) -> None:
         """Mark the client as authenticated."""

@@ -149,7 +149,7 @@ def reset(session: Connection, argv: Argv) -> Reply:
 @command(arity=1, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions")
 def multi(session: Connection, argv: Argv) -> Reply:
     """Start a transaction: queue commands until EXEC."""
-    session.begin_transaction()
+    session.multi.begin(session)
     return OK
 
 
@@ -164,7 +164,7 @@ def discard(session: Connection, argv: Argv) -> Reply:
     """Discard the queued transaction."""
     if session.transaction is None:
         raise CommandError(b"ERR DISCARD without MULTI")
-    session.end_transaction()
+    session.multi.end(session)
     return OK
 
 
@@ -179,7 +179,7 @@ def watch(session: Connection, argv: Argv) -> Reply:
 @command(arity=1, flags=_ALWAYS | FAST | ALLOW_BUSY, group="transactions")
 def unwatch(session: Connection, argv: Argv) -> Reply:
     """Stop watching all keys."""
-    session.unwatch()
+    session.multi.unwatch()
     return OK
 
 

@@ -18,19 +18,17 @@ from respkv.node.node import Node
 from respkv.wire.reply import (
     BULK_HEADERS,
     CRLF,
-    INTEGERS,
-    NULL_RESP2,
-    NULL_RESP3,
     OK,
     OK_RESP,
     SHORT_BULK_BYTES,
-    SMALL_INTEGERS,
     Reply,
     Several,
+    encode_into,
+    is_error,
 )
 from respkv.wire.request import RequestParser
 from respkv.wire.run import Argv, Run, encode_command
-from respkv.wire.streamed_reply import Encoded, encode_or_begin
+from respkv.wire.streamed_reply import Encoded, StreamedReply, is_long
 
 # The states of request processing; node/DESIGN.md has the diagram. `resume` returns to RUNNING.
 RUNNING: Final = 0  # requests are dispatched as they arrive
@@ -45,6 +43,8 @@ ANSWERS: Final = "answers"
 BACKLOG: Final = "backlog"
 # Timeout after EOF: a half-closed client may have gone unnoticed
 HALF_CLOSED_SECONDS_MAX: Final = 5
+# A reply in more pieces is joined at once: the final join needs 80 bytes of memory for each piece.
+PIECES_MAX: Final = 64
 
 
 class Connection(Dispatcher):
@@ -117,7 +117,7 @@ class Connection(Dispatcher):
             self.abort()
 
     def _read(self, data: bytes) -> None:
-        """Parse and dispatch. Replies that are ready are sent without waiting for the WAL."""
+        """Parse and dispatch, and schedule the sending of the replies that are ready."""
         node = self.node
         runtime = node.runtime
         runtime.current_client = self
@@ -145,7 +145,11 @@ class Connection(Dispatcher):
         if self._unanswered_bytes > UNANSWERED_BYTES_MAX:
             self._apply_backpressure()
         runtime.current_client = None
-        if self.replies:
+        if not self.replies:
+            return
+        if self._state == RUNNING and not node.router.is_idle(self):
+            runtime.input_partly_answered(self)
+        else:
             runtime.input_answered(self)
 
     def _apply_backpressure(self) -> None:
@@ -277,7 +281,7 @@ class Connection(Dispatcher):
         """
         self.closing = True
         self._when_answered = None
-        self.end_transaction()
+        self.multi.end(self)
         self.replies.clear()
         self._streamed.discard()
         self.node.forget(self)
@@ -300,33 +304,33 @@ class Connection(Dispatcher):
 
     def reply(self, reply: Reply) -> None:
         """Append one reply, unless CLIENT REPLY suppresses it."""
-        if type(reply) is not bytes and isinstance(reply, CommandError):
+        if is_error(reply):
             self.node.count_error(reply)
         if self.muted or self.mute_next:
             self.mute_next = max(0, self.mute_next - 1)
             if not isinstance(reply, Several):  # subscription confirmations are never muted
                 return
-        self._append(encode_or_begin(reply, self.resp))
+        if is_long(reply):
+            self._append(StreamedReply(reply, self.resp))
+            return
+        out: list[Any] = self.replies
+        before = len(out)
+        encode_into(reply, self.resp, out)
+        if len(out) > before + PIECES_MAX:
+            out[before:] = [b"".join(out[before:])]
 
     def reply_all(self, replies: list[Reply]) -> None:
         """Append the replies to a run of commands. The most common types are encoded inline."""
-        if self.muted or self.mute_next:
-            for reply in replies:
-                self.reply(reply)
-            return
         out = self.replies
         for reply in replies:
-            if type(reply) is bytes and len(reply) < SHORT_BULK_BYTES:
-                out += (BULK_HEADERS[len(reply)], reply, CRLF)
+            if self.muted or self.mute_next:
+                self.reply(reply)
+            elif type(reply) is bytes and len(reply) < SHORT_BULK_BYTES:
+                out.append(BULK_HEADERS[len(reply)])
+                out.append(reply)
+                out.append(CRLF)
             elif reply is OK:
                 out.append(OK_RESP)
-            elif type(reply) is int:
-                small = 0 <= reply < SMALL_INTEGERS
-                out.append(INTEGERS[reply] if small else b":%d\r\n" % reply)
-            elif reply is None:
-                out.append(NULL_RESP2 if self.resp == 2 else NULL_RESP3)
-            elif type(reply) is list or type(reply) is str:
-                self._append(encode_or_begin(reply, self.resp))
             else:
                 self.reply(reply)
 
@@ -366,7 +370,7 @@ class Connection(Dispatcher):
         if self._writer is None or not self._writer.send(data):
             return
         self.node.output_bytes += len(data)
-        if self._reads_slowly or self.output_limit.hard:
+        if self._reads_slowly or self.node.limits_output or self.subscriptions is not None:
             self.check_output()
 
     @property
@@ -519,7 +523,7 @@ class Connection(Dispatcher):
 
     def reset(self) -> None:
         """Restore the state of a new connection, for RESET."""
-        self.end_transaction()
+        self.multi.end(self)
         self.node.tracking.disable(self)
         self.node.pubsub.forget(self)
         self.node.monitors.forget(self)

@@ -1,58 +1,48 @@
-"""Command dispatch for one client: a fast path, a fully checked path, and MULTI/EXEC."""
+"""Command dispatch for one client: a fast path, and a path that makes every check."""
 
 from time import perf_counter
 from typing import Final
 
+from respkv.acl.prepared import PreparedPermissions
 from respkv.acl.user import DEFAULT, User
 from respkv.acl.without_quorum import allowed_without_quorum, needs_current_acl
 from respkv.commands.common.blocking import may_wait
 from respkv.commands.generic.sort import is_logged
-from respkv.commands.routing import is_routed
 from respkv.commands.table import (
     ADMIN,
     BLOCKING,
     CONNECTION,
-    DENYOOM,
     INTERNAL,
     MAY_REPLICATE,
     MAY_STORE,
     NO_AUTH,
     NO_MULTI,
-    PUBSUB,
     READONLY,
     SCRIPT,
-    SPECULATIVE,
     TABLE,
     WRITE,
     Command,
-    Handler,
     lookup,
     resolve,
 )
 from respkv.errors import CommandError, Discarded, HugeCommand, NotForSubscribers
-from respkv.keyspace.keyspace import Watched
-from respkv.node.clients.session import UNKNOWN, ClientTracking, Session
+from respkv.node.clients.session import CURRENT, UNKNOWN, ClientTracking, Session
+from respkv.node.frontend.multi import Multi, runs_alone
 from respkv.node.node import LOADING_ERROR, Node
 from respkv.node.pubsub.broker import Subscriptions
-from respkv.node.routing.router import ClusterRouter
 from respkv.node.runtime.loop import Timer
-from respkv.replica.admission import OUT_OF_MEMORY
-from respkv.replica.apply.transaction import Transaction, execute
-from respkv.replica.batch import database_number, select_in_transaction
+from respkv.replica.apply.transaction import execute
+from respkv.replica.batch import database_number
 from respkv.replica.client import BlockedCallHandle
 from respkv.replica.principal import Principal
-from respkv.scripts.as_user import AsUser
-from respkv.scripts.cache import is_evalsha, is_function
-from respkv.scripts.queued import QueuedScripts
-from respkv.wire.reply import OK, Reply
+from respkv.scripts.cache import is_evalsha
+from respkv.wire.reply import OK, is_error
 from respkv.wire.run import Argv, encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
 
-# These commands change the encoding of replies, or the permissions of commands in flight. They
-# therefore run only after all earlier commands have been answered.
-CHANGES_REPLIES: Final = frozenset(
-    b"AUTH HELLO RESET CLIENT|REPLY ACL|DELUSER ACL|LOAD ACL|SETUSER".split()
-)
+# A data command with none of these flags is *ordinary*: a run of it is submitted as a whole.
+NOT_ORDINARY: Final = CONNECTION | BLOCKING | MAY_STORE | SCRIPT | NO_MULTI
+NEVER_FAST: Final = INTERNAL | NO_AUTH | ADMIN  # these have checks of their own
 ECHOES: Final = frozenset((b"PING", b"ECHO"))  # their replies depend only on their arguments
 # RESP2 cannot distinguish a message from a reply, so a subscriber may send only these commands.
 ALLOWED_TO_SUBSCRIBERS: Final = frozenset(
@@ -63,12 +53,8 @@ FROM_BROWSERS: Final = frozenset((b"POST", b"HOST:"))
 # These commands read keyspaces directly, so they wait while a keyspace holds uncommitted writes.
 READS_KEYSPACES: Final = frozenset((b"DEBUG", b"CLUSTER|COUNTKEYSINSLOT", b"CLUSTER|GETKEYSINSLOT"))
 AHEAD_SECONDS: Final = 0.001  # retry interval of READS_KEYSPACES commands
-# These commands are answered asynchronously, so MULTI cannot queue them.
-NOT_QUEUED: Final = frozenset(
-    b"ACL|DELUSER ACL|LOAD ACL|SAVE ACL|SETUSER MIGRATE CLUSTER|FORGET CLUSTER|MEET RESPKV.MEMBERS "
-    b"RESPKV.REPLACE".split()
-)
 LATER: Final = object()  # returned by a handler that replies later, and then calls `resume`
+_clock: Final = perf_counter  # compiled code would look it up each time
 
 
 class Dispatcher(Session):
@@ -77,13 +63,8 @@ class Dispatcher(Session):
     def __init__(self, node: Node) -> None:
         super().__init__(node.next_client_id(), node.turn_time)
         self.node = node
-        # True in a transaction, with tracking, with subscriptions or with limited permissions. The
-        # fast path is then off.
-        self._special = False
-        self._raws: list[bytes] = []
-        self._transaction_broken = False
-        self._transaction_runs_alone = False  # a queued command satisfies `_runs_alone`
-        self._watches: list[Watched] = []
+        self.multi = Multi(node)
+        self._prepared: PreparedPermissions | None = None  # those of `permissions`
         self._blocked_timer: Timer | None = None
         self._is_deferred = False  # the current command will be dispatched again
         # Takes effect once all commands that were allowed under the older ACL are answered.
@@ -98,81 +79,103 @@ class Dispatcher(Session):
 
     def dispatch(self, argvs: list[Argv], raw: bytes) -> None:
         """Run commands that have the same name and argument count. `raw` is their RESP form."""
-        node = self.node
-        is_refused = len(argvs[0]) > LONG_ITEMS and node.limits.refuses_huge
-        command = None if is_refused else TABLE.get(argvs[0][0])
-        if (
-            command is None
-            or command.subcommands
-            or command.flags & (CONNECTION | INTERNAL | BLOCKING | MAY_STORE | SCRIPT)
-            or self._special
-            or not self.authenticated
-            or node.guarded
-            or not command.accepts(len(argvs[0]))
-        ):
-            if command is not None and (
-                (command.name in ECHOES and self._echo(command, argvs))
-                or (command.flags & SCRIPT and self._run_scripts(command, argvs, raw))
-            ):
+        command = TABLE.get(argvs[0][0])
+        if command is not None and self._passes_checks(command, argvs):
+            if not command.flags & NOT_ORDINARY:
+                if self._submit_ordinary(command, argvs, raw):
+                    return
+            elif self._submit_special(command, argvs, raw):
                 return
-            for position, argv in enumerate(argvs):
-                self._dispatch_checked(argv)
-                if self.closing:
-                    break
-                if self.is_waiting:
-                    self.wait_with(argvs[position + 1 :])
-                    break
-            return
-        self.last_command = name = command.display_name
-        node.command_stats.call(name, len(argvs))
+            if len(argvs) == 1:
+                self._count(command, 1)
+                self._run(command, argvs[0])
+                return
+        for position, argv in enumerate(argvs):
+            self._dispatch_checked(argv)
+            if self.closing:
+                break
+            if self.is_waiting:
+                self.wait_with(argvs[position + 1 :])
+                break
+
+    # --- the fast path -----------------------------------------------------------------------
+
+    def _passes_checks(self, command: Command, argvs: list[Argv]) -> bool:
+        """Return whether `_dispatch_checked` would certainly let every command of a run pass."""
+        node = self.node
+        count = len(argvs[0])
+        if (
+            node.guarded
+            or not self.authenticated
+            or command.flags & NEVER_FAST
+            or command.subcommands
+            or not command.accepts(count)
+            or (count > LONG_ITEMS and node.limits.refuses_huge)
+            or self.is_resp2_subscriber
+        ):
+            return False
+        prepared = self._prepared
+        if prepared is None:
+            return True
+        if self.acl_state == UNKNOWN and node.has_current_acl():
+            self.acl_state = CURRENT
+        return self.acl_state == CURRENT and all(
+            prepared.surely_allows(command, argv) for argv in argvs
+        )
+
+    def _count(self, command: Command, calls: int) -> None:
+        self.last_command = command.display_name
+        self.node.command_stats.call(command.display_name, calls)
+
+    def _submit_ordinary(self, command: Command, argvs: list[Argv], raw: bytes) -> bool:
+        """Submit or queue a run of an ordinary command. Return False if each call needs `_run`."""
+        node = self.node
+        if self.tracking is not None:
+            if self.tracking.caching:
+                return False
+            command = node.tracking.with_tracking(self, command)
+        if self.transaction is not None:
+            if not self.multi.queue_run(self, self.transaction, command, argvs, raw):
+                return False
+            self._count(command, len(argvs))
+            return True
+        self._count(command, len(argvs))
         if command.flags & WRITE:
             node.router.submit_write(self, command, argvs, raw)
         else:
             node.router.submit_read(self, command, argvs)
+        return True
 
-    def _echo(self, command: Command, argvs: list[Argv]) -> bool:
-        """Answer a run of PING or ECHO. Return False if it needs the checked path."""
-        node = self.node
-        if (
-            self._special
-            or not self.authenticated
-            or node.guarded
-            or not command.accepts(len(argvs[0]))
-            or not node.router.is_idle(self)
-        ):
+    def _submit_special(self, command: Command, argvs: list[Argv], raw: bytes) -> bool:
+        """Handle a run of PING, ECHO, EVAL or FCALL. Return False if each call needs `_run`."""
+        if self.transaction is not None or self.tracking is not None:
             return False
-        self.last_command = name = command.display_name
-        node.command_stats.call(name, len(argvs))
+        if command.flags & SCRIPT:
+            return not command.flags & READONLY and self._submit_scripts(command, argvs, raw)
+        if command.name not in ECHOES or not self.node.router.is_idle(self):
+            return False
+        self._count(command, len(argvs))
         if not self.replies:
-            node.runtime.replies_ready(self)
-        began = perf_counter()
+            self.node.runtime.replies_ready(self)
+        began = _clock()
         replies = [execute(command.handler, self, argv) for argv in argvs]
-        node.command_stats.record(command.handler, argvs, len(argvs), began, self)
+        self.node.command_stats.record(command.handler, argvs, len(argvs), began, self)
         self.reply_all(replies)
         return True
 
-    def _run_scripts(self, command: Command, argvs: list[Argv], raw: bytes) -> bool:
-        """Submit a run of EVAL or EVALSHA. Return False if it needs the checked path."""
-        node = self.node
-        if (
-            self._special
-            or not self.authenticated
-            or node.guarded
-            or command.flags & (READONLY | INTERNAL)
-            or not command.accepts(len(argvs[0]))
-        ):
-            return False
+    def _submit_scripts(self, command: Command, argvs: list[Argv], raw: bytes) -> bool:
         found = command
         calls = []
         for argv in argvs:
-            found, call = node.scripts.with_source(command, argv)
+            found, call = self.node.scripts.with_source(command, argv)
             if is_evalsha(found):
                 return False
             calls.append(call)
-        self.last_command = name = command.display_name
-        node.command_stats.call(name, len(argvs))
-        node.router.submit_write(self, found, calls, raw)
+        self._count(command, len(argvs))
+        self.node.router.submit_write(self, self.as_user(found), calls, raw)
         return True
+
+    # --- the checked path --------------------------------------------------------------------
 
     def _dispatch_checked(self, argv: Argv) -> None:
         """Run one command on the checked path: lookup, AUTH, ACL, loading and CLIENT PAUSE."""
@@ -208,17 +211,17 @@ class Dispatcher(Session):
                 self.wait_with([argv])
                 return
         except CommandError as error:
-            self._transaction_broken = True
+            self.multi.is_broken = True
             if argv[0].upper() == b"EXEC":  # a refused EXEC always discards the transaction
-                self.end_transaction()
+                self.multi.end(self)
                 error = Discarded(error.text)
             if command is not None and command.subcommands and len(argv) > 1:
                 command = command.subcommands.get(argv[1].upper())
             node.count_rejected(command)
             node.router.answer(self, error)
             return
-        self.last_command = name = command.display_name
-        node.command_stats.call(name)
+        self._count(command, 1)
+        self.multi.needs_recheck = True
         if node.monitors:
             self._run_monitored(command, argv)
         else:
@@ -245,69 +248,66 @@ class Dispatcher(Session):
         monitors.report(self, command, argv)
 
     def _run(self, command: Command, argv: Argv) -> None:
-        node, flags = self.node, command.flags
-        if flags & (CONNECTION | SCRIPT) and node.mode.intercept_command(self, command, argv):
-            return
-        if flags & SCRIPT and self.transaction is None:
-            command, argv = node.scripts.with_source(command, argv)
-        command = self._with_permissions(command)
-        if self._special or flags & (CONNECTION | BLOCKING):
-            self._dispatch_special(command, argv)
-        elif is_logged(command, argv):
-            node.router.submit_write(self, command, [argv], encode_command(argv))
-        else:
-            node.router.submit_read(self, command, [argv])
-
-    def _with_permissions(self, command: Command) -> Command:
-        """Return the command, wrapped so that a script runs with the client's permissions."""
-        if not (self.limited_user and command.flags & SCRIPT):
-            return command
-        return command.with_handler(AsUser(self.limited_user, command.handler))
-
-    def _dispatch_special(self, command: Command, argv: Argv) -> None:
-        """Dispatch outside the fast path: transactions, blocking and connection commands.
-
-        Connection commands take effect immediately. Only their replies wait for earlier commands.
-        """
-        router = self.node.router
-        name = command.name
+        """Run or queue one command that has passed all checks."""
+        node, name, transaction = self.node, command.name, self.transaction
         if name == b"EXEC":
-            if self._transaction_runs_alone and not router.is_idle(self):
+            if self.multi.runs_alone and not node.router.is_idle(self):
                 self._wait_until_answered(command, argv)
             else:
-                self._exec(argv)
-        elif self.transaction is not None and name not in (b"DISCARD", b"RESET", b"QUIT"):
-            self._queue(command, argv)
-        elif name == b"QUIT":
-            router.answer(self, OK)
-            self.quit()
-        elif _runs_alone(command) and not router.is_idle(self):
-            self._wait_until_answered(command, argv)
-        elif name == b"WATCH":
-            router.submit_watch(self, self._watches, argv)
-        elif may_wait(command, argv):
-            router.submit_write(self, command, [argv], encode_command(argv))
-            if not self.is_waiting:  # else it is held for a leader, and is dispatched again
-                self.block_when_answered(self.unblocked)
-        elif not command.flags & CONNECTION:
-            command = self.node.tracking.with_tracking(self, command)
-            if is_logged(command, argv):
-                router.submit_write(self, command, [argv], encode_command(argv))
-            else:
-                router.submit_read(self, command, [argv])
-        elif name in READS_KEYSPACES and self.node.is_ahead():
-            self._defer(command, argv)
-            self.node.call_later(AHEAD_SECONDS, self.resume)
+                self.multi.execute(self, argv)
+        elif (
+            command.flags & (CONNECTION | SCRIPT)
+            and name != b"MULTI"
+            and node.mode.intercept_command(self, command, argv)
+        ):
+            return
+        elif transaction is not None and name not in (b"DISCARD", b"RESET", b"QUIT"):
+            self.multi.queue(self, transaction, command, argv)
+        elif command.flags & CONNECTION:
+            self._run_on_connection(command, argv)
         else:
-            began = perf_counter()
-            reply = execute(command.handler, self, argv)
-            self.node.command_stats.record(command.handler, [argv], 1, began, self)
-            if type(reply) is not bytes and isinstance(reply, CommandError):
-                self.node.command_stats.fail(command.handler, argv)
-            if reply is not LATER:
-                router.answer(self, reply)
+            self._submit(command, argv)
         if self.tracking is not None and self.transaction is None and name[:7] != b"CLIENT|":
             self.tracking.caching = False
+
+    def _submit(self, command: Command, argv: Argv) -> None:
+        """Submit one data command."""
+        node = self.node
+        if may_wait(command, argv):
+            node.router.submit_write(self, command, [argv], encode_command(argv))
+            if not self.is_waiting:  # else it is held for a leader, and is dispatched again
+                self.block_when_answered(self.unblocked)
+            return
+        if command.flags & SCRIPT:
+            command, argv = node.scripts.with_source(command, argv)
+        if self.tracking is not None:
+            command = node.tracking.with_tracking(self, command)
+        if is_logged(command, argv):
+            node.router.submit_write(self, self.as_user(command), [argv], encode_command(argv))
+        else:
+            node.router.submit_read(self, self.as_user(command), [argv])
+
+    def _run_on_connection(self, command: Command, argv: Argv) -> None:
+        """Run a connection command. It takes effect at once; only its reply waits its turn."""
+        node, name = self.node, command.name
+        if name == b"QUIT":
+            node.router.answer(self, OK)
+            self.quit()
+        elif runs_alone(command) and not node.router.is_idle(self):
+            self._wait_until_answered(command, argv)
+        elif name == b"WATCH":
+            node.router.submit_watch(self, self.multi.watches, argv)
+        elif name in READS_KEYSPACES and node.is_ahead():
+            self._defer(command, argv)
+            node.call_later(AHEAD_SECONDS, self.resume)
+        else:
+            began = _clock()
+            reply = execute(command.handler, self, argv)
+            node.command_stats.record_one(command.handler, argv, began, self)
+            if is_error(reply):
+                node.command_stats.fail(command.handler, argv)
+            if reply is not LATER:
+                node.router.answer(self, reply)
 
     def _wait_until_answered(self, command: Command, argv: Argv) -> None:
         """Defer a command until all earlier commands of the client have been answered.
@@ -348,149 +348,6 @@ class Dispatcher(Session):
             self._blocked_timer = None
         self.node.call_soon(self.resume)
 
-    # --- transactions ------------------------------------------------------------------------
-
-    def _queue(self, command: Command, argv: Argv) -> None:
-        transaction = self.transaction
-        message = b""
-        if command.name == b"MULTI":
-            message = b"ERR MULTI calls can not be nested"
-        elif command.name == b"WATCH":
-            message = b"ERR WATCH inside MULTI is not allowed"
-        elif (
-            command.flags & NO_MULTI
-            or command.name in NOT_QUEUED
-            or (command.name == b"CONFIG|REWRITE" and self.node.config.rewrites_users)
-        ):
-            message = b"ERR Command not allowed inside a transaction"
-            self._transaction_broken = True
-        if transaction is None or message:
-            self.node.router.answer(self, CommandError(message))
-            return
-        router = self.node.router
-        if isinstance(router, ClusterRouter) and is_routed(command):
-            try:
-                if router.holds_queued(self, command, argv):
-                    return
-            except CommandError as error:
-                self._transaction_broken = True
-                router.answer(self, error)
-                return
-        if self.node.memory.refuses:  # the queue could otherwise grow without bound
-            self._transaction_broken = True
-            router.answer(self, CommandError(OUT_OF_MEMORY))
-            return
-        if command.name == b"SELECT":
-            transaction.commands.append((select_in_transaction, argv, False))
-            self._raws.append(encode_command(argv))
-        else:
-            local = command.flags & CONNECTION != 0
-            command = self.node.tracking.with_tracking(self, command)
-            handler = command.in_transaction or command.handler
-            self._transaction_runs_alone |= _runs_alone(command)
-            transaction.has_scripts |= command.flags & SCRIPT != 0 or command.name[:7] == b"SCRIPT|"
-            transaction.is_speculative |= command.flags & SPECULATIVE != 0
-            transaction.commands.append((handler, argv, local))
-            if not local:
-                self._raws.append(encode_command(argv))
-                transaction.writes = transaction.writes or is_logged(command, argv)
-                transaction.may_grow = transaction.may_grow or command.flags & DENYOOM != 0
-        self.node.router.answer(self, "QUEUED")
-
-    def begin_transaction(self) -> None:
-        """Start queueing commands, for MULTI."""
-        self._special = True
-        self.transaction = Transaction(self)
-        self._raws = []
-        self._transaction_broken = self._transaction_runs_alone = False
-
-    def end_transaction(self) -> None:
-        """Drop the queued commands and the watched keys, for DISCARD or after EXEC."""
-        if self.transaction is not None:
-            self.transaction.uncount(self.node.command_stats)
-        self.transaction = None
-        self._raws = []
-        self._transaction_broken = self._transaction_runs_alone = False
-        self._update_special()
-        self.unwatch()
-
-    def unwatch(self) -> None:
-        """Drop the watched keys. A WATCH in flight fills the old list, which nothing reads."""
-        self._watches = []
-
-    def _exec(self, argv: Argv) -> None:
-        transaction = self.transaction
-        router = self.node.router
-        if transaction is None:
-            router.answer(self, CommandError(b"ERR EXEC without MULTI"))
-            return
-        if self._transaction_broken:
-            self.end_transaction()
-            message = b"EXECABORT Transaction discarded because of previous errors."
-            router.answer(self, CommandError(message))
-            return
-        transaction.watches = self._watches
-        if self.permissions is not None:
-            self._refuse_queued(transaction)
-        if isinstance(router, ClusterRouter) and router.holds_exec(self, transaction, argv):
-            return
-        is_awaited = self._transaction_runs_alone
-        if transaction.has_scripts:
-            is_awaited |= self._find_scripts(transaction)
-        raws = self._raws if transaction.writes else []
-        self.transaction = None
-        self.end_transaction()
-        selects = any([handler is select_in_transaction for handler, _, _ in transaction.commands])
-        if not selects:
-            router.submit_transaction(self, transaction, raws, argv)
-            if is_awaited:
-                self.call_when_answered(lambda: None)
-            return
-        # The selected database is known only once the transaction has run, or WATCH has aborted it.
-        run = transaction
-        router.submit_transaction(self, transaction, raws, argv, changes_db=True)
-        self.call_when_answered(lambda: self._select_after(run))
-
-    def _refuse_queued(self, transaction: Transaction) -> None:
-        """Replace the queued commands that the user is no longer permitted to run with errors."""
-        raws, self._raws = iter(self._raws), []
-        for position, (_, argv, local) in enumerate(transaction.commands):
-            raw = b"" if local else next(raws)
-            error = self.node.users.refusal_in_exec(self, argv)
-            if error is not None:
-                transaction.commands[position] = _failing_handler(error), argv, True
-            elif not local:
-                self._raws.append(raw)
-
-    def _find_scripts(self, transaction: Transaction) -> bool:
-        """Resolve queued EVALSHAs to EVALs. The script cache may have changed since MULTI.
-
-        Return whether the transaction itself changes the script cache. If so, the client's next
-        EVALSHA must wait for the transaction.
-        """
-        node = self.node
-        scripts = QueuedScripts(node.scripts)
-        logged = 0
-        for position, (handler, argv, local) in enumerate(transaction.commands):
-            if local:
-                scripts.follow(argv)
-                continue
-            command = lookup(argv[0])
-            if command is not None and command.flags & SCRIPT:
-                has_source = not (is_evalsha(command) or is_function(command))
-                command, found = scripts.with_source(command, argv)
-                handler = self._with_permissions(node.tracking.with_tracking(self, command)).handler
-                if has_source:
-                    handler = scripts.caching(argv[1], handler)
-                transaction.commands[position] = handler, found, False
-                self._raws[logged] = encode_command(found)
-            logged += 1
-        return scripts.changes_cache
-
-    def _select_after(self, transaction: Transaction) -> None:
-        if transaction.last_db >= 0:
-            self.db = transaction.last_db
-
     # --- session state -----------------------------------------------------------------------
 
     def _may_write(self, command: Command, argv: Argv) -> bool:
@@ -516,12 +373,11 @@ class Dispatcher(Session):
     def set_tracking(self, state: ClientTracking | None) -> None:
         """Set the client's CLIENT TRACKING options. None turns tracking off."""
         self.tracking = state
-        self._update_special()
+        self._as_user.clear()  # it has wrappers of the old options' commands
 
     def set_subscriptions(self, subscriptions: Subscriptions | None) -> None:
         """Enter subscriber mode, or leave it if `subscriptions` is None."""
         self.subscriptions = subscriptions
-        self._update_special()
 
     def switch_user(self, principal: Principal, user: User) -> None:
         """Run later commands as this user, with its permissions."""
@@ -532,26 +388,12 @@ class Dispatcher(Session):
         may_do_all = user.is_unrestricted
         # Any user but `default` can be deleted at any time, so its commands are always checked.
         self.permissions = None if may_do_all and name == DEFAULT else user
+        self._prepared = None if self.permissions is None else user.prepared
         self.limited_user = b"" if may_do_all else name
-        self._update_special()
+        self._as_user.clear()
+        self.multi.needs_recheck = True
 
     @property
     def is_resp2_subscriber(self) -> bool:
         """Whether the client has subscribed over RESP2, and so may not send ordinary commands."""
         return self.resp == 2 and self.subscriptions is not None
-
-    def _update_special(self) -> None:
-        states = (self.transaction, self.tracking, self.subscriptions, self.permissions)
-        self._special = any([state is not None for state in states])
-
-
-def _runs_alone(command: Command) -> bool:
-    """Return whether a command may run only while its client has no other command in flight."""
-    return command.name in CHANGES_REPLIES or command.flags & PUBSUB != 0
-
-
-def _failing_handler(error: CommandError) -> Handler:
-    def refuse(_: Session, argv: Argv) -> Reply:
-        raise error
-
-    return refuse

@@ -6,7 +6,7 @@ from respkv.errors import CommandError, Unblocked
 from respkv.keyspace.keyspace import Watched
 from respkv.node.clients.session import Session
 from respkv.replica.client import BlockedCallHandle, Client
-from respkv.wire.reply import OK, OK_RESP, Reply
+from respkv.wire.reply import OK, OK_RESP, Reply, is_error
 from respkv.wire.streamed_reply import Encoded, encode_or_begin
 
 
@@ -35,7 +35,7 @@ class PartitionClient(Client):
         if reply is OK:
             self.replies.append(OK_RESP)
             return
-        if type(reply) is not bytes and isinstance(reply, CommandError):
+        if is_error(reply):
             if isinstance(reply, Unblocked) and reply.text == Unblocked.default_text:
                 reply = self._moved(self.connection, self.waits_for_slot)
             self.connection.count_error(reply)

@@ -35,7 +35,7 @@ from respkv.node.runtime.loop import Loop
 from respkv.replica.apply.transaction import Transaction, execute
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
-from respkv.wire.reply import Reply
+from respkv.wire.reply import Reply, is_error
 from respkv.wire.run import Argv, encode_command
 from respkv.wire.streamed_reply import encode_or_begin
 
@@ -88,7 +88,7 @@ class ClusterRouter:
         """Queue a ready reply behind the client's outstanding ones."""
         reply_order = self._reply_order(connection)
         if reply_order.awaited:
-            if type(reply) is not bytes and isinstance(reply, CommandError):
+            if is_error(reply):
                 connection.count_error(reply)
             reply_order.awaited.append((None, 1, encode_or_begin(reply, connection.resp)))
         else:
@@ -366,6 +366,13 @@ class ClusterRouter:
     def leads(self, key: bytes) -> bool:
         """Return whether this node leads the slot of a key or shard channel."""
         return self._leading(slot_of(key)) is not None
+
+    def serving_replica(self) -> Replica | None:
+        """Return any local replica that leads its partition and can serve reads, or None."""
+        for replica in self.replicas.values():
+            if replica.serving:
+                return replica
+        return None
 
     def _leading(self, slot: int) -> Replica | None:
         """Return the local replica that leads a slot, or None."""

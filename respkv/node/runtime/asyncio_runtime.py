@@ -27,6 +27,7 @@ QUICK_SYNC_SECONDS: Final = 0.001
 QUICK_SYNCS_MIN: Final = 16
 DISK_FULL_RETRY_SECONDS: Final = 0.1  # retry interval for a write that found the disk full
 SEAL_SECONDS: Final = 0.01  # idle time after which the last batch is sealed
+COALESCE_SECONDS: Final = 0.01  # the longest that ready replies wait for the client's next ones
 
 
 class NodeRuntime(Runtime):
@@ -49,6 +50,8 @@ class NodeRuntime(Runtime):
         self._ready_clients: list[Client] = []
         self._answered: list[Client] = []  # flushed once all readable clients have been read
         self._last_answered: Client | None = None
+        self._partly_answered: list[Client] = []  # flushed together with their next replies
+        self._coalesce_timer_runs = False
         self._steps: deque[Steps[None]] = deque()
         self._turn_requested = False
         self._in_turn = False
@@ -176,6 +179,23 @@ class NodeRuntime(Runtime):
             self._call_soon(self._send_answered)
         self._answered.append(client)
 
+    def input_partly_answered(self, client: Client) -> None:
+        """Send the client's replies together with its next ones, or after COALESCE_SECONDS.
+
+        A pipeline such as GET, SET then costs one system call and one wake-up, not two.
+        """
+        client.coalesced_replies = len(client.replies)
+        self._partly_answered.append(client)
+        if not self._coalesce_timer_runs:
+            self._coalesce_timer_runs = True
+            self._loop.call_later(COALESCE_SECONDS, self._end_coalescing)
+
+    def _end_coalescing(self) -> None:
+        self._coalesce_timer_runs = False
+        waiting, self._partly_answered = self._partly_answered, []
+        for client in waiting:
+            client.send_replies()
+
     def _send_answered(self) -> None:
         answered, self._answered = self._answered, []
         for client in answered:
@@ -190,7 +210,7 @@ class NodeRuntime(Runtime):
         self._turn_requested = False
         if self._closed:
             return
-        if self._answered:  # these replies must not wait for the disk
+        if self._answered:  # these clients do not wait for the disk
             self._send_answered()
         self._in_turn = True
         try:
@@ -238,3 +258,10 @@ class NodeRuntime(Runtime):
         ready, self._ready_clients = self._ready_clients, []
         for client in ready:
             client.send_replies()
+        if self._partly_answered:
+            waiting, self._partly_answered = self._partly_answered, []
+            for client in waiting:
+                if len(client.replies) == client.coalesced_replies:
+                    self._partly_answered.append(client)
+                else:
+                    client.send_replies()

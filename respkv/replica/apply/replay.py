@@ -60,13 +60,14 @@ def _replay(keyspace: Keyspace, entry: Entry, payload: bytes, marks: ScriptMarks
             if name == PRINCIPAL_COMMAND:
                 principal = read_principal(argvs[-1][1:])
                 continue
-            if name.upper() == b"SELECT":
+            upper = name if name == b"MULTI" else name.upper()
+            if upper == b"SELECT":
                 db = int(argvs[-1][1])
                 # This log does not record the number of databases
                 if db >= len(keyspace.databases):
                     keyspace.resize_databases(db + 1)
                 continue
-            if name.upper() == b"MULTI":
+            if upper == b"MULTI":
                 handler = _read_transaction(runs, entry, all_runs, marks)
             else:
                 handler = _handler(name, runs, entry, all_runs, marks)
@@ -90,16 +91,20 @@ def _read_transaction(
     """Consume the commands up to EXEC and return them as a transaction."""
     transaction = Transaction()
     for argvs, _ in runs:
-        name = argvs[0][0].upper()
-        if name == b"EXEC":
-            return transaction
-        if name == b"RESPKV.WATCHED":
-            transaction.watches += map(read_watched, argvs)
-        else:
-            handler: Handler = select_in_transaction
-            if name != b"SELECT":
-                handler = _handlers.get(name) or _handler(name, runs, entry, all_runs, marks)
-            transaction.commands += [(handler, argv, False) for argv in argvs]
+        name = argvs[0][0]
+        handler = _handlers.get(name)
+        if handler is None:
+            if name == b"EXEC":
+                return transaction
+            if name == b"RESPKV.WATCHED":
+                transaction.watches += map(read_watched, argvs)
+                continue
+            if name.upper() == b"SELECT":
+                handler = select_in_transaction
+            else:
+                handler = _handler(name, runs, entry, all_runs, marks)
+        for argv in argvs:
+            transaction.commands.append((handler, argv, False))
     raise InvariantViolation("an entry ends inside a transaction")
 
 

@@ -10,14 +10,13 @@ rebuilt.
 from collections.abc import Callable
 
 from respkv.commands.common.blocking import BlockedReply, caller
-from respkv.errors import CommandError
 from respkv.keyspace.keyspace import Change, Keyspace
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.apply.transaction import checked, error_reply
 from respkv.replica.apply.unblock import serve_ready
 from respkv.replica.batch import COMPOSED, LOCAL, LOGGED, Batch, Item
 from respkv.scripts.preemption import Run
-from respkv.wire.reply import Reply, frozen
+from respkv.wire.reply import Reply, frozen, is_error
 
 Message = tuple[bytes, bytes, bool]  # channel, message, whether it is a shard channel
 
@@ -121,7 +120,7 @@ class SpeculativeRun:
                 reply = run(keyspace, argv)
             except Exception as error:
                 reply = error_reply(error, argv)
-            if isinstance(reply, CommandError):  # a script may return one as well
+            if is_error(reply):  # a script may return one as well
                 keyspace.command_stats.fail(handler, argv)
             if type(reply) is BlockedReply:
                 outcome.blocked = keyspace.position, reply

@@ -11,7 +11,7 @@ from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.replica.apply.effects_log import EntryEffects
 from respkv.replica.client import Client
 from respkv.replica.principal import NODE, Principal
-from respkv.wire.reply import NULL_ARRAY, Reply, frozen
+from respkv.wire.reply import NULL_ARRAY, Reply, frozen, is_error
 from respkv.wire.streamed_reply import joined
 
 logger = logging.getLogger(__name__)
@@ -106,9 +106,9 @@ class Transaction:
                 # A read-only transaction is not logged, so it must not advance the position.
                 if keyspace.applying:
                     keyspace.position += 1
-            began = keyspace.command_stats.record(handler, [command_argv], 1, began, self.client)
+            began = keyspace.command_stats.record_one(handler, command_argv, began, self.client)
             replies.append(reply)
-            if isinstance(reply, CommandError) and self.client is not None:
+            if self.client is not None and is_error(reply):
                 self.client.count_error(reply)
         keyspace.may_block = True
         self.last_db = keyspace.db_index
@@ -141,7 +141,7 @@ class Transaction:
                 reply = self._run(keyspace, handler, command_argv)
             else:
                 reply = self._run_logged(keyspace, effects, handler, command_argv)
-            began = keyspace.command_stats.record(handler, [command_argv], 1, began, self.client)
+            began = keyspace.command_stats.record_one(handler, command_argv, began, self.client)
             self.replies.append(reply)
         keyspace.applying = False
         keyspace.may_block = True
@@ -173,7 +173,7 @@ class Transaction:
             if local and command is not None and command.flags & PUBSUB:
                 self.replies[position] = execute(handler, self.client, argv)
             reply = self.replies[position]
-            if isinstance(reply, CommandError) and self.client is not None:
+            if self.client is not None and is_error(reply):
                 self.client.count_error(reply)
         return joined(self.replies)
 
@@ -186,7 +186,7 @@ class Transaction:
             for handler, argv, local in self.commands
         ]
         for reply in self.replies:
-            if isinstance(reply, CommandError) and self.client is not None:
+            if self.client is not None and is_error(reply):
                 self.client.count_error(reply)
         return joined(self.replies)
 
@@ -196,6 +196,8 @@ class Transaction:
             usage.call(resolve(argv).display_name, -1)
 
     def _watch_broken(self, keyspace: Keyspace) -> bool:
+        if not self.watches:
+            return False
         db = keyspace.db_index
         broken = any([keyspace.has_changed(watched) for watched in self.watches])
         keyspace.select(db)

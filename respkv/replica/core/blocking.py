@@ -226,7 +226,7 @@ class BlockedClients:
 
     def finish_reblocking(self, client: Client, reply: Reply) -> None:
         """Finish the client's dropped call, if any: it got a reply instead of blocking again."""
-        call = self._reblocking.pop(client, None)
+        call = self._reblocking.pop(client, None) if self._reblocking else None
         if call is not None:
             self._finish_call(call, reply)
 

@@ -239,7 +239,7 @@ class Executor:
         """Send the replies and Pub/Sub messages of a speculative run that is now committed."""
         notifier = self._runtime.notifier
         for outcome in run.outcomes:
-            client, *_, kind, _ = outcome.item
+            client, _, _, _, kind, _ = outcome.item
             for channel, message, to_shard in outcome.messages:
                 notifier.publish(channel, message, to_shard)
             if client is None:
@@ -268,7 +268,7 @@ class Executor:
         items = batch.items
         done = 0
         for item in items:
-            client, *_, kind, _ = item
+            client, _, _, _, kind, _ = item
             if kind == LOCAL:
                 self.run_items(replica, [item])
             elif results:

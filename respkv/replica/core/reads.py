@@ -10,7 +10,7 @@ from respkv.consensus.raft import Raft
 from respkv.errors import CommandError, LogTimeBehind, NotLeader, NotReady, ScriptTooSlow, TryAgain
 from respkv.keyspace.keyspace import Keyspace, Watched
 from respkv.replica.apply.transaction import Watch, checked, execute
-from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, count_commands
+from respkv.replica.batch import AWAITED_READ, LOCAL, READ, Argv, Handler, count_commands, replying
 from respkv.replica.client import Client
 from respkv.replica.core.base import ReplicaBase
 from respkv.replica.log_writer import LogWriter
@@ -47,6 +47,12 @@ class ReadPath(ReplicaBase):
         """Start a group of commands that arrived together: they share one clock reading."""
         self._time_read = False
 
+    def is_current(self) -> bool:
+        """Return whether the keyspace is known to hold every acknowledged write, and no other."""
+        if self._reads_without_quorum:
+            return True
+        return self.raft.offers_lease and self.serving and not self.is_ahead and self._use_lease()
+
     def submit_read(self, client: Client, command: Command, argvs: list[Argv]) -> None:
         """Answer a run of a read-only command: linearizable, and after the client's writes."""
         handler = command.handler
@@ -66,7 +72,7 @@ class ReadPath(ReplicaBase):
         if keyspace.db_index != client.db:
             keyspace.select(client.db)
         replies: list[Reply] = []
-        remaining: list[Argv] = []
+        is_complete = True
         ends = keyspace.command_stats.ends_of(handler, argvs)
         began = keyspace.command_stats.clock()
         try:
@@ -79,14 +85,14 @@ class ReadPath(ReplicaBase):
                 if ends is not None:
                     ends.append(keyspace.command_stats.clock())
         except Exception:  # log time is behind, or a bug: `_submit_read` distinguishes them
-            remaining = argvs[len(replies) :]
+            is_complete = False
         if replies:
             keyspace.command_stats.record(handler, argvs, len(replies), began, client, ends)
             self.reply_all(client, replies)
         if keyspace.changed:
             self.notify_changes(client)
-        if remaining:
-            self._submit_read(client, handler, remaining)
+        if not is_complete:
+            self._submit_read(client, handler, argvs[len(replies) :])
 
     def submit_stale_read(self, client: Client, handler: Handler, argvs: list[Argv]) -> None:
         """Answer from the locally applied state, which may be stale; expiry follows log time."""
@@ -119,13 +125,13 @@ class ReadPath(ReplicaBase):
     def answer(self, client: Client, reply: Reply) -> None:
         """Send a reply that is already known, after those to the client's earlier commands."""
         if client.barriers:
-            client.hold(lambda: self.answer(client, reply))
+            client.hold(partial(self.answer, client, reply))
         elif client.batch_serial <= self.proposals.done_serial:
             if not client.replies:
                 self.runtime.replies_ready(client)
             client.reply(reply)
         else:
-            self.join_batch(client, lambda _, __: reply, [[]], LOCAL)
+            self.join_batch(client, replying(reply), [[]], LOCAL)
 
     def answer_after_batch(self, client: Client) -> None:
         """Hold the client's next reply until everything submitted so far is applied."""
@@ -226,6 +232,17 @@ class ReadPath(ReplicaBase):
             replies = [execute(handler, keyspace, argv) for argv in argvs]
         except (LogTimeBehind, ScriptTooSlow):
             return False
+        if not self._use_lease():
+            return False
+        keyspace.command_stats.record(handler, argvs, len(replies), began, client)
+        self.reply_all(client, replies)
+        if keyspace.changed:
+            self.notify_changes(client)
+        return True
+
+    def _use_lease(self) -> bool:
+        """Return whether the lease is valid now, and renew it if half of it has passed."""
+        from_ms = self.raft.read_rounds.lease_from_ms
         now_ms = self.runtime.monotonic_ms()
         if now_ms >= from_ms + LEASE_MS:
             return False
@@ -233,10 +250,6 @@ class ReadPath(ReplicaBase):
             self._renews_lease = True
             self.log_writer.touch(self)
         self.lease_reads += 1
-        keyspace.command_stats.record(handler, argvs, len(replies), began, client)
-        self.reply_all(client, replies)
-        if keyspace.changed:
-            self.notify_changes(client)
         return True
 
     def _await_round(

@@ -119,7 +119,7 @@ class WritePath(ReadPath):
             return
         if client.barriers:
             client.hold(
-                lambda: self.submit_transaction(client, transaction, raws, argv, changes_db)
+                partial(self.submit_transaction, client, transaction, raws, argv, changes_db)
             )
             return
         if self.redirects:
@@ -131,14 +131,14 @@ class WritePath(ReadPath):
         if self.keyspace.limits.refuses_huge and self._is_huge(transaction, client.db):
             self.answer(client, Discarded(HugeCommand.default_text))
             return
-        size = sum(map(len, raws))
+        size = sum(len(raw) for raw in raws)
         if self.refusals.flags & WRITE or self._is_full(size):
             self._refuse(
                 client,
                 [argv],
                 WRITE,
                 size,
-                lambda: self.submit_transaction(client, transaction, raws, argv, changes_db),
+                partial(self.submit_transaction, client, transaction, raws, argv, changes_db),
             )
             return
         self._blocked.log_saved_unblocks(self)

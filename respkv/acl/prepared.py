@@ -1,0 +1,84 @@
+"""A user's permissions, prepared per command so that the usual check needs no parsing.
+
+The check is conservative: it never allows a call that `User.denial` denies, and leaves unusual
+calls to that method.
+"""
+
+from typing import Final
+
+from respkv.acl.selector import CHANNEL_COMMANDS, READ, WRITE, Selector, needed_access
+from respkv.acl.used_keys import has_undeclared_keys
+from respkv.commands.common.glob import Matcher, matcher
+from respkv.commands.key_specs import KeySpec
+from respkv.commands.table import INTERNAL, Argv, Command
+
+_READ_ANY_KEY: Final = (b"DEBUG", b"SORT", b"SORT_RO")  # whichever keys they declare
+_GLOB_CHARACTERS: Final = frozenset(b"*?[\\")
+
+
+class KeyCheck:
+    """The key patterns of one selector that grant the access which one key specification needs."""
+
+    def __init__(self, selector: Selector, spec: KeySpec) -> None:
+        first, last, _ = spec.keys
+        self._spec = spec
+        self._position = first if first == last and spec.is_range() and not spec.finder else 0
+        self._prefixes: list[bytes] = []
+        self._matchers: list[Matcher] = []
+        needed = READ | WRITE if "variable_flags" in spec.access else needed_access(spec.access)
+        for pattern, allowed in selector.keys.items():
+            if allowed & needed != needed:
+                continue
+            if pattern.endswith(b"*") and _GLOB_CHARACTERS.isdisjoint(pattern[:-1]):
+                self._prefixes.append(pattern[:-1])
+            else:
+                self._matchers.append(matcher(pattern))
+
+    def allows(self, argv: Argv) -> bool:
+        """Return whether all keys that the specification locates in a call match a pattern."""
+        if 0 < self._position < len(argv):
+            return self._matches(argv[self._position])
+        return all(self._matches(argv[position]) for position in self._spec.find(argv))
+
+    def _matches(self, key: bytes) -> bool:
+        return any(key.startswith(prefix) for prefix in self._prefixes) or any(
+            matches(key) for matches in self._matchers
+        )
+
+
+class PreparedPermissions:
+    """For each command that was checked so far, the key checks of each selector that allows it."""
+
+    def __init__(self, selectors: list[Selector]) -> None:
+        root = selectors[0]
+        self.is_unrestricted = root.all_keys and root.all_channels and root.allows_all_commands()
+        self._selectors = selectors
+        self._by_name: dict[bytes, list[list[KeyCheck]]] = {}
+
+    def surely_allows(self, command: Command, argv: Argv) -> bool:
+        """Return True if the call is allowed; False if it is denied, or needs the full check."""
+        alternatives = self._by_name.get(command.name)
+        if alternatives is None:
+            alternatives = self._by_name[command.name] = [
+                [] if selector.all_keys else [KeyCheck(selector, spec) for spec in command.specs]
+                for selector in self._selectors
+                if _depends_on_declared_keys_only(selector, command)
+            ]
+        for checks in alternatives:
+            for check in checks:
+                if not check.allows(argv):
+                    break
+            else:
+                return True
+        return False
+
+
+def _depends_on_declared_keys_only(selector: Selector, command: Command) -> bool:
+    """Return whether the selector allows every call of the command whose declared keys it allows."""
+    name = command.name
+    return (
+        name in selector.commands
+        and not command.flags & INTERNAL
+        and (selector.all_keys or not (name in _READ_ANY_KEY or has_undeclared_keys(command)))
+        and (selector.all_channels or name not in CHANNEL_COMMANDS)
+    )

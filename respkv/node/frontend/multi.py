@@ -1,0 +1,241 @@
+"""MULTI ... EXEC on one connection: queues the commands, and submits them as one transaction."""
+
+from functools import partial
+from typing import Final
+
+from respkv.commands.generic.sort import is_logged
+from respkv.commands.routing import is_routed
+from respkv.commands.table import (
+    CONNECTION,
+    DENYOOM,
+    NO_MULTI,
+    PUBSUB,
+    SCRIPT,
+    SPECULATIVE,
+    WRITE,
+    Command,
+    Handler,
+    lookup,
+)
+from respkv.errors import CommandError
+from respkv.keyspace.keyspace import Watched
+from respkv.node.clients.session import Session
+from respkv.node.node import Node
+from respkv.node.routing.router import ClusterRouter
+from respkv.replica.admission import OUT_OF_MEMORY
+from respkv.replica.apply.transaction import Transaction
+from respkv.replica.batch import select_in_transaction
+from respkv.scripts.cache import is_evalsha, is_function
+from respkv.scripts.queued import QueuedScripts
+from respkv.wire.reply import Reply
+from respkv.wire.run import Argv, encode_command
+
+# These commands change the encoding of replies, or the permissions of commands in flight. They
+# therefore run only after all earlier commands have been answered.
+CHANGES_REPLIES: Final = frozenset(
+    b"AUTH HELLO RESET CLIENT|REPLY ACL|DELUSER ACL|LOAD ACL|SETUSER".split()
+)
+# These commands are answered asynchronously, so MULTI cannot queue them.
+NOT_QUEUED: Final = frozenset(
+    b"ACL|DELUSER ACL|LOAD ACL|SAVE ACL|SETUSER MIGRATE CLUSTER|FORGET CLUSTER|MEET RESPKV.MEMBERS "
+    b"RESPKV.REPLACE".split()
+)
+ABORTED: Final = b"EXECABORT Transaction discarded because of previous errors."
+QUEUED: Final = "QUEUED"
+
+
+class Multi:
+    """One connection's watched keys, and what is known about `session.transaction` until EXEC.
+
+    The methods take the session as an argument: storing it would make a reference cycle.
+    """
+
+    def __init__(self, node: Node) -> None:
+        self.watches: list[Watched] = []
+        self.is_broken = False  # a command was refused, so EXEC discards the transaction
+        self.runs_alone = False  # a queued command satisfies `runs_alone`
+        # False while the user's current permissions are known to allow every queued command.
+        self.needs_recheck = False
+        self._node = node
+        self._raws: list[bytes] = []  # the RESP form of the queued commands that are not local
+        self._selects = False  # a queued command is SELECT
+
+    def begin(self, session: Session) -> None:
+        """Start queueing commands, for MULTI."""
+        session.transaction = Transaction(session)
+        self.is_broken = self.runs_alone = self.needs_recheck = self._selects = False
+
+    def end(self, session: Session) -> None:
+        """Drop the queued commands and the watched keys, for DISCARD or after EXEC."""
+        if session.transaction is not None:
+            session.transaction.uncount(self._node.command_stats)
+        session.transaction = None
+        self._raws = []
+        self.is_broken = self.runs_alone = False
+        self.unwatch()
+
+    def unwatch(self) -> None:
+        """Drop the watched keys. A WATCH in flight fills the old list, which nothing reads."""
+        self.watches = []
+
+    def queue_run(
+        self,
+        session: Session,
+        transaction: Transaction,
+        command: Command,
+        argvs: list[Argv],
+        raw: bytes,
+    ) -> bool:
+        """Queue a run of an ordinary data command; return False if each call needs `queue`."""
+        router = self._node.router
+        if isinstance(router, ClusterRouter) or self._node.memory.refuses:
+            return False
+        flags = command.flags
+        transaction.writes = transaction.writes or flags & WRITE != 0
+        transaction.may_grow = transaction.may_grow or flags & DENYOOM != 0
+        transaction.is_speculative = transaction.is_speculative or flags & SPECULATIVE != 0
+        self._raws.append(raw)
+        for argv in argvs:
+            transaction.commands.append((command.handler, argv, False))
+            router.answer(session, QUEUED)
+        return True
+
+    def queue(
+        self, session: Session, transaction: Transaction, command: Command, argv: Argv
+    ) -> None:
+        """Queue any command, or refuse it."""
+        node = self._node
+        router = node.router
+        if command.name == b"MULTI":
+            router.answer(session, CommandError(b"ERR MULTI calls can not be nested"))
+            return
+        if command.name == b"WATCH":
+            router.answer(session, CommandError(b"ERR WATCH inside MULTI is not allowed"))
+            return
+        try:
+            if self._is_held(session, command, argv):
+                return
+        except CommandError as error:
+            self.is_broken = True
+            router.answer(session, error)
+            return
+        if command.name == b"SELECT":
+            transaction.commands.append((select_in_transaction, argv, False))
+            self._raws.append(encode_command(argv))
+            self._selects = True
+        else:
+            flags = command.flags
+            local = flags & CONNECTION != 0
+            if session.tracking is not None:
+                command = node.tracking.with_tracking(session, command)
+            self.runs_alone |= runs_alone(command)
+            transaction.has_scripts |= flags & SCRIPT != 0 or command.name.startswith(b"SCRIPT|")
+            transaction.is_speculative |= flags & SPECULATIVE != 0
+            transaction.commands.append((command.in_transaction or command.handler, argv, local))
+            if not local:
+                self._raws.append(encode_command(argv))
+                transaction.writes = transaction.writes or is_logged(command, argv)
+                transaction.may_grow = transaction.may_grow or flags & DENYOOM != 0
+        router.answer(session, QUEUED)
+
+    def _is_held(self, session: Session, command: Command, argv: Argv) -> bool:
+        """Return whether a command waits for its slot's leader, and is then dispatched again.
+
+        Raises:
+            CommandError: the command cannot be queued.
+        """
+        node = self._node
+        router = node.router
+        if (
+            command.flags & NO_MULTI
+            or command.name in NOT_QUEUED
+            or (command.name == b"CONFIG|REWRITE" and node.config.rewrites_users)
+        ):
+            raise CommandError(b"ERR Command not allowed inside a transaction")
+        if (
+            isinstance(router, ClusterRouter)
+            and is_routed(command)
+            and router.holds_queued(session, command, argv)
+        ):
+            return True
+        if node.memory.refuses:  # the queue could otherwise grow without bound
+            raise CommandError(OUT_OF_MEMORY)
+        return False
+
+    def execute(self, session: Session, argv: Argv) -> None:
+        """Submit the transaction, for EXEC."""
+        transaction = session.transaction
+        router = self._node.router
+        if transaction is None:
+            router.answer(session, CommandError(b"ERR EXEC without MULTI"))
+            return
+        if self.is_broken:
+            self.end(session)
+            router.answer(session, CommandError(ABORTED))
+            return
+        transaction.watches = self.watches
+        if self.needs_recheck and session.permissions is not None:
+            self._refuse_queued(session, transaction)
+        if isinstance(router, ClusterRouter) and router.holds_exec(session, transaction, argv):
+            return
+        is_awaited = self.runs_alone
+        if transaction.has_scripts:
+            is_awaited |= self._find_scripts(session, transaction)
+        raws = self._raws if transaction.writes else []
+        session.transaction = None
+        self.end(session)
+        router.submit_transaction(session, transaction, raws, argv, self._selects)
+        if self._selects or is_awaited:
+            # The selected database is known only once the transaction has run, or was aborted.
+            session.call_when_answered(partial(_select_after, session, transaction, self._selects))
+
+    def _refuse_queued(self, session: Session, transaction: Transaction) -> None:
+        """Replace the queued commands that the user is no longer permitted to run with errors."""
+        for position, (_, argv, _) in enumerate(transaction.commands):
+            error = self._node.users.refusal_in_exec(session, argv)
+            if error is not None:
+                transaction.commands[position] = _failing_handler(error), argv, True
+        self._encode_again(transaction)
+
+    def _find_scripts(self, session: Session, transaction: Transaction) -> bool:
+        """Resolve queued EVALSHAs to EVALs. The script cache may have changed since MULTI.
+
+        Return whether the transaction itself changes the script cache. If so, the client's next
+        EVALSHA must wait for the transaction.
+        """
+        node = self._node
+        scripts = QueuedScripts(node.scripts)
+        for position, (handler, argv, local) in enumerate(transaction.commands):
+            if local:
+                scripts.follow(argv)
+                continue
+            command = lookup(argv[0])
+            if command is not None and command.flags & SCRIPT:
+                has_source = not (is_evalsha(command) or is_function(command))
+                command, found = scripts.with_source(command, argv)
+                handler = session.as_user(node.tracking.with_tracking(session, command)).handler
+                if has_source:
+                    handler = scripts.caching(argv[1], handler)
+                transaction.commands[position] = handler, found, False
+        self._encode_again(transaction)
+        return scripts.changes_cache
+
+    def _encode_again(self, transaction: Transaction) -> None:
+        self._raws = [encode_command(argv) for _, argv, local in transaction.commands if not local]
+
+
+def runs_alone(command: Command) -> bool:
+    """Return whether a command may run only while its client has no other command in flight."""
+    return command.flags & PUBSUB != 0 or command.name in CHANGES_REPLIES
+
+
+def _select_after(session: Session, transaction: Transaction, selects: bool) -> None:
+    if selects and transaction.last_db >= 0:
+        session.db = transaction.last_db
+
+
+def _failing_handler(error: CommandError) -> Handler:
+    def refuse(_: Session, argv: Argv) -> Reply:
+        raise error
+
+    return refuse
