@@ -20,9 +20,8 @@ class KeyCheck:
     """The key patterns of one selector that grant the access which one key specification needs."""
 
     def __init__(self, selector: Selector, spec: KeySpec) -> None:
-        first, last, _ = spec.keys
         self._spec = spec
-        self._position = first if first == last and spec.is_range() and not spec.finder else 0
+        self._is_range = spec.is_range() and not spec.finder and not spec.limit
         self._prefixes: list[bytes] = []
         self._matchers: list[Matcher] = []
         needed = READ | WRITE if "variable_flags" in spec.access else needed_access(spec.access)
@@ -36,9 +35,13 @@ class KeyCheck:
 
     def allows(self, argv: Argv) -> bool:
         """Return whether all keys that the specification locates in a call match a pattern."""
-        if 0 < self._position < len(argv):
-            return self._matches(argv[self._position])
-        return all(self._matches(argv[position]) for position in self._spec.find(argv))
+        if not self._is_range:
+            return all(self._matches(argv[position]) for position in self._spec.find(argv))
+        at, last, step = self._spec.keys
+        last = last + len(argv) if last < 0 else min(last, len(argv) - 1)
+        while at <= last and self._matches(argv[at]):
+            at += step
+        return at > last
 
     def _matches(self, key: bytes) -> bool:
         return any(key.startswith(prefix) for prefix in self._prefixes) or any(

@@ -89,6 +89,21 @@ def test_commands_after_a_login_in_a_transaction_run_as_the_new_user(
         assert [str(reply)[:6] for reply in replies[-2:]] == ["NOPERM"] * 2
 
 
+def test_scripts_of_a_tracking_client_run_as_its_current_user(guarded: ServerProcess) -> None:
+    script = "EVAL \"return redis.call('GET', 'x')\" 0"
+    with InlineClient(guarded) as talk:
+        assert talk.all("CLIENT TRACKING ON", script) == [b"OK", b"hidden"]
+        assert talk("AUTH bob pw") == b"OK"
+        assert "can't access" in talk(script)
+
+
+def test_each_command_of_a_run_is_checked(guarded: ServerProcess) -> None:
+    with InlineClient(guarded, "bob pw") as bob:
+        assert bob("GET missing") is None
+        first, second = bob.all("GET missing", "GET x")
+        assert (first, second[:6]) == (None, "NOPERM")
+
+
 def test_monitor_slowlog_and_notifications_hide_values_of_forbidden_keys(
     guarded: ServerProcess,
 ) -> None:

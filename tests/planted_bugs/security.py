@@ -15,6 +15,12 @@ BUGS = [
         simulation=REVOKING,
     ),
     PlantedBug(
+        "fast path trusts the ACL of a stale replica",
+        "node/node.py",
+        [("            and replica.is_current()\n", "")],
+        simulation=REVOKING,
+    ),
+    PlantedBug(
         "permissions rechecked on one replica only",
         "replica/apply/replay.py",
         [("        handler = checked(handler, principal, keyspace)\n", "")],

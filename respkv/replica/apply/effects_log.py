@@ -50,7 +50,8 @@ class EntryEffects:
         self._called = []
         self._called_db = db
         self._is_transaction = watches is not None
-        self._called += map(encode_watched, watches or ())
+        if watches:
+            self._called += map(encode_watched, watches)
 
     def add(self, db: int, argv: Argv) -> None:
         """Log a command called by the running script or transaction; see `Effects`."""

@@ -1,4 +1,4 @@
-"""Replies are deferred to the end of a turn; a client that half-closes still receives them."""
+"""Replies are deferred to the end of a turn; they arrive even if nothing else follows."""
 
 import os
 import signal
@@ -10,7 +10,9 @@ import pytest
 
 from tests.conftest import ServerProcess
 from tests.harness.certificates import Authority
+from tests.harness.local_replicated import LocalReplicated
 from tests.harness.ports import listening_port
+from tests.harness.text_client import InlineClient
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.system
@@ -42,3 +44,20 @@ def test_a_request_that_arrives_together_with_eof_is_answered(tmp_path):
             client.settimeout(WAIT_TIMEOUT_SECONDS)
         server.process.send_signal(signal.SIGCONT)
         assert [client.recv(100) for client in clients] == [b"$-1\r\n"] * 3
+
+
+def test_a_reply_does_not_wait_for_a_later_write_that_cannot_commit(tmp_path):
+    with LocalReplicated(tmp_path) as cluster:
+        roles = [client.role()[0] for client in cluster.clients]
+        leader = cluster.nodes[roles.index(b"master")]
+        followers = [node for node in cluster.nodes if node is not leader]
+        with InlineClient(leader) as talk:
+            for node in followers:
+                node.pause()
+            try:
+                talk.send("ECHO first", "SET key value")
+                assert talk.reply() == b"first"
+            finally:
+                for node in followers:
+                    node.resume()
+            assert talk.reply() == b"OK"
