@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from bench import report
+from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
 from bench.backup import backup, large_backup
 from bench.cluster import cluster
 from bench.data_types import TYPES, containers, types
@@ -36,10 +37,16 @@ from bench.replicated import replicated
 from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.scaling import growing, twenty_nodes
 from bench.scenarios import SCENARIOS as ONE_NODE
-from tests.harness.reference_programs import other_server, prefer_unpacked, reference_server
+from tests.harness.reference_programs import (
+    etcd_server,
+    peer_server,
+    prefer_unpacked,
+    reference_server,
+)
 
 DATA_TYPES = {"types": types, "elements": elements, "containers": containers}
 SCENARIOS = {
+    **APPLICATIONS,
     **ONE_NODE,
     **DATA_TYPES,
     "many-keys": many_keys,
@@ -58,6 +65,7 @@ SCENARIOS = {
 }
 
 ROOT = Path(__file__).resolve().parent.parent
+DEFAULT_SECONDS = 4
 
 
 def _log_progress(text: str) -> None:
@@ -92,10 +100,10 @@ def _name_list(known: Iterable[str]) -> Callable[[str], list[str]]:
 
 def _builds(chosen: list[str], folder: Path) -> list[Build]:
     prefer_unpacked()
-    redis_server = reference_server()  # redis-benchmark is in the same directory
+    reference_server()  # no peer, but redis-benchmark is in the same directory
     programs = {
-        REDIS: lambda: redis_server,
-        VALKEY: lambda: other_server("valkey"),
+        REDIS: lambda: peer_server("redis-8"),
+        VALKEY: lambda: peer_server("valkey"),
         PURE: lambda: _install(folder / "pure", compiled=False),
         COMPILED: lambda: _install(folder / "compiled", compiled=True),
     }
@@ -150,7 +158,16 @@ def main() -> int:
     )
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument(
-        "--seconds", type=float, default=4, help="duration of one cluster or script measurement"
+        "--workloads",
+        type=_name_list(WORKLOAD_NAMES),
+        default=WORKLOAD_NAMES,
+        help=f"of the application scenarios; {listed} {', '.join(WORKLOAD_NAMES)}",
+    )
+    parser.add_argument(
+        "--seconds",
+        type=float,
+        help=f"duration of one measurement (default: {DEFAULT_SECONDS}; an application workload "
+        "runs until the servers have taken a snapshot, but at most for --minutes)",
     )
     parser.add_argument("--faults", type=int, default=50, help="number of faults of each kind")
     parser.add_argument(
@@ -171,15 +188,16 @@ def main() -> int:
         chosen = arguments.builds
         try:
             builds = _builds(chosen, folder.resolve())
-            etcd = other_server("etcd") if ETCD in chosen and "cluster" in names else None
+            etcd = etcd_server() if ETCD in chosen and "cluster" in names else None
         except RuntimeError as error:
             raise SystemExit(str(error)) from error
         if arguments.baseline:
             builds.append(Build(BASELINE, arguments.baseline, False))
         bench = Bench(
             builds, etcd, Path(scratch),
-            arguments.rounds, arguments.seconds, arguments.faults, arguments.minutes,
-            random.Random(arguments.seed), _log_progress,
+            arguments.rounds, arguments.seconds or DEFAULT_SECONDS, arguments.faults,
+            arguments.minutes, random.Random(arguments.seed), _log_progress,
+            arguments.workloads, until_snapshot=arguments.seconds is None,
         )  # fmt: skip
         for name in names:
             scenario_started = time.monotonic()

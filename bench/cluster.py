@@ -1,4 +1,8 @@
-"""Three-node benchmarks with fsync on every write: respkv, etcd, and Redis and Valkey with WAIT."""
+"""Three-node benchmarks with fsync on every write: respkv, etcd, and Redis and Valkey with WAIT.
+
+Cluster mode is compared with three masters that have two replicas each, and replicated mode with
+one such master.
+"""
 
 import os
 import statistics
@@ -16,10 +20,11 @@ from bench.harness.loads import (
     load_command_line,
 )
 from bench.harness.processes import Build
+from bench.harness.redis_nodes import RedisClusterNodes, RedisNodes
 from bench.harness.three_nodes import (
     EtcdNodes,
-    RedisNodes,
     RespkvNodes,
+    RespNodes,
     cluster_directory,
     running_nodes,
 )
@@ -63,19 +68,21 @@ def cluster(bench: Bench) -> list[Figure]:
             _measure_etcd(bench, bench.etcd, plans)
         builds = bench.builds_of_round(number)
         for build in builds:
-            kind = RedisNodes if build.is_redis else RespkvNodes
+            kind = RedisClusterNodes if build.is_redis else RespkvNodes
             _measure_resp(bench, program, build, kind, plans, latency, number)
-        for build in [each for each in builds if not each.is_redis]:
-            _measure_resp(bench, program, build, ReplicatedNodes, replicated_plans, None, number)
+        for build in builds:
+            unsharded = RedisNodes if build.is_redis else ReplicatedNodes
+            _measure_resp(bench, program, build, unsharded, replicated_plans, None, number)
     figures, replicated_figures = (
         [figure for figure, _ in plans],
         [figure for figure, _ in replicated_plans],
     )
-    # Other servers have no replicated mode: reuse their results.
+    # etcd has only one mode: reuse its results.
     for figure, sharded in zip(replicated_figures, figures, strict=True):
-        figure.rounds = sharded.rounds | figure.rounds
-        figure.server_cpu_us = sharded.server_cpu_us | figure.server_cpu_us
-        figure.driver_cpu = sharded.driver_cpu | figure.driver_cpu
+        if ETCD in sharded.rounds:
+            figure.rounds[ETCD] = sharded.rounds[ETCD]
+            figure.server_cpu_us[ETCD] = sharded.server_cpu_us[ETCD]
+            figure.driver_cpu[ETCD] = sharded.driver_cpu[ETCD]
     return [
         *figures,
         *replicated_figures,
@@ -95,7 +102,7 @@ def _measure_resp(
     bench: Bench,
     program: str,
     build: Build,
-    kind: Callable[[Build, Path], RedisNodes | RespkvNodes],
+    kind: Callable[[Build, Path], RespNodes],
     plans: list[tuple[Figure, Load]],
     latency: Figure | None,
     seed: int,

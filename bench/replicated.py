@@ -9,7 +9,7 @@ from bench.harness.bench import Bench
 from bench.harness.client import Client
 from bench.harness.driver import DRIVER, DriverProcess
 from bench.harness.processes import Build
-from bench.harness.three_nodes import Node, RespkvNodes, cluster_directory, even_tags, running_nodes
+from bench.harness.three_nodes import SLOTS, Node, RespkvNodes, cluster_directory, running_nodes
 from bench.report import Figure, Goal, both_builds
 
 CALLS = 500  # SETs of one client, alternating between the leader and a follower
@@ -49,9 +49,9 @@ class ReplicatedNodes(RespkvNodes):
         """Return whether all running nodes agree on a leader."""
         return self.leader() is not None
 
-    def endpoints(self) -> list[str]:
-        """Return the PORT:TAG,... argument of `load`: the leader has all tags."""
-        return [f"{self.leader_and_followers()[0].port}:{','.join(even_tags())}"]
+    def slot_leaders(self) -> list[int]:
+        """Return the leader's port for each slot."""
+        return [self.leader_and_followers()[0].port] * SLOTS
 
     def leader_and_followers(self) -> tuple[Node, list[Node]]:
         """Return the leader and the followers, once the nodes agree."""

@@ -1,51 +1,130 @@
-"""Prepares a workload's requests, and runs the load generator (replay.c) on them."""
+"""Runs the load generator (replay.c) on a deployment, and counts the CPU time and the snapshots."""
 
 import json
-import struct
-from collections.abc import Callable
+import subprocess
+import time
+from collections.abc import Iterable
 from pathlib import Path
-from random import Random
+from typing import NamedTuple
 
-from bench.applications.workloads import Unit, Workload
-from bench.harness.driver import DriverProcess, Run
+from bench.applications.units import Prepared
+from bench.applications.workloads import Unit
+from bench.harness.client import Client
+from bench.harness.driver import Run
 from bench.harness.loads import compiled_program
+from bench.harness.processes import die_with_parent
+from bench.harness.three_nodes import RespNodes
 from respkv.wire.run import encode_command
 
 SOURCE = Path(__file__).with_name("replay.c")
-UNITS = 100_000  # of all clients together; each client then repeats its own
+WARM_UP_SHARE = 0.2  # of the measured time
+WARM_UP_SECONDS_MAX = 2
+POLL_SECONDS = 0.25
 
 
-class Replay:
-    """The requests of one workload, in a file, and the program that sends them."""
+class Measurement(NamedTuple):
+    """The result of one run. Its requests are units."""
 
-    def __init__(self, scratch: Path, workload: Workload, clients: int, seed: int) -> None:
-        self._program = compiled_program(SOURCE, scratch)
-        self._path = scratch / f"{workload.name}, {clients} clients.units"
-        rng = Random(seed)
-        with self._path.open("wb") as file:
-            file.write(struct.pack("I", clients))
-            for client in range(clients):
-                setup = [workload.server_setup] if client == 0 else []
-                setup = [unit for unit in (*setup, workload.client_setup) if unit]
-                units = [workload.unit(rng, number) for number in range(UNITS // clients)]
-                file.write(struct.pack("II", len(setup), len(units)))
-                file.writelines(map(_encode, setup + units))
-
-    def run(self, port: int, seconds: float, cpu_seconds: Callable[[], float]) -> Run:
-        """Send units for `seconds`; `cpu_seconds` returns the CPU time of all server processes.
-
-        Raises:
-            RuntimeError: the server replied with an error.
-        """
-        before = cpu_seconds()
-        text, own_cpu = DriverProcess([self._program, str(self._path), str(seconds), str(port)]).end()
-        server_cpu = cpu_seconds() - before
-        found = json.loads(text)
-        figures = {f"{name}_latency_ms": found[f"{name}_ms"] for name in ("p50", "p99", "max")}
-        figures["rps"] = found["requests"] / found["seconds"]
-        return Run(figures, found["seconds"], own_cpu, server_cpu, found["requests"])
+    run: Run
+    snapshots: float  # per node; for Redis and Valkey, rewrites of the AOF
 
 
-def _encode(unit: Unit) -> bytes:
-    data = b"".join(map(encode_command, unit))
-    return struct.pack("III", 0, len(unit), len(data)) + data
+def replay(
+    nodes: RespNodes, prepared: Prepared, seconds: float, until_snapshot: bool = False
+) -> Measurement:
+    """Send a workload for `seconds`, and delete its data afterwards.
+
+    With `until_snapshot`, the run ends as soon as the nodes have completed one snapshot each, on
+    average. A snapshot that is under way at the end is awaited, and its CPU time counts.
+
+    Raises:
+        RuntimeError: a server replied with an error.
+    """
+    leaders = nodes.slot_leaders()
+    while not leaders:
+        nodes.wait_ready()
+        leaders = nodes.slot_leaders()
+    ports = [node.port for node in nodes.nodes]
+    _send(ports, prepared.server_setup)
+    command = [
+        compiled_program(SOURCE, prepared.path.parent),
+        str(prepared.path),
+        str(min(seconds * WARM_UP_SHARE, WARM_UP_SECONDS_MAX)),
+        str(seconds),
+        str(int(nodes.needs_wait)),
+        str(len(prepared.client_setup)),
+        b"".join(map(encode_command, prepared.client_setup)).decode(),
+        *(
+            f"{port}:{slot}"
+            for slot, port in enumerate(leaders)
+            if leaders[slot + 1 : slot + 2] != [port]
+        ),
+    ]
+    with subprocess.Popen(
+        command,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        preexec_fn=die_with_parent,
+    ) as driver:
+        measurement = _measure(driver, nodes, until_snapshot)
+    _send(ports, prepared.server_cleanup)
+    flush(nodes)
+    return measurement
+
+
+def flush(nodes: RespNodes) -> None:
+    """Delete all keys."""
+    _send(set(nodes.slot_leaders()), [[b"FLUSHALL", b"SYNC"]])
+
+
+def _measure(driver: subprocess.Popen[str], nodes: RespNodes, until_snapshot: bool) -> Measurement:
+    assert driver.stdin is not None
+    assert driver.stdout is not None
+    if (line := driver.stdout.readline()) != "ready\n":
+        raise RuntimeError(f"{nodes.command_line()}: {line}")
+    snapshots_before = _await_snapshots(nodes)
+    cpu_before = nodes.cpu_seconds()
+    print(file=driver.stdin, flush=True)
+    while until_snapshot and driver.poll() is None:
+        time.sleep(POLL_SECONDS)
+        if (_snapshots(nodes) or 0) - snapshots_before >= len(nodes.nodes):
+            driver.stdin.close()
+            break
+    text = driver.stdout.read()
+    if driver.wait():
+        raise RuntimeError(f"{nodes.command_line()}: {text}")
+    snapshots = _await_snapshots(nodes) - snapshots_before
+    server_cpu = nodes.cpu_seconds() - cpu_before
+    found = json.loads(text)
+    figures = {f"{name}_latency_ms": found[f"{name}_ms"] for name in ("p50", "p99", "max")}
+    figures["rps"] = found["requests"] / found["seconds"]
+    run = Run(figures, found["seconds"], found["cpu_seconds"], server_cpu, found["requests"])
+    return Measurement(run, snapshots / len(nodes.nodes))
+
+
+def _send(ports: Iterable[int], commands: Unit) -> None:
+    for port in ports if commands else ():
+        with Client(port) as client:
+            for argv in commands:
+                client.call(*argv)
+
+
+def _snapshots(nodes: RespNodes) -> int | None:
+    """Return the number of snapshots of all nodes; None while one is under way."""
+    total = 0
+    for node in nodes.nodes:
+        with Client(node.port) as client:
+            lines = client.call(b"INFO", b"persistence").decode().splitlines()
+        fields = dict(line.split(":", 1) for line in lines if ":" in line)
+        if fields["aof_rewrite_in_progress"] != "0" or fields["aof_rewrite_scheduled"] != "0":
+            return None
+        total += int(fields["aof_rewrites"])
+    return total
+
+
+def _await_snapshots(nodes: RespNodes) -> int:
+    while (total := _snapshots(nodes)) is None:
+        time.sleep(POLL_SECONDS)
+    return total

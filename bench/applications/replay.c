@@ -1,16 +1,19 @@
 /* A single-threaded load generator that replays prepared requests.
  *
- *   replay FILE SECONDS PORT...
+ *   replay FILE WARM_UP_SECONDS SECONDS WAIT SETUP_REPLIES SETUP PORT:LAST_SLOT...
  *
- * Each client has one connection per port, and one unit in flight: it sends the unit's bytes, and
- * waits for all of its replies. After its last unit it starts over. FILE holds 32-bit integers in
- * this machine's byte order:
+ * Each client has one connection per port, and one unit in flight: it sends the unit's bytes to the
+ * port of the unit's slot, and waits for all of its replies. After its last unit it starts over.
+ * SETUP is sent once on each connection. If WAIT is 1, each unit that writes ends with WAIT 1 0.
+ * The slot ranges are in ascending order. FILE holds 32-bit integers in this machine's byte order:
  *
  *   file:   clients, then each client
- *   client: setup units, measured units, then each unit. Setup units are sent once, and not timed.
- *   unit:   position of its port, replies, bytes, then the bytes
+ *   client: units, then each unit
+ *   unit:   slot, whether it writes, replies, bytes, then the bytes
  *
- * Prints one line of JSON. An error reply, also inside an array, makes the program exit with 1.
+ * After the warm-up, the program prints "ready", and waits for one byte on standard input. It then
+ * measures for SECONDS or until standard input is closed, and prints one line of JSON. An error
+ * reply, also inside an array, makes it exit with 1.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -24,24 +27,34 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { PORTS_MAX = 16, BUFFER_BYTES = 1 << 20, EVENTS = 256, SILENCE_MS_MAX = 60000 };
+enum { PORTS_MAX = 16, SLOTS = 16384, BUFFER_BYTES = 1 << 20, EVENTS = 256 };
+enum { SILENCE_MS_MAX = 60000, FIRST_RANGE = 7 };
+
+static const char WAIT[] = "*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$1\r\n0\r\n";
 
 struct unit {
-    uint32_t port, replies, size;
+    uint32_t slot, replies, size;
     char *bytes;
 };
 
+struct connection {
+    int socket;
+    struct client *client;
+};
+
 struct client {
-    int sockets[PORTS_MAX];
+    struct connection connections[PORTS_MAX];
     struct unit *units;
-    uint32_t setup, count, next; /* `count` includes the setup units */
-    long missing;                /* values of the unit in flight; an array adds its items */
-    int socket;                  /* that the unit was sent on */
+    uint32_t count, next;
+    long missing; /* values of the unit in flight; an array adds its items */
     char *input;
     int held; /* bytes in input */
     double sent_at;
 };
 
+static struct client *clients;
+static int client_count, ports[PORTS_MAX], port_count, poller;
+static unsigned char owners[SLOTS]; /* positions in `ports` */
 static float *latencies;
 static size_t done, latency_space;
 
@@ -69,16 +82,32 @@ static uint32_t read_number(FILE *file) {
     return number;
 }
 
-static void read_client(FILE *file, struct client *client) {
-    client->setup = read_number(file);
-    client->count = client->setup + read_number(file);
+static void read_client(FILE *file, struct client *client, int waits) {
+    client->count = read_number(file);
     client->units = calloc(client->count, sizeof *client->units);
     client->input = malloc(BUFFER_BYTES);
     for (struct unit *unit = client->units; unit < client->units + client->count; unit++) {
-        unit->port = read_number(file);
+        unit->slot = read_number(file) % SLOTS;
+        int writes = read_number(file);
         unit->replies = read_number(file);
         unit->size = read_number(file);
-        read_exactly(file, unit->bytes = malloc(unit->size), unit->size);
+        read_exactly(file, unit->bytes = malloc(unit->size + sizeof WAIT), unit->size);
+        if (waits && writes) {
+            strcpy(unit->bytes + unit->size, WAIT);
+            unit->size += strlen(WAIT);
+            unit->replies++;
+        }
+    }
+}
+
+static void read_ranges(char **ranges) {
+    for (int slot = 0; *ranges; ranges++) {
+        int port, last, owner = 0;
+        if (sscanf(*ranges, "%d:%d", &port, &last) != 2) fail("not PORT:LAST_SLOT: %s", *ranges);
+        while (owner < port_count && ports[owner] != port) owner++;
+        if (owner == PORTS_MAX) fail("more than %d ports", PORTS_MAX);
+        if (owner == port_count) ports[port_count++] = port;
+        while (slot <= last && slot < SLOTS) owners[slot++] = owner;
     }
 }
 
@@ -92,19 +121,23 @@ static int connected(int port) {
     return found;
 }
 
-static void send_unit(struct client *client) {
-    if (client->next == client->count) client->next = client->setup;
-    struct unit *unit = &client->units[client->next++];
-    client->missing = unit->replies;
-    client->socket = client->sockets[unit->port];
-    client->sent_at = now();
-    if (write(client->socket, unit->bytes, unit->size) != unit->size)
+static void send_unit(struct connection *to, const struct unit *unit) {
+    to->client->missing = unit->replies;
+    to->client->sent_at = now();
+    if (write(to->socket, unit->bytes, unit->size) != unit->size)
         fail("cannot send: %s", strerror(errno));
 }
 
-static int receive(struct client *client) { /* 1 once the unit is answered */
+static void send_next(struct client *client) {
+    struct unit *unit = &client->units[client->next];
+    client->next = (client->next + 1) % client->count;
+    send_unit(&client->connections[owners[unit->slot]], unit);
+}
+
+static int receive(struct connection *from) { /* 1 once the unit is answered */
+    struct client *client = from->client;
     int taken = 0;
-    int count = read(client->socket, client->input + client->held, BUFFER_BYTES - client->held);
+    int count = read(from->socket, client->input + client->held, BUFFER_BYTES - client->held);
     if (count <= 0) fail("the server closed a connection, or a value exceeds the buffer");
     client->held += count;
     for (;;) {
@@ -137,41 +170,65 @@ static int compare(const void *one, const void *two) {
     return (a > b) - (a < b);
 }
 
-int main(int count, char **argv) {
-    if (count < 4 || count > 3 + PORTS_MAX) fail("usage: replay FILE SECONDS PORT...");
-    FILE *file = fopen(argv[1], "rb");
-    if (!file) fail("%s: %s", argv[1], strerror(errno));
-    int busy = read_number(file), poller = epoll_create1(0);
-    struct client *all = calloc(busy, sizeof *all);
-    for (struct client *client = all; client < all + busy; client++) {
-        read_client(file, client);
-        for (int to = 0; to < count - 3; to++) {
-            struct epoll_event event = {.events = EPOLLIN, .data.ptr = client};
-            client->sockets[to] = connected(atoi(argv[3 + to]));
-            epoll_ctl(poller, EPOLL_CTL_ADD, client->sockets[to], &event);
-        }
-        while (client->next < client->setup)
-            for (send_unit(client); !receive(client);) continue;
+static void connect_client(struct client *client, const struct unit *setup) {
+    for (int to = 0; to < port_count; to++) {
+        struct connection *opened = &client->connections[to];
+        *opened = (struct connection){connected(ports[to]), client};
+        struct epoll_event event = {.events = EPOLLIN, .data.ptr = opened};
+        epoll_ctl(poller, EPOLL_CTL_ADD, opened->socket, &event);
+        if (setup->replies)
+            for (send_unit(opened, setup); !receive(opened);) continue;
     }
-    double started = now(), ends_at = started + atof(argv[2]);
-    for (struct client *client = all; client < all + busy; client++) send_unit(client);
-    while (busy) {
+}
+
+static double run(double seconds) { /* returns the seconds until the last reply */
+    double started = now(), ends_at = started + seconds;
+    done = 0;
+    for (int number = 0; number < client_count; number++) send_next(&clients[number]);
+    for (int busy = client_count; busy;) {
         struct epoll_event events[EVENTS];
         int ready = epoll_wait(poller, events, EVENTS, SILENCE_MS_MAX);
         if (!ready) fail("no reply for a minute");
         for (int position = 0; position < ready; position++) {
-            struct client *client = events[position].data.ptr;
-            if (!receive(client)) continue;
-            record_latency(client);
-            if (now() < ends_at) send_unit(client);
-            else busy--;
+            struct connection *from = events[position].data.ptr;
+            if (!from) { /* standard input was closed */
+                ends_at = 0;
+            } else if (receive(from)) {
+                record_latency(from->client);
+                if (now() < ends_at) send_next(from->client);
+                else busy--;
+            }
         }
     }
-    double seconds = now() - started;
+    return now() - started;
+}
+
+int main(int count, char **argv) {
+    if (count <= FIRST_RANGE)
+        fail("usage: replay FILE WARM_UP_SECONDS SECONDS WAIT SETUP_REPLIES SETUP PORT:LAST_SLOT...");
+    FILE *file = fopen(argv[1], "rb");
+    if (!file) fail("%s: %s", argv[1], strerror(errno));
+    read_ranges(argv + FIRST_RANGE);
+    struct unit setup = {.replies = atoi(argv[5]), .size = strlen(argv[6]), .bytes = argv[6]};
+    poller = epoll_create1(0);
+    client_count = read_number(file);
+    clients = calloc(client_count, sizeof *clients);
+    for (int number = 0; number < client_count; number++) {
+        read_client(file, &clients[number], atoi(argv[4]));
+        connect_client(&clients[number], &setup);
+    }
+    run(atof(argv[2]));
+    puts("ready");
+    fflush(stdout);
+    getchar();
+    struct epoll_event closed = {.events = EPOLLIN | EPOLLONESHOT, .data.ptr = NULL};
+    epoll_ctl(poller, EPOLL_CTL_ADD, STDIN_FILENO, &closed);
+    clock_t cpu_before = clock();
+    double seconds = run(atof(argv[3])), cpu = (double)(clock() - cpu_before) / CLOCKS_PER_SEC;
     qsort(latencies, done, sizeof *latencies, compare);
 #define SHARE(share) latencies[(size_t)((done - 1) * share)]
     printf("{\"requests\": %zu, \"seconds\": %.6f, \"p50_ms\": %.4f, \"p99_ms\": %.4f, "
-           "\"max_ms\": %.4f}\n",
-           done, seconds, SHARE(0.5), SHARE(0.99), SHARE(1.0));
+           "\"max_ms\": %.4f, \"cpu_seconds\": %.6f}\n",
+           done, seconds, SHARE(0.5), SHARE(0.99), SHARE(1.0), cpu);
     return 0;
 }

@@ -1,4 +1,4 @@
-"""The workloads. A *unit* is what an application sends at once, and then waits for."""
+"""The synthetic workloads. A *unit* is what an application sends at once, and then waits for."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -11,6 +11,7 @@ Unit = list[Argv]
 
 USERS = 20_000  # distinct sessions, rate limits and locks
 CACHED = 100_000  # distinct cache keys
+CACHE_TAGS = 1_000  # distinct hash tags of the cache keys in a cluster
 QUEUES = 8
 RELEASE = b"""if redis.call('get', KEYS[1]) == ARGV[1] then
     return redis.call('del', KEYS[1])
@@ -28,6 +29,8 @@ class Workload:
     cpu_ratio_max: float  # the target: server CPU per unit, as a multiple of the best peer's
     server_setup: Unit = field(default_factory=list)  # sent once to each server
     client_setup: Unit = field(default_factory=list)  # sent once on each connection
+    server_cleanup: Unit = field(default_factory=list)  # undoes `server_setup`
+    sharded_unit: Callable[[Random, int], Unit] | None = None  # if `unit` spans several slots
 
 
 def _words(text: str) -> Unit:
@@ -51,7 +54,15 @@ def _session(rng: Random, number: int) -> Unit:
 
 
 def _cache(rng: Random, _: int) -> Unit:
-    one, two, three = [f"cache:{rng.randrange(CACHED)}" for _ in range(3)]
+    return _cache_unit(rng, *[f"cache:{rng.randrange(CACHED)}" for _ in range(3)])
+
+
+def _tagged_cache(rng: Random, _: int) -> Unit:
+    prefix = f"cache:{{{rng.randrange(CACHE_TAGS)}}}"
+    return _cache_unit(rng, *[f"{prefix}{rng.randrange(CACHED // CACHE_TAGS)}" for _ in range(3)])
+
+
+def _cache_unit(rng: Random, one: str, two: str, three: str) -> Unit:
     choice = rng.random()
     if choice < 0.3:
         return _words(f"GET {one}; SET {one} {_token(rng) * 4} EX {rng.randrange(60, 3600)}")
@@ -89,13 +100,15 @@ def _lock(rng: Random, _: int) -> Unit:
 
 WORKLOADS = (
     Workload("sessions", _session, 1.4),
-    Workload("cache", _cache, 1.4),
+    Workload("cache", _cache, 1.4, sharded_unit=_tagged_cache),
     Workload(
         "cache as a restricted user",
         _cache,
         1.6,
         _words("ACL SETUSER app on >secret ~session:* ~cache:* %R~config:* +@all -@admin"),
         _words("AUTH app secret"),
+        _words("ACL DELUSER app"),
+        _tagged_cache,
     ),
     Workload("rate limiter", _rate_limit, 2),
     Workload("job queue", _job, 1.8),

@@ -1,7 +1,7 @@
 """The context of every scenario: builds, scratch directory, rounds and durations."""
 
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -21,6 +21,8 @@ class Bench:
     minutes: float  # duration of each long run
     rng: random.Random
     say: Callable[[str], None]
+    workloads: Collection[str] = ()  # names of the application workloads; empty for all
+    until_snapshot: bool = False  # application runs last until a snapshot, not for `seconds`
 
     def run_rounds(self, label: str, measure: Callable[[Build], None]) -> None:
         """Call `measure` for every build, once per round."""

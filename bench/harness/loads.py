@@ -12,7 +12,7 @@ import time
 from pathlib import Path
 
 from bench.harness.driver import DriverProcess, Run
-from bench.harness.three_nodes import EtcdNodes, RedisNodes, RespkvNodes
+from bench.harness.three_nodes import EtcdNodes, RespNodes
 
 SOURCE = Path(__file__).with_name("load.c")
 KEYS = 96_000
@@ -49,12 +49,10 @@ class Load:
         self.keys = keys
 
 
-def drive_resp(
-    program: str, nodes: RespkvNodes | RedisNodes, load: Load, seconds: float, seed: int
-) -> Run:
+def drive_resp(program: str, nodes: RespNodes, load: Load, seconds: float, seed: int) -> Run:
     """Run a workload on RESP nodes. On Redis and Valkey, each SET is followed by WAIT 1 0."""
     mode = load.mode
-    if mode == "set" and isinstance(nodes, RedisNodes):
+    if mode == "set" and nodes.needs_wait:
         mode = "wait"
     argv = [mode, *map(str, (load.clients, load.pipeline, seconds, load.keys, seed))]
     cpu_before = nodes.cpu_seconds()

@@ -87,7 +87,25 @@ class Nodes:
         return sum(node.cpu_seconds() for node in self.nodes)
 
 
-class RespkvNodes(Nodes):
+class RespNodes(Nodes):
+    """Base class of the deployments that speak RESP."""
+
+    needs_wait = False  # whether a write is replicated only once WAIT has replied
+
+    def slot_leaders(self) -> list[int]:
+        """Return the port that accepts writes for each slot."""
+        raise NotImplementedError
+
+    def endpoints(self) -> list[str]:
+        """Return a PORT:TAG,... argument of `load` for each node that leads a slot."""
+        leaders = self.slot_leaders()
+        tags: dict[int, list[str]] = {node.port: [] for node in self.nodes if node.port in leaders}
+        for tag in even_tags():
+            tags[leaders[slot_of(tag.encode())]].append(tag)
+        return [f"{port}:{','.join(led)}" for port, led in tags.items()]
+
+
+class RespkvNodes(RespNodes):
     """A respkv cluster of one build, with default settings apart from the options in `more`."""
 
     def __init__(self, build: Build, home: Path, *more: str, count: int = NODES) -> None:
@@ -151,14 +169,6 @@ class RespkvNodes(Nodes):
                 found.append(client.call(b"CLUSTER", b"MYID"))
         return found
 
-    def endpoints(self) -> list[str]:
-        """Return a PORT:TAG,... argument of `load` for each node."""
-        leaders = self.slot_leaders()
-        tags: dict[int, list[str]] = {node.port: [] for node in self.nodes}
-        for tag in even_tags():
-            tags[leaders[slot_of(tag.encode())]].append(tag)
-        return [f"{port}:{','.join(led)}" for port, led in tags.items()]
-
 
 def _leaders(text: str) -> list[int]:
     """Parse a CLUSTER NODES reply into the leader's port for each slot; 0 if there is none."""
@@ -171,36 +181,6 @@ def _leaders(text: str) -> list[int]:
             for slot in range(int(first), int(last or first) + 1):
                 found[slot] = port
     return found
-
-
-class RedisNodes(Nodes):
-    """A Redis or Valkey master with two replicas, all with `appendfsync always`."""
-
-    def __init__(self, build: Build, home: Path) -> None:
-        super().__init__(home)
-        self._build = build
-        master, *replicas = self.nodes
-        for node in self.nodes:
-            node.argv = build.command(str(node.port), str(node.directory), "always")
-        for node in replicas:
-            # By default, Redis waits 5 s before the first full sync of a replica.
-            node.argv += ["--replicaof", f"127.0.0.1 {master.port}"]
-        master.argv += ["--repl-diskless-sync-delay", "0"]
-
-    def command_line(self) -> str:
-        """Return the command line of one node as printed in reports."""
-        return self._build.command_line("always", "[--replicaof 127.0.0.1 MASTER]")
-
-    def is_ready(self) -> bool:
-        """Return whether both replicas are online."""
-        with contextlib.suppress(OSError, RuntimeError), Client(self.nodes[0].port) as client:
-            replicas = re.findall(rb"slave\d:.*state=online", client.call(b"INFO", b"replication"))
-            return len(replicas) == NODES - 1
-        return False
-
-    def endpoints(self) -> list[str]:
-        """Return PORT:TAG,... for `load`: all keys belong to the master."""
-        return [f"{self.nodes[0].port}:{','.join(even_tags())}"]
 
 
 class EtcdNodes(Nodes):

@@ -9,8 +9,9 @@ from itertools import islice
 
 from bench.harness.bench import Bench
 from bench.harness.processes import Build
+from bench.harness.redis_nodes import RedisNodes
 from bench.harness.steady import steady_bursts
-from bench.harness.three_nodes import RedisNodes, RespkvNodes, cluster_directory, running_nodes
+from bench.harness.three_nodes import RespkvNodes, RespNodes, cluster_directory, running_nodes
 from bench.lua.calls import EVAL, SET
 from bench.report import REDIS, Figure, Goal, both_builds
 
@@ -60,7 +61,7 @@ def followers(bench: Bench) -> list[Figure]:
 
 
 def _cost_us(
-    bench: Bench, nodes: RedisNodes | RespkvNodes, command: Callable[[str], list[str]]
+    bench: Bench, nodes: RespNodes, command: Callable[[str], list[str]]
 ) -> tuple[float, float]:
     """Return a command's CPU µs on the leader and on a follower; retry if the leader changes."""
     bursts = max(1, int(bench.seconds / BURST_SECONDS))
@@ -87,7 +88,7 @@ def _cost_us(
     raise RuntimeError(f"no stable leader for {bench.seconds} s in {ATTEMPTS} attempts")
 
 
-def _cpu_usage(nodes: RedisNodes | RespkvNodes, leader: int, run: Callable[[], object]) -> CpuUsage:
+def _cpu_usage(nodes: RespNodes, leader: int, run: Callable[[], object]) -> CpuUsage:
     """Return the nodes' CPU usage during `run`; `leader` is the leader's port."""
     before = [node.cpu_seconds() for node in nodes.nodes]
     started = time.perf_counter()

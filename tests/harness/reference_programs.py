@@ -1,18 +1,22 @@
-"""Finds the servers that tests and benchmarks compare with: redis-server 7.0.15, Valkey, etcd."""
+"""Finds the servers that tests compare with (redis-server 7.0.15), and the benchmarks' peers."""
 
 import functools
 import os
 import subprocess
+import sys
 from pathlib import Path
 
+from tests.tiers.conda_forge import cache_folder, conda_program
+
 VERSION = "7.0.15"
+# By their argument of tests/reference-server: the conda-forge package, and its version.
+CONDA_PEERS = {"valkey": ("valkey-server", "9.1.0"), "redis-8": ("redis-server", "8.8.0")}
 UNPACK = Path(__file__).resolve().parents[1] / "reference-server"
 
 
 def prefer_unpacked() -> None:
     """Put the directory into which `tests/reference-server` unpacks first on the PATH."""
-    cache = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
-    folder = f"{cache}/respkv/redis-{VERSION}"
+    folder = str(cache_folder() / f"redis-{VERSION}")
     os.environ["PATH"] = os.pathsep.join([folder, os.environ["PATH"]])
 
 
@@ -45,14 +49,37 @@ def unpack_reference() -> None:
             raise SystemExit(f"put redis-server {VERSION} on the PATH, and try again") from None
 
 
-def other_server(name: str) -> str:
-    """Put `valkey` or `etcd` on the PATH, downloading it if needed; return the program's name.
+def peer_server(name: str) -> str:
+    """Return the path of one of CONDA_PEERS, downloading it if needed.
+
+    Raises:
+        RuntimeError: micromamba is missing, or the download failed.
+    """
+    package, version = CONDA_PEERS[name]
+    program = conda_program(package, version, package)
+    if program is None:
+        raise RuntimeError(
+            f"{package} {version} comes from conda-forge: put micromamba on the PATH. "
+            f"bench runs without {package} if --builds does not name it"
+        )
+    return program
+
+
+def etcd_server() -> str:
+    """Put etcd and h2load on the PATH, downloading them if needed; return the program's name.
 
     Raises:
         RuntimeError: the download failed; the script has printed the reason.
     """
-    done = subprocess.run([UNPACK, name], stdout=subprocess.PIPE, text=True)
+    done = subprocess.run([UNPACK, "etcd"], stdout=subprocess.PIPE, text=True)
     if done.returncode:
-        raise RuntimeError(f"bench runs without {name} if --builds does not name it")
+        raise RuntimeError("bench runs without etcd if --builds does not name it")
     os.environ["PATH"] = os.pathsep.join([done.stdout.strip(), os.environ["PATH"]])
-    return "etcd" if name == "etcd" else f"{name}-server"
+    return "etcd"
+
+
+if __name__ == "__main__":  # for tests/reference-server
+    try:
+        print(Path(peer_server(sys.argv[1])).parent)
+    except RuntimeError as error:
+        sys.exit(f"tests/reference-server: {error}")

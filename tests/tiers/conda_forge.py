@@ -7,13 +7,18 @@ import subprocess
 from pathlib import Path
 
 
+def cache_folder() -> Path:
+    """Return the folder in the user's cache for whatever tests and benchmarks fetch."""
+    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "respkv"
+
+
 def conda_program(package: str, version: str, program: str) -> str | None:
     """Return the path of a package's program, fetching it if needed; None without micromamba.
 
     Raises:
         RuntimeError: the download failed.
     """
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "respkv"
+    cache = cache_folder()
     folder = cache / f"conda-{package}-{version}"
     complete = folder / ".complete"
     if not complete.exists():

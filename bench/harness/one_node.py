@@ -1,0 +1,35 @@
+"""A standalone server with the interface of a cluster, for scenarios that run on both."""
+
+import contextlib
+from pathlib import Path
+
+from bench.harness.client import Client
+from bench.harness.processes import Build
+from bench.harness.three_nodes import SLOTS, RespNodes
+
+POLICY = "everysec"
+
+
+class OneNode(RespNodes):
+    """A standalone server of any build."""
+
+    def __init__(self, build: Build, home: Path) -> None:
+        super().__init__(home, 1)
+        self._build = build
+        [node] = self.nodes
+        self.port = node.port
+        node.argv = build.command(str(node.port), str(node.directory), POLICY)
+
+    def command_line(self) -> str:
+        """Return the command line as printed in reports."""
+        return self._build.command_line(POLICY)
+
+    def is_ready(self) -> bool:
+        """Return whether the server accepts writes."""
+        with contextlib.suppress(OSError, RuntimeError), Client(self.port) as client:
+            return client.call(b"DEL", b"started") == b"0"
+        return False
+
+    def slot_leaders(self) -> list[int]:
+        """Return the server's port for each slot."""
+        return [self.port] * SLOTS
