@@ -4,7 +4,7 @@ python -m tests.manual.figures_table           prints the tables
 python -m tests.manual.figures_table --write   writes the tables into their pages, and redraws the plots
 
 A row gives a figure of a stored run a label for readers. The last table that quotes a run ends with
-the run's version, commit and command.
+the run's version, commit and command. The tables of applications exist once their runs are stored.
 """
 
 import argparse
@@ -13,10 +13,12 @@ import json
 import re
 import statistics
 import sys
+from collections.abc import Callable, Iterable, Sequence
 from html import escape
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from bench.applications.scenarios import CLUSTER, REPLICATED, STANDALONE, WORKLOAD_NAMES
 from bench.report import COMPILED, ETCD, PURE, REDIS, VALKEY
 from tests.manual.generated import ROOT, replace_between
 
@@ -27,6 +29,8 @@ RESULTS: Final = ROOT / "bench" / "results"
 END: Final = "<!-- end -->"
 RESPKV_COLORS: Final = ("#1f62d0", "#12968c")
 PEER_COLORS: Final = ("#6b7280", "#9ca3af", "#cbd0d8")
+# The versions that the page names for older runs. Column headings name any other.
+UNLABELLED_VERSIONS: Final = {REDIS: "7.0.15", VALKEY: "8.1.1"}
 
 
 @functools.cache
@@ -48,12 +52,25 @@ class Cell(NamedTuple):
         return float(statistics.median(figures[self.figure]["rounds"][self.build]))
 
 
+class Ratio(NamedTuple):
+    """A measurement of respkv as a multiple of the better peer's."""
+
+    run: str
+    figure: str
+    better: Callable[[Iterable[float]], float] = max
+
+    def median(self) -> float:
+        """Return the ratio of the medians."""
+        respkv, *peers = (cell.median() for cell in _compared(self.run, self.figure))
+        return respkv / self.better(peers)
+
+
 class Table(NamedTuple):
     """A generated table: its column headings, and the cells of each row by label."""
 
     page: Path
     columns: tuple[str, ...]
-    rows: dict[str, list[Cell]]
+    rows: dict[str, Sequence[Cell | Ratio]]
     plot_title: str = ""  # if set, the table is also drawn; all rows must have the same unit
 
 
@@ -68,7 +85,10 @@ def _modes(figure: str) -> list[Cell]:
 
 
 def _three_nodes(figure: str) -> list[Cell]:
-    return [*_modes(figure), *(Cell("cluster", figure, peer) for peer in (REDIS, VALKEY, ETCD))]
+    """Return both modes, and the peers of replicated mode."""
+    replicated, cluster = _modes(figure)
+    peers = [replicated._replace(build=peer) for peer in (REDIS, VALKEY, ETCD)]
+    return [replicated, cluster, *peers]
 
 
 def _element(kind: str) -> list[Cell]:
@@ -81,6 +101,26 @@ def _failover(fault: str) -> list[Cell]:
 
 def _backup(figure: str) -> list[Cell]:
     return [Cell("backup", figure.format(size)) for size in ("one node", "three nodes")]
+
+
+def _cpu(workload: str) -> Ratio:
+    return Ratio("applications", f"CPU per unit: {STANDALONE.label(workload, 20)}", min)
+
+
+def _standalone(workload: str) -> Ratio:
+    return Ratio("applications", STANDALONE.label(workload, 20))
+
+
+def _replicated(workload: str, clients: int = 128) -> Ratio:
+    return Ratio("applications-replicated", REPLICATED.label(workload, clients))
+
+
+def _cluster(workload: str) -> Ratio:
+    return Ratio("applications-cluster", CLUSTER.label(workload, 128))
+
+
+def _with_values(ratio: Ratio) -> list[Cell | Ratio]:
+    return [*_compared(ratio.run, ratio.figure), ratio]
 
 
 _MILLION: Final = "1,000,000 keys and writes, {}"
@@ -194,6 +234,42 @@ TABLES: Final = {
         },
     ),
 }
+_APPLICATIONS: Final = {
+    "headline": Table(
+        README,
+        (
+            "relative to the better peer",
+            "standalone: CPU",
+            "standalone: rate",
+            "replicated: rate",
+            "cluster: rate",
+        ),
+        {
+            name: [_cpu(name), _standalone(name), _replicated(name), _cluster(name)]
+            for name in WORKLOAD_NAMES
+        },
+    ),
+    "applications": Table(
+        PAGE,
+        ("CPU per unit, µs", *_COMPARED, "ratio"),
+        {name: _with_values(_cpu(name)) for name in WORKLOAD_NAMES},
+    ),
+    "applications-replicated": Table(
+        PAGE,
+        ("units/s, 128 clients", *_COMPARED, "ratio", "ratio, 32 clients"),
+        {
+            name: [*_with_values(_replicated(name)), _replicated(name, 32)]
+            for name in WORKLOAD_NAMES
+        },
+    ),
+    "applications-cluster": Table(
+        PAGE,
+        ("units/s, 128 clients", *_COMPARED, "ratio"),
+        {name: _with_values(_cluster(name)) for name in WORKLOAD_NAMES},
+    ),
+}
+if (RESULTS / "applications").exists():
+    TABLES.update(_APPLICATIONS)
 
 
 def begin(name: str) -> str:
@@ -218,10 +294,21 @@ def _runs(table: Table) -> list[str]:
     return list(dict.fromkeys(cell.run for cells in table.rows.values() for cell in cells))
 
 
+def _heading(table: Table, column: str) -> str:
+    """Return a column's heading, with a peer's version unless the page names it."""
+    if column not in UNLABELLED_VERSIONS:
+        return column
+    versions = {_results(run)["about"][column].partition("v=")[2] for run in _runs(table)}
+    if versions == {UNLABELLED_VERSIONS[column]}:
+        return column
+    return f"{column} {' and '.join(sorted(versions))}"
+
+
 def markdown(name: str) -> str:
     """Return a table with its plot and its sources. A page cites each run once."""
     table = TABLES[name]
-    lines = [f"| {' | '.join(table.columns)} |", f"|---|{'--:|' * (len(table.columns) - 1)}"]
+    headings = [_heading(table, column) for column in table.columns]
+    lines = [f"| {' | '.join(headings)} |", f"|---|{'--:|' * (len(table.columns) - 1)}"]
     for label, cells in table.rows.items():
         lines.append(f"| {label} | {' | '.join(_number(cell.median()) for cell in cells)} |")
     if table.page == README:
