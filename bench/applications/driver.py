@@ -89,7 +89,9 @@ def _measure(driver: subprocess.Popen[str], nodes: RespNodes, until_snapshot: bo
     print(file=driver.stdin, flush=True)
     while until_snapshot and driver.poll() is None:
         time.sleep(POLL_SECONDS)
-        if (_snapshots(nodes) or 0) - snapshots_before >= len(nodes.nodes):
+        counted, busy = _snapshots(nodes)
+        # Redis counts a rewrite when it begins.
+        if counted - busy - snapshots_before >= len(nodes.nodes):
             driver.stdin.close()
             break
     text = driver.stdout.read()
@@ -111,20 +113,22 @@ def _send(ports: Iterable[int], commands: Unit) -> None:
                 client.call(*argv)
 
 
-def _snapshots(nodes: RespNodes) -> int | None:
-    """Return the number of snapshots of all nodes; None while one is under way."""
-    total = 0
+def _snapshots(nodes: RespNodes) -> tuple[int, int]:
+    """Return the number of snapshots of all nodes, and of the nodes that are busy with one."""
+    total = busy = 0
     for node in nodes.nodes:
         with Client(node.port) as client:
             lines = client.call(b"INFO", b"persistence").decode().splitlines()
         fields = dict(line.split(":", 1) for line in lines if ":" in line)
-        if fields["aof_rewrite_in_progress"] != "0" or fields["aof_rewrite_scheduled"] != "0":
-            return None
+        busy += fields["aof_rewrite_in_progress"] != "0" or fields["aof_rewrite_scheduled"] != "0"
         total += int(fields["aof_rewrites"])
-    return total
+    return total, busy
 
 
 def _await_snapshots(nodes: RespNodes) -> int:
-    while (total := _snapshots(nodes)) is None:
+    """Return the number of snapshots of all nodes, once none is under way."""
+    while True:
+        total, busy = _snapshots(nodes)
+        if not busy:
+            return total
         time.sleep(POLL_SECONDS)
-    return total
