@@ -197,10 +197,11 @@ _OPTIONS: Final = (
     ),
     Option(
         "snapshot-log-bytes",
-        "128mb",
-        parsers.size(),
+        "auto",
+        parsers.size_or_auto,
         True,
-        "growth of the write-ahead log that triggers a snapshot, in bytes",
+        "growth of the write-ahead log that triggers a snapshot, in bytes; auto is 128mb, or more "
+        "for a large data set",
     ),
     Option(
         "log-bytes-max",

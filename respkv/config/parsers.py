@@ -77,6 +77,16 @@ def size(low: int = 0, high: int = UINT64_MAX) -> Callable[[str], int]:
     return parse
 
 
+def size_or_auto(text: str) -> int | str:
+    """Parse a byte count, or the word auto."""
+    if text.lower() == "auto":
+        return "auto"
+    try:
+        return size()(text)
+    except ValueError:
+        raise ValueError("argument must be a memory value or auto") from None
+
+
 def size_or_percent(text: str) -> str:
     """Parse a byte count, or a percentage of maxmemory."""
     if text.endswith("%"):

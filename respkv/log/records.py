@@ -35,6 +35,15 @@ SNAPSHOT_BODY: Final = struct.Struct("<BIQQ")  # type (SNAPSHOT or RESTART), par
 CHECKPOINT_BODY: Final = struct.Struct("<BIQQQQQ")  # ..., term, vote, snapshot index, term, last
 DROPPED_BODY: Final = struct.Struct("<BI")  # type, partition
 CONFIGURATION_HEAD: Final = struct.Struct("<BIQI")  # type, partition, index, size
+_ENTRY_HEAD_BYTES: Final[int] = ENTRY_HEAD.size
+_unpack_entry_span: Final = struct.Struct("<xI8xQ8xB2xI").unpack_from  # part of `ENTRY_HEAD`
+_FIXED_BYTES: Final = {
+    HARD_STATE: HARD_STATE_BODY.size,
+    SNAPSHOT: SNAPSHOT_BODY.size,
+    RESTART: SNAPSHOT_BODY.size,
+    CHECKPOINT: CHECKPOINT_BODY.size,
+    DROPPED: DROPPED_BODY.size,
+}
 
 
 class HardState:
@@ -247,6 +256,30 @@ def entries_of(data: bytes, partition: int) -> list[Entry]:
     return entries
 
 
+def entry_spans(data: bytes) -> list[tuple[int, int, int, int, int]]:
+    """Return partition, index, kind, start and end of each entry record in a verified batch.
+
+    Raises:
+        ValueError: a record's type is unknown to this version.
+    """
+    spans: list[tuple[int, int, int, int, int]] = []
+    at = 0
+    while at < len(data):
+        start, kind = at, data[at]
+        if kind == ENTRY:
+            head: tuple[int, int, int, int] = _unpack_entry_span(data, at)
+            partition, index, entry_kind, size = head
+            at += _ENTRY_HEAD_BYTES + size
+            spans.append((partition, index, entry_kind, start, at))
+        elif kind == CONFIGURATION:
+            at += CONFIGURATION_HEAD.size + CONFIGURATION_HEAD.unpack_from(data, at)[3]
+        elif kind in _FIXED_BYTES:
+            at += _FIXED_BYTES[kind]
+        else:
+            raise ValueError(f"record type {kind} is not known: written by a newer version?")
+    return spans
+
+
 def _unpack_records(data: bytes, entries_only_of: int) -> list[Record]:
     """Decode records, skipping other partitions' entries unless `entries_only_of` is -1."""
     records: list[Record] = []
@@ -257,7 +290,7 @@ def _unpack_records(data: bytes, entries_only_of: int) -> list[Record]:
             _, partition, term, index, time_ms, entry_kind, semantics, size = (
                 ENTRY_HEAD.unpack_from(data, at)
             )
-            at += ENTRY_HEAD.size
+            at += _ENTRY_HEAD_BYTES
             if entries_only_of >= 0 and partition != entries_only_of:
                 at += size
                 continue

@@ -5,10 +5,8 @@ from collections.abc import Iterator
 from contextlib import closing
 from typing import Final
 
-from respkv.entry import VOID, Entry
 from respkv.log.batch_reader import BatchReader, SegmentFile
 from respkv.log.damage import LogDamaged
-from respkv.log.entry_index import EntryIndex
 from respkv.log.files import FileSystem, join
 from respkv.log.records import (
     BATCH_ALIGNMENT,
@@ -18,7 +16,6 @@ from respkv.log.records import (
     SEGMENT_HEADER,
     Batch,
     SegmentHeader,
-    entries_of,
     unpack_batch,
     unpack_segment_header,
 )
@@ -168,7 +165,7 @@ def _later_batches(data: bytes, after: int, salt: int) -> Iterator[Batch]:
         at = data.find(needle, at + 1)
 
 
-def _closed_batches(
+def closed_batches(
     fs: FileSystem, directory: str, names: list[str]
 ) -> Iterator[tuple[SegmentFile, Batch]]:
     """Yield the batches of closed, fully synced segments, holding one in memory at a time.
@@ -196,41 +193,3 @@ def _closed_batches(
                 yield segment, batch
                 expected_lsn, offset = expected_lsn + 1, batch.end
         end = (path, offset)
-
-
-def read_entries(
-    fs: FileSystem,
-    directory: str,
-    names: list[str],
-    partition: int,
-    after_index: int,
-    up_to_index: int,
-) -> Iterator[Entry]:
-    """Yield a partition's entries (after_index, up_to_index] from closed segments.
-
-    The segments are read twice. Which entries were overwritten is known only at the end, and
-    holding all entries until then would double the memory that building a snapshot takes.
-
-    Raises:
-        LogDamaged: the segments lack some of these entries.
-    """
-    if up_to_index <= after_index:
-        return
-    index = EntryIndex(partition)
-    voids: list[Entry] = []
-    end = (directory, 0)
-    for segment, batch in _closed_batches(fs, directory, names):
-        end = (segment.path, batch.end)
-        for entry in entries_of(batch.records, partition):
-            index.add(entry.index, segment, batch.offset)
-            while voids and voids[-1].index >= entry.index:
-                voids.pop()
-            if entry.kind == VOID:
-                voids.append(entry)
-    if index.base_index > after_index:
-        raise LogDamaged(directory, 0, f"the closed segments begin after entry {index.base_index}")
-    if index.last_index < up_to_index:
-        raise LogDamaged(*end, f"the closed segments end at entry {index.last_index}")
-    skipped = {int(void.payload) for void in voids if void.index > index.base_index}
-    for entry in index.read_all(after_index + 1, up_to_index):
-        yield entry.without_payload() if entry.index in skipped else entry

@@ -7,17 +7,19 @@ only when complete and synced, so a snapshot that fails its checks is damaged, n
 
 import struct
 from collections.abc import Callable, Collection, Generator
+from contextlib import closing
 from typing import Final
 from zlib import crc32
 
 from respkv.log.damage import LogDamaged
-from respkv.log.files import FileSystem, join
+from respkv.log.files import File, FileSystem, join
 
 _MAGIC: Final = b"RESPKVS1"
 _HEAD: Final = struct.Struct("<8sIQQI")
 _CHUNK: Final = struct.Struct("<II")
 SNAPSHOT_PREFIX: Final = "snapshot-"
 _SYNC_EVERY_BYTES: Final = 4 << 20  # small syncs never delay the WAL's syncs for long
+_READ_AHEAD_BYTES: Final = 16 << 10
 
 
 def snapshot_name(partition: int, index: int, term: int) -> str:
@@ -44,6 +46,15 @@ def snapshots(fs: FileSystem, directory: str, partition: int) -> list[SnapshotNa
         if name.startswith(f"{SNAPSHOT_PREFIX}{partition}-") and not name.endswith(".new")
     ]
     return sorted(found, key=lambda snapshot: snapshot.index)
+
+
+def newest_bytes(fs: FileSystem, directory: str, partition: int) -> int:
+    """Return the size of the partition's newest snapshot, 0 if it has none."""
+    found = snapshots(fs, directory, partition)
+    if not found:
+        return 0
+    with closing(fs.open(join(directory, found[-1].name))) as file:
+        return file.size()
 
 
 def remove_older(fs: FileSystem, directory: str, partition: int, index: int) -> None:
@@ -96,10 +107,15 @@ class SnapshotWriter:
             self.close()
             raise
 
-    def write(self, chunk: bytes) -> None:
-        """Append one chunk (not empty)."""
-        checksum = crc32(chunk, crc32(struct.pack("<Q", self._offset)))
-        self._put(_CHUNK.pack(len(chunk), checksum) + chunk)
+    def write(self, *chunks: bytes) -> None:
+        """Append chunks, none of them empty, with one write."""
+        parts: list[bytes] = []
+        offset = self._offset
+        for chunk in chunks:
+            checksum = crc32(chunk, crc32(struct.pack("<Q", offset)))
+            parts += (_CHUNK.pack(len(chunk), checksum), chunk)
+            offset += _CHUNK.size + len(chunk)
+        self._put(b"".join(parts))
 
     def finish(self) -> None:
         """Sync the file, rename it into place, and sync the directory."""
@@ -125,6 +141,25 @@ class SnapshotWriter:
             self._unsynced = 0
 
 
+class _ReadAhead:
+    """Serves small reads at ascending offsets from a buffer: each container is a chunk."""
+
+    def __init__(self, file: File) -> None:
+        self._file = file
+        self._window = b""
+        self._window_at = 0
+
+    def read_at(self, offset: int, size: int) -> bytes:
+        """Return up to `size` bytes at `offset`."""
+        start = offset - self._window_at
+        if start + size > len(self._window):
+            if size > _READ_AHEAD_BYTES:
+                return self._file.read_at(offset, size)
+            self._window, self._window_at = self._file.read_at(offset, _READ_AHEAD_BYTES), offset
+            start = 0
+        return self._window[start : start + size]
+
+
 def read_snapshot(fs: FileSystem, directory: str, name: str) -> Generator[bytes, None, None]:
     """Yield a snapshot's chunks, verifying each checksum.
 
@@ -136,7 +171,7 @@ def read_snapshot(fs: FileSystem, directory: str, name: str) -> Generator[bytes,
     try:
         if read_snapshot_head(file.read_at, path) != name:
             raise LogDamaged(path, 0, "the snapshot header does not match the file name")
-        yield from read_snapshot_chunks(file.read_at, path)
+        yield from read_snapshot_chunks(_ReadAhead(file).read_at, path)
     finally:
         file.close()
 

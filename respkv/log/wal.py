@@ -541,6 +541,10 @@ class Wal:
         """Return how many preallocated bytes are left in the current segment and the spares."""
         return self._file_bytes - self._offset + self._spares.count * self._segment_bytes
 
+    def bytes_left(self) -> int:
+        """Return the disk space that the log can still fill: free or preallocated."""
+        return self._fs.free_bytes(self._directory) + self.preallocated_bytes()
+
     def is_low_on_space(self) -> bool:
         """Return whether disk space is so low that a snapshot should free closed segments now.
 
@@ -549,8 +553,7 @@ class Wal:
         """
         if len(self._segments) == 1:
             return False
-        left = self._fs.free_bytes(self._directory) + self.preallocated_bytes()
-        return self.full or left < self.bytes_held()
+        return self.full or self.bytes_left() < self.bytes_held()
 
     def begin_spare(self) -> str | None:
         """Return the path to pass to `fill_spare`, None if there are enough spares."""

@@ -174,6 +174,7 @@ def _persistence(node: Node) -> Fields:
         "aof_rewrites": snapshots.done,
         "aof_last_write_status": "err" if node.write_refusal else "ok",
         "aof_current_size": max(0, node.runtime.wal.bytes_held()),
+        "respkv_snapshot_log_bytes": snapshots.due_at_bytes(),
         **node.backups.info_fields(),
         **loading,
     }

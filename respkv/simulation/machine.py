@@ -16,7 +16,7 @@ from respkv.node.disk_watch import DiskWatch
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.protocol.codec import PeerMessage
 from respkv.replica.replica import Replica
-from respkv.replica.snapshots.builder import build_snapshot
+from respkv.replica.snapshots.builder import SnapshotBuilder
 from respkv.replica.snapshots.manager import (
     SnapshotJob,
     SnapshotManager,
@@ -392,11 +392,11 @@ class Machine(Host):
             return
         job = jobs[0]
         self.member.consistency_check.begun([job])
-        steps = build_snapshot(
-            self.disk, DIRECTORY, job.segments, job.partition, job.index, job.term,
-            self.config["databases"],
-        )  # fmt: skip
-        self._build(steps, jobs, child)
+        databases = self.config["databases"]
+        builder = SnapshotBuilder(
+            self.disk, DIRECTORY, job.segments, [job.partition], databases, paranoid=True
+        )
+        self._build(builder.build(job.partition, job.index, job.term), jobs, child)
 
     def snapshot_built(self, job: SnapshotJob, digest: bytes) -> None:
         """Count a snapshot that a child process has written."""

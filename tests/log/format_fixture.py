@@ -12,7 +12,7 @@ from respkv.log.files import FileSystem
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.wal import Wal
 from respkv.replica.apply.replay import apply_entry
-from respkv.replica.snapshots.builder import build_snapshot, load_latest
+from respkv.replica.snapshots.builder import SnapshotBuilder, load_latest
 from respkv.steps import finish
 from respkv.wire.run import encode_command
 
@@ -59,7 +59,7 @@ def write(directory: str) -> None:
     wal.copy_forward(1, [Entry(1, 1, TIME_MS, b"", NOOP)])
     wal.write()
     wal.roll()
-    for _ in build_snapshot(fs, directory, wal.closed_segments(), 0, 12, 1, DATABASES):
+    for _ in SnapshotBuilder(fs, directory, wal.closed_segments(), [0], DATABASES).build(0, 12, 1):
         pass
     wal.add_snapshot(0, 12, 1)
     wal.add_hard_state(0, 2, 3)

@@ -10,7 +10,6 @@ from respkv.entry import Entry
 from respkv.errors import InvariantViolation
 from respkv.log.damage import LogDamaged
 from respkv.log.files import DirectoryLocked, join
-from respkv.log.segment import read_entries
 from respkv.log.spares import DiskFull
 from respkv.log.wal import Wal
 from respkv.simulation.faulty_disk import FaultyDisk
@@ -110,45 +109,6 @@ def test_entries_with_a_gap_are_refused_before_they_are_written() -> None:
     wal.add_entries(0, [entry(1), entry(2)])
     with pytest.raises(InvariantViolation, match="does not follow 2"):
         wal.add_entries(0, [entry(4)])
-
-
-def test_closed_segments_give_the_entries_that_were_not_replaced() -> None:
-    """Snapshots are built from closed segments while later segments are being written."""
-    disk = FaultyDisk(SeededRng(1))
-    wal = open_wal(disk)
-    for term, first in ((1, 1), (2, 21), (3, 16)):
-        for index in range(first, first + 20):
-            wal.add_entries(0, [entry(index, term)])
-            wal.add_entries(1, [entry(index + (term == 3) * 5, 9)])
-            wal.write()
-    assert wal.roll()
-    names = wal.closed_segments()
-    assert len(names) > 3
-    found = list(read_entries(disk, DIRECTORY, names, 0, 7, 30))
-    assert found == [entry(i, 1) for i in range(8, 16)] + [entry(i, 3) for i in range(16, 31)]
-    with pytest.raises(LogDamaged, match="end at entry 35"):
-        list(read_entries(disk, DIRECTORY, names, 0, 7, 36))
-    with pytest.raises(LogDamaged, match="batch 8 of a closed segment is missing or corrupt"):
-        list(read_entries(disk, DIRECTORY, names[:1] + names[2:], 0, 0, 10))
-
-
-def test_a_readded_partition_is_read_from_closed_segments_after_its_new_snapshot() -> None:
-    """A replica is dropped and added again, possibly from an older snapshot."""
-    disk = FaultyDisk(SeededRng(1))
-    wal = open_wal(disk)
-    wal.add_snapshot(1, 89, 1)
-    wal.add_entries(1, [entry(index) for index in range(90, 96)])
-    wal.add_entries(0, [entry(1)])
-    wal.write()
-    wal.drop_partition(1)
-    wal.write()
-    wal.add_snapshot(1, 70, 2)
-    wal.add_entries(1, [entry(index, 2) for index in range(71, 75)])
-    wal.write()
-    assert wal.roll()
-    names = wal.closed_segments()
-    found = list(read_entries(disk, DIRECTORY, names, 1, 70, 74))
-    assert found == [entry(index, 2) for index in range(71, 75)]
 
 
 def test_a_restarted_node_knows_which_partitions_pin_its_segments() -> None:

@@ -39,6 +39,7 @@ KINDS: Final = {  # the unit of a number, or the format of a string; sizes are b
     "save": "seconds, changes; for each point",
     "sentinel-master-name": "name",
     "slowlog-log-slower-than": "microseconds from -1",
+    "snapshot-log-bytes": "bytes, or auto",
     "tcp-backlog": "connections",
     "tcp-keepalive": "seconds",
     "timeout": "seconds",

@@ -45,7 +45,11 @@ class SharedStrings(Packer):
 
     def pack(self, items: Sequence[bytes | bytearray]) -> bytes:
         sizes = list(map(len, items))
-        if max(sizes, default=0) < SHORT_BYTES:
+        longest = max(sizes, default=0)
+        # The loop below holds two more references than `map`, and takes ten times as long.
+        if longest < SHORT_BYTES or (
+            longest < LARGE_BYTES and max(map(getrefcount, items)) + 2 <= REFERENCES
+        ):
             return pack_items(items)
         parts: list[bytes | bytearray] = []
         for position, item in enumerate(items):

@@ -25,6 +25,7 @@ from respkv.replica.snapshots.manager import (
     begin_snapshots,
     due_snapshots,
 )
+from respkv.replica.snapshots.threshold import auto_log_bytes
 from respkv.system import system
 from respkv.system.portable import IDLE_NICENESS
 
@@ -38,6 +39,11 @@ WATCH_SECONDS: Final = 1.0  # interval of the check for CPU starvation
 STARVED_SHARE: Final = 0.1
 STARVED_SECONDS_MAX: Final = 30  # limit for a snapshot that nothing waits for
 WAIT_STEP_SECONDS: Final = 0.005
+# Large hash tables miss the TLB on each lookup: huge pages save a tenth of the process's CPU time
+HUGE_PAGES: Final = "glibc.malloc.hugetlb=1"
+# In place of a partition in the process's output. A number, because a server of an older release
+# that is still running after an upgrade starts the new process, and parses each line.
+CPU_LINE: Final = -1
 
 # Why a pass runs. Each pass both saves the data and compacts the log, so only replies differ.
 DUE: Final = "due"
@@ -114,10 +120,18 @@ class SnapshotScheduler:
         """Start the snapshots that are due because of the size of the log."""
         if not self.last_ok and time.time() - self.began < AFTER_FAILURE_SECONDS:
             return
-        between, is_cluster = self._config["snapshot-log-bytes"], self._config["cluster-enabled"]
-        due = due_snapshots(self._managers(), self._runtime.wal, between, oldest_only=is_cluster)
+        wal, is_cluster = self._runtime.wal, self._config["cluster-enabled"]
+        due = due_snapshots(self._managers(), wal, self.due_at_bytes(), oldest_only=is_cluster)
         if due:
             self._start(due, None, any([manager.is_wanted for manager in due]))
+
+    def due_at_bytes(self) -> int:
+        """Return the size of the log at which snapshots are due."""
+        configured = self._config["snapshot-log-bytes"]
+        if isinstance(configured, int):
+            return configured
+        snapshot_bytes = sum([manager.file_bytes() for manager in self._managers()])
+        return auto_log_bytes(snapshot_bytes, self._runtime.wal, self._config["log-bytes-max"])
 
     def _start(
         self, managers: list[SnapshotManager], then: Callable[[bool], None] | None, is_awaited: bool
@@ -175,6 +189,11 @@ class SnapshotScheduler:
         for line in output.decode().splitlines():
             partition, digest, problem = line.split(" ", 2)
             results[int(partition)] = digest, problem
+        if CPU_LINE in results:
+            logger.info(
+                "the snapshot process used %s s of CPU, of which %s s to replay the log",
+                *results[CPU_LINE],
+            )
         manager_of = {manager.partition: manager for manager in managers}
         has_failed = status != 0
         for job in jobs:
@@ -210,6 +229,7 @@ class SnapshotScheduler:
 
     def _lacks_memory(self, managers: list[SnapshotManager]) -> bool:
         copy_bytes = max([manager.copy_bytes() for manager in managers], default=0)
+        copy_bytes += sum([manager.index_bytes() for manager in managers])
         return self._fallback.is_needed(
             time.monotonic(), self._data_bytes(), copy_bytes, system.memory_headroom()
         )
@@ -329,11 +349,13 @@ class SnapshotScheduler:
             ",".join([f"{job.partition}:{job.index}:{job.term}" for job in jobs]),
             *jobs[0].segments,
         ]
+        tunables = ":".join(filter(None, [HUGE_PAGES, os.environ.get("GLIBC_TUNABLES")]))
         # Not through the event loop: uvloop forks, which gets slower as the data grows, and the
         # loop used on Windows cannot start processes.
         return subprocess.Popen(
             command,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
+            env={**os.environ, "GLIBC_TUNABLES": tunables},
             pass_fds=system.inherited(lock),
         )

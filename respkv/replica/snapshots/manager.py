@@ -9,6 +9,7 @@ from respkv.log.files import FileSystem
 from respkv.log.snapshot import (
     SnapshotFile,
     SnapshotReceiver,
+    newest_bytes,
     read_snapshot,
     remove_all,
     remove_older,
@@ -28,11 +29,12 @@ from respkv.replica.replica import Replica
 from respkv.replica.runtime import Runtime
 from respkv.replica.snapshots import live
 from respkv.replica.snapshots.builder import load_latest
+from respkv.replica.snapshots.closed_log import INDEX_BYTES_PER_ENTRY
 from respkv.steps import Steps
 
 
 class SnapshotJob:
-    """The arguments for one run of `builder.build_snapshot`."""
+    """The arguments for one run of `SnapshotBuilder.build`."""
 
     def __init__(self, partition: int, index: int, term: int, segments: list[str]) -> None:
         self.partition = partition
@@ -112,6 +114,7 @@ class SnapshotManager:
         # Includes a snapshot record that is not durable yet
         self._log_begins_after = self.snapshot_index
         self._saved_bytes = self.data_bytes()  # when the last snapshot was loaded or recorded
+        self._file_bytes: int | None = None  # of the last snapshot; read when first needed
         # Snapshot as soon as possible, for a follower or the consistency check
         self.is_wanted = False
         self.leader_begun = 0  # index of the leader's newest snapshot
@@ -178,6 +181,16 @@ class SnapshotManager:
         """Estimate the builder's peak memory: the larger of the previous and current data."""
         return max(self.data_bytes(), self._saved_bytes)
 
+    def index_bytes(self) -> int:
+        """Estimate the builder's memory for the locations of the partition's entries."""
+        return INDEX_BYTES_PER_ENTRY * max(0, self._replica.applied_index - self.snapshot_index)
+
+    def file_bytes(self) -> int:
+        """Return the size of the last snapshot, 0 if there is none."""
+        if self._file_bytes is None:
+            self._file_bytes = newest_bytes(self._fs, self._directory, self.partition)
+        return self._file_bytes
+
     def writing_live(self) -> Steps[bool]:
         """Write the snapshot from the live keyspace; return whether its file is durable.
 
@@ -236,6 +249,7 @@ class SnapshotManager:
             return
         self.snapshot_index = index
         self._saved_bytes = self.data_bytes()
+        self._file_bytes = None
         self._wal.recycle()
         self._replica.snapshot_index = index
         self._log_writer.touch(self._replica)  # lets the replica compact its in-memory log
