@@ -36,6 +36,7 @@ from bench.replicated import replicated
 from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.scaling import growing, twenty_nodes
 from bench.scenarios import SCENARIOS as ONE_NODE
+from bench.snapshot_cost import SNAPSHOT_COST
 from tests.harness.reference_programs import other_server, prefer_unpacked, reference_server
 
 DATA_TYPES = {"types": types, "elements": elements, "containers": containers}
@@ -53,6 +54,7 @@ SCENARIOS = {
     "fixtures": fixtures,
     "backup": backup,
     "large-backup": large_backup,
+    **SNAPSHOT_COST,
     **FAULTS,
     **LONG_RUNS,
 }
