@@ -115,8 +115,10 @@ def in_parts(chunk: bytes, part_bytes: int) -> Iterator[bytes]:
         yield chunk
         return
     last = (len(chunk) - 1) // part_bytes * part_bytes
+    if chunk[last : last + 1] == b"+":  # the reader would take the last part for a prefix
+        last = len(chunk[:last].rstrip(b"+")) - 1
     for at in range(0, last, part_bytes):
-        yield b"+" + chunk[at : at + part_bytes]
+        yield b"+" + chunk[at : min(at + part_bytes, last)]
     yield chunk[last:]
 
 

@@ -107,6 +107,13 @@ def test_chunk_that_is_too_long_for_a_file_is_split() -> None:
     assert Keyspace.load([header, *cut]).digest() == keyspace.digest()
 
 
+def test_split_chunk_is_loaded_even_if_it_is_cut_before_a_plus_sign() -> None:
+    keyspace = run(Keyspace(), [b"SET", b"k", b"a" * 150 + b"+" * 70])
+    header, chunk = keyspace.dump()
+    loaded = Keyspace.load([header, *snapshot_format.in_parts(chunk, 100)])
+    assert loaded.digest() == keyspace.digest()
+
+
 def test_semantics_3_dump_has_only_chunk_kinds_that_older_nodes_know() -> None:
     keyspace = Keyspace()
     copies = [[b"COPY", b"k", b"k%d" % number] for number in range(20)]
