@@ -37,6 +37,7 @@ from bench.replicated import replicated
 from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.scaling import growing, twenty_nodes
 from bench.scenarios import SCENARIOS as ONE_NODE
+from bench.snapshot_cost import SNAPSHOT_COST
 from tests.harness.reference_programs import (
     etcd_server,
     peer_server,
@@ -60,6 +61,7 @@ SCENARIOS = {
     "fixtures": fixtures,
     "backup": backup,
     "large-backup": large_backup,
+    **SNAPSHOT_COST,
     **FAULTS,
     **LONG_RUNS,
 }

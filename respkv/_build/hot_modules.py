@@ -53,6 +53,7 @@ OTHERS = {
     "replica/apply/": ("effects_log", "poison_entries", "speculative_run", "transaction"),
     "replica/core/": ("blocking", "forwarding", "log_clock", "read_index_queue"),
     "replica/protocol/": ("codec", "forward"),
+    "replica/snapshots/": ("closed_log",),
     "scripts/": (
         *("as_user", "cache", "commands", "engine", "invoke", "lua_state", "lua_values"),
         *("preemption", "redis_call"),

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable
+from dataclasses import dataclass
 from math import isinf, isnan
 from typing import Final
 
@@ -75,6 +76,26 @@ def size(low: int = 0, high: int = UINT64_MAX) -> Callable[[str], int]:
         return number
 
     return parse
+
+
+@dataclass(frozen=True)
+class AutoSize:
+    """A size that the server chooses. CONFIG GET prints the minimum, as clients expect a number."""
+
+    minimum: int = 128 << 20
+
+    def __str__(self) -> str:
+        return str(self.minimum)
+
+
+def size_or_auto(text: str) -> int | AutoSize:
+    """Parse a byte count, or the word auto."""
+    if text.lower() == "auto":
+        return AutoSize()
+    try:
+        return size()(text)
+    except ValueError:
+        raise ValueError("argument must be a memory value or auto") from None
 
 
 def size_or_percent(text: str) -> str:
