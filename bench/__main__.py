@@ -36,6 +36,7 @@ from bench.replicated import replicated
 from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.scaling import growing, twenty_nodes
 from bench.scenarios import SCENARIOS as ONE_NODE
+from bench.write_scaling import write_scaling
 from tests.harness.reference_programs import other_server, prefer_unpacked, reference_server
 
 DATA_TYPES = {"types": types, "elements": elements, "containers": containers}
@@ -50,6 +51,7 @@ SCENARIOS = {
     "one-server": replicated,
     "growing": growing,
     "twenty-nodes": twenty_nodes,
+    "write-scaling": write_scaling,
     "fixtures": fixtures,
     "backup": backup,
     "large-backup": large_backup,

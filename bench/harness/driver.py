@@ -61,6 +61,7 @@ class Run:
         self.p50_ms = figures["p50_latency_ms"]
         self.p99_ms = figures["p99_latency_ms"]
         self.max_ms = figures["max_latency_ms"]
+        self.requests = requests
         self.driver_cpu_share = driver_cpu / elapsed  # of one core
         self.server_cpu_us = server_cpu / requests * 1e6  # per request
 

@@ -25,14 +25,14 @@ TAGS = 96  # spread evenly over the slots
 SLOTS = 16_384
 
 
-def even_tags() -> list[str]:
+def even_tags(count: int = TAGS) -> list[str]:
     """Return hash tags whose slots are spread evenly over the slot range."""
     found: dict[int, str] = {}
     number = 0
-    while len(found) < TAGS:
-        found.setdefault(slot_of(b"%d" % number) * TAGS // SLOTS, str(number))
+    while len(found) < count:
+        found.setdefault(slot_of(b"%d" % number) * count // SLOTS, str(number))
         number += 1
-    return [found[index] for index in range(TAGS)]
+    return [found[index] for index in range(count)]
 
 
 class Node(Process):
@@ -89,6 +89,8 @@ class Nodes:
 
 class RespkvNodes(Nodes):
     """A respkv cluster of one build, with default settings apart from the options in `more`."""
+
+    tag_count = TAGS  # the load is even only if this is a multiple of the number of partitions
 
     def __init__(self, build: Build, home: Path, *more: str, count: int = NODES) -> None:
         super().__init__(home, count)
@@ -155,7 +157,7 @@ class RespkvNodes(Nodes):
         """Return a PORT:TAG,... argument of `load` for each node."""
         leaders = self.slot_leaders()
         tags: dict[int, list[str]] = {node.port: [] for node in self.nodes}
-        for tag in even_tags():
+        for tag in even_tags(self.tag_count):
             tags[leaders[slot_of(tag.encode())]].append(tag)
         return [f"{port}:{','.join(led)}" for port, led in tags.items()]
 

@@ -9,6 +9,8 @@ respkv: a Redis Cluster you can pip install, that never loses a write it acknowl
 
 Run a server:
   respkv server [FILE.conf] [--port 6379] [--dir DIR] [--json] [--DIRECTIVE VALUE ...]
+  respkv server --cluster-enabled yes --processes N
+                                        run N cluster nodes as one service, to use N cores
   respkv http [--port 8080] [--bind ADDRESS] [--node HOST:PORT] [--password P]
 
 Probe a server:
@@ -28,9 +30,9 @@ Administer a cluster (all subcommands accept --json):
   respkv cluster nodes                  list the nodes
   respkv cluster owner KEY              show a key's slot and leader
   respkv cluster grow                   convert a standalone server to replicated mode
-  respkv cluster add NODE               add a joining or drained node
-  respkv cluster remove NODE            remove a node permanently
-  respkv cluster drain NODE             move all replicas off a node
+  respkv cluster add NODE ...           add joining or drained nodes
+  respkv cluster remove NODE ...        remove nodes permanently
+  respkv cluster drain NODE ...         move all replicas off nodes
   respkv cluster replace OLD_NODE_ID [--with NEW_NODE_ID]
                                         replace a node whose data is permanently lost
   respkv cluster replication-factor | copies NUMBER

@@ -57,6 +57,7 @@ class DevNode:
             *(certificates.options(port) if certificates else ("--port", str(port))),
             "--dir", os.path.join(directory, f"node-{number}"),
             "--cluster-enabled", "no" if replicated else "yes", "--cluster-peers", peers,
+            "--processes", "0",  # overrides RESPKV_PROCESSES
         ]  # fmt: skip
 
     def start(self) -> None:

@@ -43,12 +43,13 @@ def add_subcommands(subcommands: Any, shared: argparse.ArgumentParser) -> None:
     subcommands.add_parser(
         "grow", parents=[shared], help="convert a standalone server to replicated mode"
     )
-    add = subcommands.add_parser("add", parents=parents, help="add a joining or drained node")
-    add.add_argument("node", metavar="NODE", help=node)
-    remove = subcommands.add_parser("remove", parents=parents, help="remove a node permanently")
-    remove.add_argument("node", metavar="NODE", help=node)
-    drain = subcommands.add_parser("drain", parents=parents, help="move all replicas off a node")
-    drain.add_argument("node", metavar="NODE", help=node)
+    for name, purpose in (
+        ("add", "add joining or drained nodes"),
+        ("remove", "remove nodes permanently"),
+        ("drain", "move all replicas off nodes"),
+    ):
+        parser = subcommands.add_parser(name, parents=parents, help=purpose)
+        parser.add_argument("nodes", nargs="+", metavar="NODE", help=node)
     factor = subcommands.add_parser(
         "replication-factor",
         aliases=["copies"],
@@ -85,15 +86,21 @@ def run_subcommand(
         _show_plan(plan, fetch_membership(target), show)
         return plan
     deadline = time.monotonic() + getattr(options, "timeout", 10.0)
-    plan = submit_change(target, deadline, *_request(options), show=show)
-    membership = fetch_membership(target)
-    if subcommand == "add":
-        _warn_of_shared_address(plan["new"], membership)
+    if subcommand == "remove" and len(options.nodes) > 1:  # the target may be the first to exit
+        target = _remaining_node(target, options.nodes)
+    requests = _requests(options)
+    for request in requests:
+        plan = submit_change(target, deadline, *request, show=show)
+        membership = fetch_membership(target)
+        if subcommand == "add":
+            _warn_of_shared_address(plan["new"], membership)
+        if len(requests) > 1:  # a later request may be refused
+            show(f"committed: {subcommand} {request[1]}")
     _show_plan(plan, membership, show)
     if subcommand == "cancel" or options.no_wait:
         return plan
     if subcommand == "remove":
-        target = _remaining_node(target, options.node)
+        target = _remaining_node(target, options.nodes)
     membership = wait_for_moves(target, deadline, show)
     show("done")
     return {**plan, "members": membership["members"]}
@@ -129,20 +136,22 @@ def _warn_of_shared_address(new_id: str, membership: dict[str, Any]) -> None:
             )
 
 
-def _request(options: argparse.Namespace) -> list[str]:
-    """Return the arguments of RESPKV.MEMBERS for a subcommand."""
+def _requests(options: argparse.Namespace) -> list[list[str]]:
+    """Return the arguments of each RESPKV.MEMBERS request of a subcommand."""
     if options.subcommand in ("replication-factor", "copies"):
-        return ["COPIES", str(options.number)]
+        return [["COPIES", str(options.number)]]
     if options.subcommand == "move":
-        return ["MOVE", str(options.partition), options.to]
-    return [options.subcommand.upper(), *([options.node] if "node" in options else [])]
+        return [["MOVE", str(options.partition), options.to]]
+    if "nodes" in options:
+        return [[options.subcommand.upper(), node] for node in dict.fromkeys(options.nodes)]
+    return [[options.subcommand.upper()]]
 
 
-def _remaining_node(target: Target, leaving: str) -> Target:
-    """Return a node other than `leaving`, to monitor the removal through."""
+def _remaining_node(target: Target, leaving: list[str]) -> Target:
+    """Return a node that is not in `leaving`, to monitor the removal through."""
     members = fetch_membership(target)["members"]
     leaving_addresses = [
-        each["address"] for each in members if leaving in (each["id"], each["address"])
+        each["address"] for each in members if {each["id"], each["address"]} & set(leaving)
     ]
     others = [
         node for node in target.live_nodes() if f"{node.host}:{node.port}" not in leaving_addresses
@@ -180,8 +189,12 @@ def _check(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
         show(f"no problems found: {nodes}, replication factor {membership['copies']}")
     if health.failures_tolerated is not None and not membership["without_majority"]:
         show(f"the cluster tolerates {tolerance_text(health.failures_tolerated)}")
+    critical_zones = membership.get("critical_zones", [])  # releases up to 0.2.0 lack the field
+    if critical_zones:
+        show(f"the cluster does not survive the loss of host or zone {' or '.join(critical_zones)}")
     return {
         "ok": not problems,
+        "critical_zones": critical_zones,
         "problems": problems,
         "failures_tolerated": health.failures_tolerated,
     }

@@ -1,4 +1,4 @@
-"""`respkv server`: reads the configuration and runs a node."""
+"""`respkv server`: reads the configuration, and runs a node or a supervisor of several."""
 
 import errno
 import logging
@@ -7,9 +7,12 @@ import signal
 import sys
 import time
 from collections.abc import Callable
+from functools import partial
 
 from respkv.cli.command_line import read_command_line
 from respkv.cli.environment import drop_service_variables
+from respkv.cli.processes.directories import refuse_process_directories
+from respkv.cli.processes.node_options import check_processes
 from respkv.cli.redis_data import refuse_redis_data
 from respkv.cli.version import print_version
 from respkv.cluster.view import BUS_PORT_OFFSET, PORT_MAX, bus_port, is_multi_node
@@ -23,7 +26,7 @@ from respkv.node.acl.files import declared_users
 from respkv.node.host.logging_setup import start_logging
 from respkv.node.host.option_warnings import is_loopback, warn_of_appendfsync, warn_of_empty_secret
 from respkv.node.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
-from respkv.node.serve import serve
+from respkv.node.serve import serve as serve_node
 from respkv.system import system
 
 # After a crash, the previous server's HTTP process needs a moment to exit and release its port.
@@ -48,10 +51,11 @@ def parse_arguments(arguments: list[str]) -> Config:
             f"the cluster bus port {bus_port(config)} (port + {BUS_PORT_OFFSET}) is out of range; "
             "choose a lower --port, or set --cluster-port"
         )
+    check_processes(config)
     return config
 
 
-def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int:
+def server(arguments: list[str], serve: Callable[[Config], None] = serve_node) -> int:
     """Serve until SIGTERM; return 0 if all writes were synced. Tests pass their own `serve`."""
     if arguments in (["--version"], ["-v"], ["-V"]):
         print_version()
@@ -70,6 +74,8 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
     services = drop_service_variables()
     try:
         config = parse_arguments(arguments)
+        if config["processes"] and serve is not serve_node:
+            raise ConfigError("an embedded node cannot have processes: use respkv.Cluster instead")
         users = declared_users(config)
         start_logging(config)
     except ConfigError as error:
@@ -94,12 +100,41 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
             "no password is set: anyone who can reach this port can read and modify all data; set "
             "requirepass, or allow only local clients (docker run -p 127.0.0.1:6379:6379)"
         )
-    try:
+    if config["processes"]:
+        return _exit_status(partial(_supervise, config))
+    return _run_node(config, serve)
+
+
+def _supervise(config: Config) -> int:
+    from respkv.cli.processes.supervisor import Supervisor
+
+    refuse_redis_data(config)
+    supervisor = Supervisor(config, _run_node)
+    _daemonize(config)
+    return supervisor.run()
+
+
+def _run_node(config: Config, serve: Callable[[Config], None]) -> int:
+    def run() -> int:
         refuse_redis_data(config)
+        refuse_process_directories(config["dir"])
         _check_http_port(config)
-        if config["daemonize"] and config["supervised"] == "no":
-            system.daemonize()
+        _daemonize(config)
         serve(config)
+        return 0
+
+    return _exit_status(run)
+
+
+def _daemonize(config: Config) -> None:
+    if config["daemonize"] and config["supervised"] == "no":
+        system.daemonize()
+
+
+def _exit_status(run: Callable[[], int]) -> int:
+    """Return the result of `run`, or log the error that it raises and return the status for it."""
+    try:
+        return run()
     except ConfigError as error:
         logging.getLogger("respkv").critical("%s", error)
         return 2
@@ -116,7 +151,6 @@ def server(arguments: list[str], serve: Callable[[Config], None] = serve) -> int
     except OSError as error:
         logging.getLogger("respkv").critical("%s", _describe_os_error(error))
         return 1
-    return 0
 
 
 def _check_http_port(config: Config) -> None:

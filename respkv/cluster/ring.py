@@ -7,6 +7,7 @@ bounded loads, Mirrokni, Thorup and Zadimoghaddam 2017). Tokens are 64-bit numbe
 hashed straight to the 16,384 slots would be spread unevenly.
 """
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from hashlib import blake2b
@@ -66,6 +67,27 @@ def place(nodes: Sequence[RingNode], partitions: int, replication_factor: int) -
             load[node_id] += 1
         voters[partition] = chosen
     return Placement(voters, _leaders(voters, _shares(ordered, partitions / total_weight, 1.0)))
+
+
+def spread(nodes: Sequence[RingNode], count: int) -> list[RingNode]:
+    """Return `count` nodes in ring order from partition 0, spread as evenly as possible over zones.
+
+    A zone contributes its second node only after every zone has contributed one, and so on.
+    """
+    clockwise = list(_Ring(nodes).clockwise(point_of(0)))
+    seen: Counter[str] = Counter()
+    rank_in_zone = {}
+    for node in clockwise:
+        rank_in_zone[node] = seen[_zone(node)]
+        seen[_zone(node)] += 1
+    chosen = sorted(clockwise, key=rank_in_zone.__getitem__)[:count]
+    return [node for node in clockwise if node in chosen]
+
+
+def critical_zone(voters: Sequence[RingNode]) -> str:
+    """Return a named zone without which the voters have no quorum; empty if there is none."""
+    counts = Counter([node.zone for node in voters if node.zone])
+    return next((zone for zone, count in counts.items() if 2 * count >= len(voters)), "")
 
 
 def balance_leaders(voters: list[list[int]], leaders: list[int], slack: int = 0) -> list[int]:

@@ -11,12 +11,13 @@ from typing import Any, Final
 
 from respkv.cluster.initial_cluster import InitialCluster, Member
 from respkv.cluster.replacements import MemberList, joined_node_number
-from respkv.cluster.ring import RingNode, balance_leaders, place
+from respkv.cluster.ring import RingNode, balance_leaders, critical_zone, place, spread
 from respkv.config.tokenizer import to_bytes
 from respkv.errors import CommandError
 
 METADATA: Final = 1 << 16  # the metadata group's partition number
 METADATA_VOTERS_MAX: Final = 5
+ZONES_MIN: Final = 3  # with fewer, some zone always holds half of a group's voters
 INDEX_BITS: Final = 64
 # Allowed leader imbalance grows by one per this many partitions led per node
 LEADS_PER_SLACK: Final = 6
@@ -275,14 +276,34 @@ class Topology:
         }
 
     def count_zone_violations(self) -> int:
-        """Return how many partitions span fewer zones than they could."""
+        """Return how many groups are spread over the zones worse than they could be."""
+        return len(self._crowded())
+
+    def critical_zones(self) -> list[str]:
+        """Return the zones whose loss would leave some group without a quorum, after all moves."""
+        return sorted({self._critical_zone(each) for each in self.placements.values()} - {""})
+
+    def _crowded(self) -> list[int]:
+        """Return the partitions that span fewer zones than they could.
+
+        The metadata group is included if it could survive the loss of any zone, but would not.
+        """
         zone_of = {number: each.member.zone or str(number) for number, each in self.members.items()}
         zones = len({zone_of[number] for number in self._active()})
-        targets = [each.target() for at, each in self.placements.items() if at != METADATA]
-        taken = [{zone_of[number] for number in by if number in zone_of} for by in targets]
-        return sum(
-            [len(there) < min(zones, len(by)) for there, by in zip(taken, targets, strict=True)]
-        )
+        crowded = []
+        for partition, each in self.placements.items():
+            if partition == METADATA:
+                is_crowded = zones >= ZONES_MIN and bool(self._critical_zone(each))
+            else:
+                spanned = {zone_of[number] for number in each.target() if number in zone_of}
+                is_crowded = len(spanned) < min(zones, len(each.target()))
+            if is_crowded:
+                crowded.append(partition)
+        return crowded
+
+    def _critical_zone(self, placement: PartitionPlacement) -> str:
+        voters = [number for number in placement.target() if number in self.members]
+        return critical_zone(self._ring_nodes(voters))
 
     def _ring_nodes(self, numbers: list[int]) -> list[RingNode]:
         members = [self.members[number] for number in numbers]
@@ -309,7 +330,10 @@ class Topology:
         self.rebalance(number)
 
     def replace(self, old: int, member: Member) -> None:
-        """Replace a lost node: the new member inherits its ring position, state and replicas."""
+        """Replace a lost node: the new member inherits its ring position, state and replicas.
+
+        If it is in another zone, the groups that would then share a zone are placed by the ring.
+        """
         number = joined_node_number(member.node_id)
         record = self.members[old]
         self.members[number] = TopologyMember(member, record.ring_id, record.state)
@@ -319,6 +343,10 @@ class Topology:
             if each.leader == old:
                 each.leader = number
         self._forget(old, member.node_id)
+        if member.zone != record.member.zone:
+            targets = self._ring_targets()
+            for partition in self._crowded():
+                self.placements[partition].set_target(targets[partition])
 
     def remove(self, number: int, is_lost: bool) -> None:
         """Remove a node permanently: at once if it is lost, else after its replicas have moved.
@@ -378,18 +406,26 @@ class Topology:
         With `joining`, a fully replicated partition moves only if that node gets one of its
         replicas.
         """
+        active = set(self._active())
+        for partition, wanted in self._ring_targets().items():
+            target = self.placements[partition].target()
+            is_fully_replicated = len(target) == len(wanted) and set(target) <= active
+            stays = joining and is_fully_replicated and joining not in wanted
+            if partition == METADATA or not stays:
+                self.placements[partition].set_target(wanted)
+
+    def _ring_targets(self) -> dict[int, list[int]]:
+        """Return the voters that the ring chooses for each partition and the metadata group."""
         numbers = self._active()
         nodes = self._ring_nodes(numbers)
         number_of = {self.members[number].ring_id: number for number in numbers}
         replication_factor = len(numbers) if self.on_every_node else self.replication_factor
         placed = place(nodes, len(self.placements) - 1, replication_factor).voters
-        for partition, ring_ids in enumerate(placed):
-            wanted = [number_of[ring_id] for ring_id in ring_ids]
-            target = self.placements[partition].target()
-            is_fully_replicated = len(target) == len(wanted) and set(target) <= set(numbers)
-            if not (joining and is_fully_replicated and joining not in wanted):
-                self.placements[partition].set_target(wanted)
-        self.placements[METADATA].set_target(_metadata_voters(nodes, number_of))
+        targets = {
+            partition: [number_of[ring_id] for ring_id in ring_ids]
+            for partition, ring_ids in enumerate(placed)
+        }
+        return targets | {METADATA: _metadata_voters(nodes, number_of)}
 
     def move(self, partition: int, to: int) -> int:
         """Plan to move one replica to node `to`; return the source node, 0 if already planned.
@@ -501,11 +537,14 @@ def founders_of(topology: Topology) -> list[int]:
 
 
 def _metadata_voters(nodes: list[RingNode], number_of: dict[str, int]) -> list[int]:
-    """Return up to five voters, in different zones if possible; three if there are four nodes."""
-    voters = min(len(nodes), METADATA_VOTERS_MAX)
-    if voters == 4:
-        voters = 3
-    return [number_of[ring_id] for ring_id in place(nodes, 1, voters).voters[0]]
+    """Return five voters, spread over the zones, or up to three if there are fewer nodes.
+
+    Three are also chosen if only they survive the loss of any zone, as with zones of 1, 1 and 3
+    nodes. One leader decides and logs the result, so releases need not agree on this function.
+    """
+    five, three = spread(nodes, METADATA_VOTERS_MAX), spread(nodes, ZONES_MIN)
+    is_three = len(five) < METADATA_VOTERS_MAX or (critical_zone(five) and not critical_zone(three))
+    return [number_of[node.node_id] for node in (three if is_three else five)]
 
 
 def refusal(reason: str) -> CommandError:

@@ -66,7 +66,7 @@ class Config:
         self.hidden: dict[str, str] = {}  # secrets read from a secret file or the environment
         self.user_lines: list[Line] = []  # `is_included`: anywhere but in the main file
         self.declares_users = False  # False if the only `user` line just sets a password
-        self._has_dir = False
+        self.given: set[str] = set()  # options that some source has set, even to the default
         self._warnings: list[str] = []
         self._ignored: dict[str, None] = {}  # ordered set of ignored options to log
         self._reported: set[str] = set()
@@ -96,7 +96,6 @@ class Config:
             whole = arguments[0].split() if len(arguments) == 1 else arguments
             self.add_user(Line(where, [name, *whole], is_included=True))
             return
-        self._has_dir |= name == "dir"
         option = option_of(name)
         if option is None:
             self._read_unknown(name, arguments, where)
@@ -110,11 +109,12 @@ class Config:
         except ValueError as error:
             raise ConfigError(f"{where}: '{name}': {error}") from None
         self._store({option: value}, {option: " ".join(arguments)})
+        self.given.add(option.name)
 
     @property
     def acl_path(self) -> str:
         """The absolute path of `aclfile`. As in Redis, it is relative to `dir` if that was set."""
-        directory: str = self["dir"] if self._has_dir else ""
+        directory: str = self["dir"] if "dir" in self.given else ""
         return os.path.abspath(os.path.join(directory, self["aclfile"]))
 
     @property

@@ -324,11 +324,20 @@ _OPTIONS: Final = (
         "run in cluster mode, with keys sharded across the nodes",
     ),
     Option(
+        "processes",
+        "0",
+        parsers.number(0, 256),
+        False,
+        "in cluster mode, run this many nodes on consecutive ports as one service, to use more "
+        "cores; 0 runs one node without a supervisor",
+    ),
+    Option(
         "cluster-peers",
         "",
         parsers.addresses,
         False,
-        "host:port of every initial node, including this one, separated by commas or spaces",
+        "host:port of every initial node, including this one, separated by commas or spaces; with "
+        "processes, the first port of every host",
         many=True,
     ),
     Option(
@@ -379,7 +388,8 @@ _OPTIONS: Final = (
         "",
         str,
         False,
-        "availability zone of this node; replicas are spread across zones",
+        "availability zone of this node; replicas are spread across zones. With processes, the "
+        "default is the host",
     ),
     Option(
         "cluster-election-timeout-ms",

@@ -42,7 +42,7 @@ from respkv.node.cluster.bootstrap import run_bootstrap
 from respkv.node.cluster.clock_monitor import ClockMonitor
 from respkv.node.cluster.early_replacement import EarlyReplacement
 from respkv.node.cluster.health_monitor import HealthMonitor
-from respkv.node.cluster.member_options import check_options, check_password
+from respkv.node.cluster.member_options import check_options, check_password, warn_of_critical_zone
 from respkv.node.cluster.metadata_group import MetadataGroup
 from respkv.node.cluster.rebalancer import Rebalancer
 from respkv.node.cluster.rollback_guard import REPORT, RollbackGuard
@@ -130,6 +130,7 @@ class ClusterCoordinator:
             initial_cluster.partitions,
             self.topology.replication_factor,
         )
+        warn_of_critical_zone(self.topology, self.view.own_number)
 
     def load_topology(self) -> InitialCluster:
         """Load the members and the partition placement; create the components that use them."""

@@ -1,5 +1,6 @@
-"""Checks a member's options against its cluster: the addresses of its peers, and its password."""
+"""Checks a member's options against its cluster: its peers' addresses, its password and its zone."""
 
+import logging
 from typing import Final
 
 from respkv.acl.user import DEFAULT
@@ -8,6 +9,8 @@ from respkv.config import Config
 from respkv.log.damage import ForeignDirectory
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.node import Node
+
+logger = logging.getLogger("respkv")
 
 Address = tuple[str, int]
 
@@ -57,6 +60,18 @@ def check_password(node: Node, membership: Membership, topology: Topology) -> No
         node.alarms.set("no_password", NO_PASSWORD_ALARM)
     else:
         node.alarms.clear("no_password")
+
+
+def warn_of_critical_zone(topology: Topology, own_number: int) -> None:
+    """Warn if the cluster cannot survive the loss of this node's zone; one node a zone does so."""
+    zone = topology.members[own_number].member.zone
+    neighbours = [number for number, each in topology.members.items() if each.member.zone == zone]
+    if own_number == min(neighbours) and zone in topology.critical_zones():
+        logger.warning(
+            "this cluster does not survive the loss of host or zone %s: that needs nodes in three "
+            "or more zones, and a replication factor of 3. See docs/cluster.md#use-all-cores",
+            zone,
+        )
 
 
 def _stricter_peers(node: Node, membership: Membership, topology: Topology) -> list[str]:

@@ -67,6 +67,7 @@ def members_status(cluster: ClusterCoordinator, client_endpoint: ClientEndpoint)
         "wiped": list(wiped.values()),
         "quorum_lost": is_quorum_lost(topology, set(wiped)),
         "crowded": topology.count_zone_violations(),
+        "critical_zones": topology.critical_zones(),
         "without_majority": sum(
             [not _has_majority(cluster, placement) for placement in placements]
         ),

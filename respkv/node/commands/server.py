@@ -169,6 +169,10 @@ def _not_set(name: str, reason: str) -> CommandError:
 def config_rewrite(session: Connection, argv: Argv) -> Reply:
     """Write the current options to the configuration file, preserving its comments."""
     config, users = session.node.config, session.node.users
+    if config["processes"]:  # this node's ports, directory and maxmemory differ from the file's
+        raise CommandError(
+            b"ERR The nodes of --processes share one config file: edit it, and restart the service"
+        )
     if not config.rewrites_users:
         return _rewrite(config, None)
     lines = users.lines(sorted(users.rules))

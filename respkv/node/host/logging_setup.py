@@ -18,12 +18,18 @@ _LEVELS: Final = {
 class JsonLines(logging.Formatter):
     """Formats a record as JSON: time, level, message, and any `extra={"fields": {...}}`."""
 
+    def __init__(self, process: int = 0) -> None:
+        """`process`, unless it is 0, becomes a field of every line."""
+        super().__init__()
+        self._source = {"process": process} if process else {}
+
     def format(self, record: logging.LogRecord) -> str:
         """Return the record as one line of JSON."""
         seconds = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(record.created))
         line: dict[str, object] = {
             "time": f"{seconds}.{int(record.msecs):03}Z",
             "level": record.levelname.lower(),
+            **self._source,
             "message": record.getMessage(),
         }
         line.update(getattr(record, "fields", {}))
@@ -46,10 +52,22 @@ def start_logging(config: Config) -> None:
     """
     path = config["logfile"]
     handler = _log_file(path) if path else logging.StreamHandler()
-    plain = logging.Formatter("%(asctime)s %(levelname)s %(message)s")
-    handler.setFormatter(JsonLines() if config["log-format"] == "json" else plain)
+    handler.setFormatter(_formatter(config, 0))
     logging.basicConfig(handlers=[handler])
     apply_log_level(config)
+
+
+def label_log_lines(config: Config, process: int) -> None:
+    """Name a node of `--processes` in all further lines, because the nodes share one log."""
+    for handler in logging.getLogger().handlers:
+        handler.setFormatter(_formatter(config, process))
+
+
+def _formatter(config: Config, process: int) -> logging.Formatter:
+    if config["log-format"] == "json":
+        return JsonLines(process)
+    label = f"[process {process}] " if process else ""
+    return logging.Formatter(f"%(asctime)s %(levelname)s {label}%(message)s")
 
 
 def apply_log_level(config: Config) -> None:

@@ -11,6 +11,10 @@ from respkv.config import Config
 
 logger = logging.getLogger("respkv")
 
+# In NOTIFY_SOCKET, before the number of an inherited socket: a node of `respkv server --processes`
+# notifies its supervisor.
+DESCRIPTOR_PREFIX: Final = "fd:"
+READY: Final = "READY=1"
 _EXTEND_BY_SECONDS: Final = 30  # the startup timeout that is requested repeatedly while loading
 _EXTEND_INTERVAL_SECONDS: Final = 10
 
@@ -47,14 +51,19 @@ class ServiceManager:
     async def extend_startup_timeout(self) -> None:
         """Extend systemd's startup timeout repeatedly, for as long as loading takes."""
         while self._address and not self._is_ready:
-            self._notify(f"EXTEND_TIMEOUT_USEC={_EXTEND_BY_SECONDS * 1_000_000}")
+            self.still_starting()
             await asyncio.sleep(_EXTEND_INTERVAL_SECONDS)
+
+    def still_starting(self) -> None:
+        """Extend systemd's startup timeout once, unless the server is ready."""
+        if not self._is_ready:
+            self._notify(f"EXTEND_TIMEOUT_USEC={_EXTEND_BY_SECONDS * 1_000_000}")
 
     def ready(self) -> None:
         """Notify systemd that the server is ready, so that dependent units can start."""
         if not self._is_ready:
             self._is_ready = True
-            self._notify("READY=1")
+            self._notify(READY)
 
     def end(self) -> None:
         """Remove the pidfile."""
@@ -65,6 +74,10 @@ class ServiceManager:
     def _notify(self, state: str) -> None:
         address = self._address
         if not address:
+            return
+        if address.startswith(DESCRIPTOR_PREFIX):
+            with contextlib.suppress(OSError):  # the supervisor has exited, and this node follows
+                os.write(int(address.removeprefix(DESCRIPTOR_PREFIX)), state.encode())
             return
         if address.startswith("@"):  # systemd's notation for an abstract socket
             address = "\0" + address[1:]

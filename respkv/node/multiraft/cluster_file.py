@@ -7,9 +7,14 @@ import json
 from typing import Any, Final
 
 from respkv.cluster.initial_cluster import InitialCluster
-from respkv.cluster.replacements import Replacement, decode_replacements, encode_replacements
+from respkv.cluster.replacements import (
+    MemberList,
+    Replacement,
+    decode_replacements,
+    encode_replacements,
+)
 from respkv.cluster.runs import RUNS_MAX, Position, decode_positions
-from respkv.cluster.topology import Topology
+from respkv.cluster.topology import Topology, first_topology
 from respkv.cluster.view import is_multi_node
 from respkv.config import Config
 from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
@@ -249,6 +254,30 @@ def initial_cluster_in(fs: FileSystem, directory: str) -> InitialCluster | None:
     """Return the initial cluster in a directory's cluster file; None before bootstrap."""
     encoded = _fields(fs, directory).get("genesis")
     return None if encoded is None else InitialCluster.decode(encoded.encode())
+
+
+def stored_membership(fs: FileSystem, directory: str) -> tuple[str, Topology | None]:
+    """Return a directory's node id and newest topology, without counting a start of the node.
+
+    The id is empty if there is no cluster file, and the topology is None before bootstrap.
+
+    Raises:
+        LogDamaged: the file was not written by this release or an older one.
+    """
+    if FILE not in fs.names(directory):
+        return "", None
+    fields = _fields(fs, directory)
+    try:
+        if fields.get("register"):
+            return fields["node_id"], Topology.decode(fields["register"])
+        initial_cluster = initial_cluster_in(fs, directory)
+        if initial_cluster is None:
+            return fields["node_id"], None
+        replacements = decode_replacements(fields.get("replacements", ""))
+        member_list = MemberList(initial_cluster, replacements)
+        return fields["node_id"], first_topology(initial_cluster, member_list, [])
+    except (ValueError, KeyError, TypeError) as error:
+        raise LogDamaged(join(directory, FILE), 0, str(error)) from None
 
 
 def _fields(fs: FileSystem, directory: str) -> dict[str, Any]:

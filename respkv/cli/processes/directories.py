@@ -1,0 +1,116 @@
+"""The data directories of `--processes`: one for each node, inside `dir`.
+
+No start may leave data unused: a directory that holds a member's data either gets its node, or the
+server refuses to start.
+"""
+
+import os
+import re
+from typing import Final
+
+from respkv.cluster.topology import Topology
+from respkv.log.damage import ForeignDirectory
+from respkv.log.filesystem import RealFileSystem
+from respkv.log.segment import segment_names
+from respkv.log.snapshot import SNAPSHOT_PREFIX
+from respkv.node.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
+from respkv.node.multiraft.cluster_file import stored_membership
+
+_NAME: Final = re.compile(r"process-([1-9][0-9]*)")
+
+
+def directory_of(top: str, number: int) -> str:
+    """Return the data directory of the node `number`, counted from 1."""
+    return os.path.join(top, f"process-{number}")
+
+
+def refuse_process_directories(top: str) -> None:
+    """Refuse to start a single node beside the data of several.
+
+    Raises:
+        ForeignDirectory: the directory was used with `--processes`.
+    """
+    numbers = _used_numbers(top)
+    if numbers:
+        raise ForeignDirectory(
+            f"{top} holds the data of a server with several processes, which a single node would "
+            f"ignore: start it with --cluster-enabled yes --processes {numbers[-1]}, or use "
+            "another directory with --dir"
+        )
+
+
+class NodeDirectories:
+    """What the nodes' directories say about their cluster at this moment.
+
+    `removed` has the numbers of the nodes that were removed or replaced. `zone` is that of the
+    existing members, and empty if there are none.
+
+    Raises:
+        LogDamaged: a cluster file cannot be read.
+    """
+
+    def __init__(self, top: str) -> None:
+        self._top = top
+        self._stored = {
+            number: stored_membership(RealFileSystem(), directory_of(top, number))
+            for number in _used_numbers(top)
+        }
+        self._topologies: list[Topology] = [each for _, each in self._stored.values() if each]
+        self.removed = {
+            number
+            for number, (node_id, _) in self._stored.items()
+            if any([node_id in topology.removed for topology in self._topologies])
+        }
+        self.zone = ""
+        for node_id, topology in self._stored.values():
+            if topology is not None and topology.number_of(node_id):
+                self.zone = self.zone or topology.members[topology.number_of(node_id)].member.zone
+
+    def check(self, count: int) -> None:
+        """Check that `count` nodes use all data in the directory.
+
+        Raises:
+            ForeignDirectory: it holds a single node's data, or that of more than `count` members.
+        """
+        if _has_data(self._top):
+            raise ForeignDirectory(
+                f"{self._top} holds the data of a server without processes, which the nodes would "
+                "ignore. Start the processes with another --dir, and move the data there: from a "
+                "cluster node with --cluster-join, respkv cluster add and respkv cluster remove, "
+                "and otherwise with respkv backup and respkv restore"
+            )
+        unused = [number for number in self._stored if number > count and self._is_needed(number)]
+        if unused:
+            node_ids = " ".join(filter(None, [self._stored[number][0] for number in unused]))
+            raise ForeignDirectory(
+                f"--processes {count} would ignore the data in "
+                f"{', '.join([directory_of(self._top, number) for number in unused])}. Start with "
+                f"--processes {unused[-1]}. To use fewer, first move the data to the other nodes: "
+                f"respkv cluster remove {node_ids or 'NODE'}"
+            )
+        if self.removed.issuperset(range(1, count + 1)):
+            raise ForeignDirectory(
+                f"all nodes in {self._top} were removed from their cluster: start with an empty "
+                "directory to join again"
+            )
+
+    def _is_needed(self, number: int) -> bool:
+        """Return False for a node that was removed, or never became a member."""
+        node_id, topology = self._stored[number]
+        is_listed = any([each.number_of(node_id) for each in self._topologies])
+        return number not in self.removed and (topology is not None or is_listed or not node_id)
+
+
+def _used_numbers(top: str) -> list[int]:
+    names = os.listdir(top) if os.path.isdir(top) else []
+    numbers = [int(match[1]) for match in map(_NAME.fullmatch, names) if match]
+    return sorted([number for number in numbers if _has_data(directory_of(top, number))])
+
+
+def _has_data(directory: str) -> bool:
+    if not os.path.isdir(directory):
+        return False
+    names = os.listdir(directory)
+    has_snapshot = any([name.startswith(SNAPSHOT_PREFIX) for name in names])
+    has_segments = bool(segment_names(RealFileSystem(), directory))
+    return MEMBERSHIP_FILE in names or has_snapshot or has_segments
