@@ -68,7 +68,7 @@ bind 127.0.0.1
 loglevel notice
 """
 RESPKV_ONLY: Final = {
-    "client-listener", "cluster-announce-replicas", "cluster-auto-join", "cluster-election-timeout-ms", "cluster-hold-ms", "cluster-join",
+    "backup-keep-bytes", "client-listener", "cluster-announce-replicas", "cluster-auto-join", "cluster-election-timeout-ms", "cluster-hold-ms", "cluster-join",
     "cluster-move-bytes-per-second", "cluster-partitions", "cluster-peer-queue-bytes", "cluster-peers", "cluster-replication-factor", "cluster-secret", "cluster-secret-file", "cluster-zone", "http-port", "http-tls",
     "log-bytes-max", "log-format", "processes", "read-consistency", "refuse-huge-commands", "replica-reads", "requirepass-file",
     "sentinel-master-name", "sentinel-port", "snapshot-log-bytes",

@@ -33,6 +33,8 @@ async def run_bootstrap(bootstrapper: Bootstrapper, tls: PeerTls) -> None:
         bootstrapper.bootstrap_alone()
     while not bootstrapper.store.is_confirmed:
         problems = await _round(bootstrapper, names, tls)
+        if bootstrapper.store.is_confirmed:
+            return
         prefix = "" if bootstrapper.is_joining else "cluster bootstrap is blocked: "
         if bootstrapper.missing and not bootstrapper.is_joining and time.monotonic() > warn_at:
             missing = ", ".join(bootstrapper.missing)
@@ -41,9 +43,7 @@ async def run_bootstrap(bootstrapper: Bootstrapper, tls: PeerTls) -> None:
             if problem not in logged:
                 logged.add(problem)
                 logger.warning("%s%s", prefix, problem)
-        if not bootstrapper.store.is_confirmed:
-            is_joining = bootstrapper.is_joining
-            await asyncio.sleep(JOIN_RETRY_SECONDS if is_joining else RETRY_SECONDS)
+        await asyncio.sleep(JOIN_RETRY_SECONDS if bootstrapper.is_joining else RETRY_SECONDS)
 
 
 async def _round(bootstrapper: Bootstrapper, names: NameResolver, tls: PeerTls) -> list[str]:

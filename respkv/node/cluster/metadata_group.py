@@ -272,6 +272,13 @@ class MetadataGroup:
         for number, each in topology.members.items():
             if id_or_address in (each.member.node_id, _address(each.member)):
                 return number
+        announcing = [  # `respkv cluster nodes` shows the announced address
+            number
+            for number, each in topology.members.items()
+            if id_or_address == f"{each.member.host}:{each.member.port}"
+        ]
+        if len(announcing) == 1:
+            return announcing[0]
         raise refusal(f"no node of this cluster has the id or address {id_or_address}")
 
     def _is_up(self, number: int) -> bool:
