@@ -8,6 +8,7 @@ from typing import Any
 
 from respkv.admin.backup_status import backup_problems
 from respkv.admin.check import diagnose, unreachable_at
+from respkv.admin.client import Refused
 from respkv.admin.cluster_health import collect_health
 from respkv.admin.formatting import megabytes, plural
 from respkv.admin.health import tolerance_text
@@ -18,6 +19,8 @@ SUBCOMMANDS = (
     "grow", "add", "remove", "drain", "replication-factor", "copies", "move", "rebalance", "cancel",
     "check",
 )  # fmt: skip
+_CONNECT_SECONDS = 30.0  # how long a node that was just added may take to connect
+_RETRY_SECONDS = 0.1
 
 
 def add_timeout_option(parser: argparse.ArgumentParser, default_seconds: float) -> None:
@@ -89,10 +92,12 @@ def run_subcommand(
     if subcommand == "remove" and len(options.nodes) > 1:  # the target may be the first to exit
         target = _remaining_node(target, options.nodes)
     requests = _requests(options)
+    added: list[str] = []
     for request in requests:
-        plan = submit_change(target, deadline, *request, show=show)
+        plan = _submit(target, deadline, request, added, show)
         membership = fetch_membership(target)
         if subcommand == "add":
+            added.append(plan["new"])
             _warn_of_shared_address(plan["new"], membership)
         if len(requests) > 1:  # a later request may be refused
             show(f"committed: {subcommand} {request[1]}")
@@ -104,6 +109,25 @@ def run_subcommand(
     membership = wait_for_moves(target, deadline, show)
     show("done")
     return {**plan, "members": membership["members"]}
+
+
+def _submit(
+    target: Target,
+    deadline: float,
+    request: list[str],
+    added: list[str],
+    show: Callable[[str], None],
+) -> dict[str, Any]:
+    """Submit a request; retry while it is refused because a node in `added` has not connected."""
+    connected_by = min(deadline, time.monotonic() + _CONNECT_SECONDS)
+    while True:
+        try:
+            return submit_change(target, deadline, *request, show=show)
+        except Refused as refusal:
+            names_added_node = any([node_id in str(refusal) for node_id in added])
+            if not names_added_node or time.monotonic() > connected_by:
+                raise
+        time.sleep(_RETRY_SECONDS)
 
 
 def _grow(target: Target, show: Callable[[str], None]) -> dict[str, Any]:

@@ -14,9 +14,14 @@ import pytest
 from redis import Redis, RedisError, ResponseError
 from redis.cluster import RedisCluster
 
+from respkv.cli.processes.directories import NodeDirectories
 from respkv.cli.processes.node_options import configure_node
 from respkv.cli.server import parse_arguments
 from respkv.config import Config, ConfigError
+from respkv.log.damage import ForeignDirectory
+from respkv.log.filesystem import RealFileSystem
+from respkv.node.multiraft.cluster_file import Membership
+from tests.cluster.membership.test_topology import topology_of
 from tests.harness.dev_cluster import environment, free_ports, is_alive, respkv
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
@@ -86,6 +91,27 @@ def test_unsuitable_options_are_refused_with_the_next_step(line: str, advice: st
         parse_arguments(line.split())
 
 
+def test_the_directory_of_a_single_node_is_refused(tmp_path: Path) -> None:
+    Membership(RealFileSystem(), str(tmp_path))
+    with pytest.raises(ForeignDirectory, match="with another --dir"):
+        NodeDirectories(str(tmp_path)).check(2)
+
+
+def test_fewer_processes_are_accepted_once_the_others_were_removed(tmp_path: Path) -> None:
+    topology, nodes = topology_of(2, replicas=1), []
+    for number in (1, 2):
+        (tmp_path / f"process-{number}").mkdir()
+        nodes.append(Membership(RealFileSystem(), str(tmp_path / f"process-{number}")))
+        topology.members[number].member.node_id = nodes[-1].node_id
+    nodes[0].persist_topology(topology.encode())  # node 2 has not learned that it is a member
+    with pytest.raises(ForeignDirectory, match=f"respkv cluster remove {nodes[1].node_id}"):
+        NodeDirectories(str(tmp_path)).check(1)
+    topology.remove(2, is_lost=True)
+    nodes[0].persist_topology(topology.encode())
+    NodeDirectories(str(tmp_path)).check(1)
+    assert NodeDirectories(str(tmp_path)).removed == {2}
+
+
 class Service:
     """A server with several processes, which logs JSON to a file."""
 
@@ -95,7 +121,7 @@ class Service:
             directory / "pid",
             directory / "log",
         )
-        self.port = free_ports(3)
+        self.port = free_ports(4)
         self.process: subprocess.Popen[bytes]
         self.systemd = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.systemd.bind("")  # an abstract address that the kernel chooses
@@ -179,8 +205,13 @@ def test_the_nodes_run_as_one_service_and_keep_their_data(service: Service) -> N
     alone = respkv("server", "--port", str(service.port), "--dir", str(service.data))
     assert (alone.returncode, "--processes 2" in alone.stderr) == (1, True)
 
-    pids = service.start(3)
-    assert service.wait_for_line("respkv cluster add")["process"] == 3
+    pids = service.start(4)
+    for number in (3, 4):
+        service.wait_for_line(f'"process": {number}, "message": "this node, ')  # waits to be added
+    service.wait_until_serving(2)
+    new = [f"127.0.0.1:{service.port + offset}" for offset in (2, 3)]
+    added = respkv("cluster", "add", *new, "--no-wait", "--port", str(service.port))
+    assert (added.stderr, added.stdout.count("committed: add")) == ("", 2)
     service.process.kill()
     wait_until(lambda: not any(map(is_alive, pids)))
 

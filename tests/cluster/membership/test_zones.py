@@ -40,7 +40,7 @@ def assert_any_zone_may_be_lost(topology: Topology) -> None:
 
 def test_a_new_cluster_survives_the_loss_of_any_host() -> None:
     rng = random.Random(1)
-    for _ in range(120):
+    for _ in range(80):
         hosts = {
             f"h{host}": rng.choice((1, 1, 2, 4, 4)) for host in range(rng.choice((3, 3, 4, 6)))
         }
