@@ -5,6 +5,8 @@ with a core to itself is saturated at one CPU-second per second, and the busiest
 cluster. A node's time includes its helper processes.
 """
 
+from itertools import chain
+
 from bench.harness.bench import Bench
 from bench.harness.loads import Load, compiled_load, drive_resp, load_command_line
 from bench.harness.processes import Build
@@ -15,24 +17,26 @@ from respkv.system import system
 
 NODE_COUNTS = (3, 5, 9)
 CLIENTS_PER_NODE = 16
+PIPELINES = (1, 16)  # without a pipeline, the cost of a write is mostly that of its messages
 TAGS = 192  # a multiple of 16, 32 and 64, the numbers of partitions
 FILL = Load("fill", 8, 16)
 OPEN_FILES = 4096  # each client of the load generator connects to every node
 
 
 class _Case:
-    """The two figures of one deployment under one number of clients."""
+    """The two figures of one deployment under one load."""
 
-    def __init__(self, deployment: str, busiest: str, node_count: int) -> None:
-        self.load = Load("set", CLIENTS_PER_NODE * node_count)
-        name = f"{deployment}, {self.load.clients} clients"
+    def __init__(self, deployment: str, busiest: str, node_count: int, pipeline: int) -> None:
+        self.load = Load("set", CLIENTS_PER_NODE * node_count, pipeline)
+        name = f"{deployment}, {self.load.clients} clients -P {pipeline}"
         self.cpu = Figure(f"CPU per SET on {busiest}, {name}", "µs")
         self.rate = Figure(f"derived SET rate with a core for each node, {name}", "SETs/s")
 
     def measure(self, bench: Bench, build: Build, nodes: RespkvNodes, program: str) -> None:
         """Run the load, and record the CPU time of the node that used the most."""
         before = [node.cpu_seconds() for node in nodes.nodes]
-        run = drive_resp(program, nodes, self.load, bench.seconds, bench.rng.randrange(1 << 16))
+        duration, seed = bench.seconds / len(PIPELINES), bench.rng.randrange(1 << 16)
+        run = drive_resp(program, nodes, self.load, duration, seed)
         seconds = max(node.cpu_seconds() - at for node, at in zip(nodes.nodes, before, strict=True))
         self.cpu.add(build.name, seconds / run.requests * 1e6)
         self.cpu.add_cpu(build.name, run)
@@ -46,10 +50,17 @@ def write_scaling(bench: Bench) -> list[Figure]:
     program = compiled_load(bench.scratch)
     system.allow_files(OPEN_FILES)
     sharded = {
-        count: _Case(f"cluster of {count} nodes", "the busiest node", count)
+        count: [
+            _Case(f"cluster of {count} nodes", "the busiest node", count, pipeline)
+            for pipeline in PIPELINES
+        ]
         for count in NODE_COUNTS
     }
-    replicated = [_Case("3 replicated nodes", "the leader", count) for count in NODE_COUNTS]
+    replicated = [
+        _Case("3 replicated nodes", "the leader", count, pipeline)
+        for count in NODE_COUNTS
+        for pipeline in PIPELINES
+    ]
 
     def run(build: Build, nodes: RespkvNodes, cases: list[_Case]) -> None:
         nodes.tag_count = TAGS
@@ -63,9 +74,10 @@ def write_scaling(bench: Bench) -> list[Figure]:
             return
         with cluster_directory(bench.scratch) as home:
             run(build, ReplicatedNodes(build, home), replicated)
-        for count, case in sharded.items():
+        for count, cases in sharded.items():
             with cluster_directory(bench.scratch) as home:
-                run(build, RespkvNodes(build, home, count=count), [case])
+                run(build, RespkvNodes(build, home, count=count), cases)
 
     bench.run_rounds("write scaling", measure)
-    return [figure for case in (*sharded.values(), *replicated) for figure in (case.cpu, case.rate)]
+    measured = chain(*sharded.values(), replicated)
+    return [figure for case in measured for figure in (case.cpu, case.rate)]
