@@ -38,6 +38,7 @@ from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, 
 from bench.scaling import growing, twenty_nodes
 from bench.scenarios import SCENARIOS as ONE_NODE
 from bench.snapshot_cost import SNAPSHOT_COST
+from bench.write_scaling import write_scaling
 from tests.harness.reference_programs import (
     etcd_server,
     peer_server,
@@ -58,6 +59,7 @@ SCENARIOS = {
     "one-server": replicated,
     "growing": growing,
     "twenty-nodes": twenty_nodes,
+    "write-scaling": write_scaling,
     "fixtures": fixtures,
     "backup": backup,
     "large-backup": large_backup,

@@ -25,14 +25,14 @@ TAGS = 96  # spread evenly over the slots
 SLOTS = 16_384
 
 
-def even_tags() -> list[str]:
+def even_tags(count: int = TAGS) -> list[str]:
     """Return hash tags whose slots are spread evenly over the slot range."""
     found: dict[int, str] = {}
     number = 0
-    while len(found) < TAGS:
-        found.setdefault(slot_of(b"%d" % number) * TAGS // SLOTS, str(number))
+    while len(found) < count:
+        found.setdefault(slot_of(b"%d" % number) * count // SLOTS, str(number))
         number += 1
-    return [found[index] for index in range(TAGS)]
+    return [found[index] for index in range(count)]
 
 
 class Node(Process):
@@ -91,6 +91,7 @@ class RespNodes(Nodes):
     """Base class of the deployments that speak RESP."""
 
     needs_wait = False  # whether a write is replicated only once WAIT has replied
+    tag_count = TAGS  # the load is even only if this is a multiple of the number of partitions
 
     def slot_leaders(self) -> list[int]:
         """Return the port that accepts writes for each slot."""
@@ -100,7 +101,7 @@ class RespNodes(Nodes):
         """Return a PORT:TAG,... argument of `load` for each node that leads a slot."""
         leaders = self.slot_leaders()
         tags: dict[int, list[str]] = {node.port: [] for node in self.nodes if node.port in leaders}
-        for tag in even_tags():
+        for tag in even_tags(self.tag_count):
             tags[leaders[slot_of(tag.encode())]].append(tag)
         return [f"{port}:{','.join(led)}" for port, led in tags.items()]
 
