@@ -36,12 +36,14 @@ from bench.replicated import replicated
 from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.scaling import growing, twenty_nodes
 from bench.scenarios import SCENARIOS as ONE_NODE
+from bench.small_values import small_values
 from tests.harness.reference_programs import other_server, prefer_unpacked, reference_server
 
 DATA_TYPES = {"types": types, "elements": elements, "containers": containers}
 SCENARIOS = {
     **ONE_NODE,
     **DATA_TYPES,
+    "small-values": small_values,
     "many-keys": many_keys,
     "huge-commands": huge_commands,
     "scripts": scripts,

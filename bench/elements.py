@@ -49,7 +49,8 @@ def _strings() -> Iterator[list[bytes]]:
         yield [b"SET", b"key:%012d" % at, b"value:%08d" % at]
 
 
-def _send(port: int, commands: Iterator[list[bytes]]) -> None:
+def send_commands(port: int, commands: Iterator[list[bytes]]) -> None:
+    """Send commands in pipelines, and wait for all replies."""
     with Client(port) as client:
         waiting = 0
         pipeline: list[bytes] = []
@@ -79,16 +80,17 @@ def elements(bench: Bench) -> list[Figure]:
         for build in bench.builds:
             commands = _commands(kind, size) if (kind, size) in plans else _strings()
             figure.add(build.name, _growth(bench, build, commands) / TOTAL)
-            figure.commands[build.name] = build.command_line(POLICY, *_options(build))
+            figure.commands[build.name] = build.command_line(POLICY, *no_snapshots(build))
     return figures
 
 
-def _options(build: Build) -> list[str]:
+def no_snapshots(build: Build) -> list[str]:
+    """Return the options that keep a snapshot process out of the measured memory."""
     return [] if build.is_redis else ["--save", ""]
 
 
 def _growth(bench: Bench, build: Build, commands: Iterator[list[bytes]]) -> int:
-    with running(build, bench.scratch, POLICY, *_options(build)) as server:
+    with running(build, bench.scratch, POLICY, *no_snapshots(build)) as server:
         empty_bytes = server.memory_bytes()
-        _send(server.port, commands)
+        send_commands(server.port, commands)
         return server.memory_bytes() - empty_bytes

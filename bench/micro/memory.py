@@ -59,6 +59,7 @@ def fill(kind: str, elements: int) -> Keyspace:
         argv = make(fresh(b"key:%012d" % (at // int(size))), at)
         command = lookup(argv[0])
         assert command is not None
+        keyspace.begin_entry(1, 1, keyspace.now_ms)
         command.handler(keyspace, argv)
     return keyspace
 

@@ -7,7 +7,11 @@ references to compiled ones corrupt memory (mypyc 2.4).
 EACH_COMMAND = {  # compiled with optimization
     "": ("clock",),
     "commands/": ("lists", "strings"),
-    "keyspace/": ("command_stats", "database", "expires", "key_index", "keyspace", "lru_lfu"),
+    "keyspace/": (
+        *("command_stats", "database", "expires", "key_index", "keyspace", "lru_lfu"),
+        *("word_array",),
+    ),
+    "keyspace/packed/": ("base", "hash", "list", "set", "zset"),
     "keyspace/types/": ("indexed_set",),
     "node/clients/": ("session",),
     "node/frontend/": ("connection", "dispatch"),
@@ -27,7 +31,8 @@ OTHERS = {
         *("election_timer", "entry_log", "followers", "messages", "pair_heartbeat"),
         *("progress", "raft", "read_rounds", "ready"),
     ),
-    "keyspace/": ("blocked", "slots", "snapshot_format"),
+    "keyspace/": ("blocked", "packing", "slots", "snapshot_format"),
+    "keyspace/packed/": ("forms",),
     "keyspace/types/": (
         *("encoding_limits", "hash", "list", "list_block", "set"),
         *("stream", "values", "zset", "zset_index"),

@@ -196,7 +196,7 @@ class Restore:
         progressed: Callable[[int], object],
     ) -> None:
         outcome, matches = self.outcome, self._options.matches
-        is_dry_run, deadlines = self._options.is_dry_run, database.deadlines.by_key
+        is_dry_run, deadlines = self._options.is_dry_run, database.deadlines
         shift_ms = offset_ms + outcome.shift_ms
         items = iter(database.values.items())  # looking up each key would miss the CPU's cache
         while some := list(islice(items, PROGRESS_KEYS)):

@@ -1,5 +1,7 @@
 """Hash commands: HSET, HGET, HDEL, HINCRBY, HRANDFIELD, HSCAN and their variants."""
 
+from typing import cast
+
 from respkv.commands.arguments import INT64_MAX, INT64_MIN, int64_or_none, parse_int64
 from respkv.commands.common import long_double
 from respkv.commands.common.random_picks import parse_picks, picks
@@ -8,6 +10,7 @@ from respkv.commands.table import DENYOOM, FAST, READONLY, UNORDERED, VARIES, WR
 from respkv.errors import CommandError, NotAFloat, WouldOverflow, WrongArity, WrongType
 from respkv.keyspace.event_classes import HASH
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.packed.hash import PackedHash, new_packed_hash
 from respkv.keyspace.types.hash import Hash
 from respkv.wire.reply import OK, MapReply, Reply, stepped_if_large
 
@@ -16,11 +19,7 @@ from respkv.wire.reply import OK, MapReply, Reply, stepped_if_large
 def hset(keyspace: Keyspace, argv: Argv) -> int:
     if len(argv) % 2:
         raise WrongArity(argv[0].lower())
-    hash_ = _lookup_or_create(keyspace, argv[1])
-    added = hash_.set_all(argv[2:]) if len(argv) > 4 else int(hash_.set(argv[2], argv[3]))
-    keyspace.modified(argv[1])
-    keyspace.notify(HASH, b"hset", argv[1])
-    return added
+    return _set_fields(keyspace, argv[1], _lookup_any(keyspace, argv[1]), argv[2:], b"hset")
 
 
 @command(arity=-4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1), access="RW update")
@@ -31,22 +30,21 @@ def hmset(keyspace: Keyspace, argv: Argv) -> str:
 
 @command(arity=4, flags=WRITE | DENYOOM | FAST, group="hash", keys=(1, 1, 1), access="RW insert")
 def hsetnx(keyspace: Keyspace, argv: Argv) -> int:
-    hash_ = lookup_hash(keyspace, argv[1])
+    hash_ = _lookup_any(keyspace, argv[1])
     if hash_ is not None and hash_.get(argv[2]) is not None:
         return 0
-    hset(keyspace, argv)
-    return 1
+    return _set_fields(keyspace, argv[1], hash_, argv[2:], b"hset")
 
 
 @command(arity=3, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO access")
 def hget(keyspace: Keyspace, argv: Argv) -> bytes | None:
-    hash_ = lookup_hash(keyspace, argv[1])
+    hash_ = _lookup_any(keyspace, argv[1])
     return None if hash_ is None else hash_.get(argv[2])
 
 
 @command(arity=-3, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO access")
 def hmget(keyspace: Keyspace, argv: Argv) -> list[bytes | None]:
-    hash_ = lookup_hash(keyspace, argv[1])
+    hash_ = _lookup_any(keyspace, argv[1])
     if hash_ is None:
         return [None] * (len(argv) - 2)
     return [hash_.get(field) for field in argv[2:]]
@@ -68,7 +66,7 @@ def hdel(keyspace: Keyspace, argv: Argv) -> int:
 
 @command(arity=2, flags=READONLY | FAST, group="hash", keys=(1, 1, 1), access="RO")
 def hlen(keyspace: Keyspace, argv: Argv) -> int:
-    hash_ = lookup_hash(keyspace, argv[1])
+    hash_ = _lookup_any(keyspace, argv[1])
     return 0 if hash_ is None else len(hash_)
 
 
@@ -84,25 +82,22 @@ def hexists(keyspace: Keyspace, argv: Argv) -> int:
 
 @command(arity=2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=UNORDERED)
 def hgetall(keyspace: Keyspace, argv: Argv) -> Reply:
-    hash_ = lookup_hash(keyspace, argv[1])
+    hash_ = _lookup_any(keyspace, argv[1])
     if hash_ is None:
         return MapReply([], [])
-    reply = MapReply(hash_.fields.items.copy(), hash_.values.copy())
-    return stepped_if_large(reply, hash_.payload_bytes)
+    return _reply(hash_, MapReply(hash_.all_fields(), hash_.all_values()))
 
 
 @command(arity=2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=UNORDERED)
 def hkeys(keyspace: Keyspace, argv: Argv) -> Reply:
-    hash_ = lookup_hash(keyspace, argv[1])
-    if hash_ is None:
-        return []
-    return stepped_if_large(hash_.fields.items.copy(), hash_.payload_bytes)
+    hash_ = _lookup_any(keyspace, argv[1])
+    return [] if hash_ is None else _reply(hash_, hash_.all_fields())
 
 
 @command(arity=2, flags=READONLY, group="hash", keys=(1, 1, 1), access="RO access", tips=UNORDERED)
 def hvals(keyspace: Keyspace, argv: Argv) -> Reply:
-    hash_ = lookup_hash(keyspace, argv[1])
-    return [] if hash_ is None else stepped_if_large(hash_.values.copy(), hash_.payload_bytes)
+    hash_ = _lookup_any(keyspace, argv[1])
+    return [] if hash_ is None else _reply(hash_, hash_.all_values())
 
 
 @command(
@@ -110,14 +105,15 @@ def hvals(keyspace: Keyspace, argv: Argv) -> Reply:
 )
 def hincrby(keyspace: Keyspace, argv: Argv) -> int:
     increment = parse_int64(argv[3])
-    old = hget(keyspace, argv)
+    hash_ = _lookup_any(keyspace, argv[1])
+    old = None if hash_ is None else hash_.get(argv[2])
     number = 0 if old is None else int64_or_none(old)
     if number is None:
         raise CommandError(b"ERR hash value is not an integer")
     number += increment
     if not INT64_MIN <= number <= INT64_MAX:
         raise WouldOverflow
-    _set_number(keyspace, argv, b"%d" % number, b"hincrby")
+    _set_fields(keyspace, argv[1], hash_, [argv[2], b"%d" % number], b"hincrby")
     return number
 
 
@@ -128,40 +124,65 @@ def hincrbyfloat(keyspace: Keyspace, argv: Argv) -> bytes:
     increment = long_double.parse(argv[3])
     if increment is None:
         raise CommandError(b"ERR value is NaN or Infinity")
-    old = hget(keyspace, argv)
+    hash_ = _lookup_any(keyspace, argv[1])
+    old = None if hash_ is None else hash_.get(argv[2])
     try:
         number = long_double.parse(b"0" if old is None else old)
     except NotAFloat:
         raise CommandError(b"ERR hash value is not a float") from None
     result = long_double.render(long_double.add(number, increment))
-    _set_number(keyspace, argv, result, b"hincrbyfloat")
+    _set_fields(keyspace, argv[1], hash_, [argv[2], result], b"hincrbyfloat")
     return result
 
 
 def lookup_hash(keyspace: Keyspace, key: bytes) -> Hash | None:
-    """Return the hash at `key`, or None if the key does not exist.
+    """Return the hash at `key`, unpacked, or None if the key does not exist.
 
     Raises:
         WrongType: the key holds another type.
     """
-    value = keyspace.lookup(key)
+    value = keyspace.lookup_unpacked(key)
     if value is None or isinstance(value, Hash):
         return value
     raise WrongType
 
 
-def _set_number(keyspace: Keyspace, argv: Argv, number: bytes, event: bytes) -> None:
-    _lookup_or_create(keyspace, argv[1]).set(argv[2], number)
-    keyspace.modified(argv[1])
-    keyspace.notify(HASH, event, argv[1])
+def _lookup_any(keyspace: Keyspace, key: bytes) -> Hash | PackedHash | None:
+    """Like `lookup_hash`, but a packed hash may stay packed."""
+    value = keyspace.lookup_any_form(key)
+    if value is None or isinstance(value, (Hash, PackedHash)):
+        return value
+    raise WrongType
 
 
-def _lookup_or_create(keyspace: Keyspace, key: bytes) -> Hash:
-    hash_ = lookup_hash(keyspace, key)
+def _set_fields(
+    keyspace: Keyspace,
+    key: bytes,
+    hash_: Hash | PackedHash | None,
+    items: list[bytes],
+    event: bytes,
+) -> int:
+    """Store alternating fields and values in the hash at `key`; return how many fields are new."""
+    if isinstance(hash_, PackedHash) and not hash_.accepts(len(items) >> 1, items):
+        hash_ = cast(Hash, keyspace.unpack(key, hash_))
     if hash_ is None:
-        hash_ = Hash()
+        hash_ = new_packed_hash(items)
+        if hash_ is None:
+            hash_ = Hash()
+            hash_.set_all(items)
         keyspace.set(key, hash_)
-    return hash_
+        added = len(hash_)
+    elif len(items) == 2:
+        added = 1 if hash_.set(items[0], items[1]) else 0
+    else:
+        added = hash_.set_all(items)
+    keyspace.modified(key)
+    keyspace.notify(HASH, event, key)
+    return added
+
+
+def _reply(hash_: Hash | PackedHash, reply: Reply) -> Reply:
+    return stepped_if_large(reply, hash_.payload_bytes) if isinstance(hash_, Hash) else reply
 
 
 # Random fields and iteration
@@ -191,7 +212,5 @@ def hscan(keyspace: Keyspace, argv: Argv) -> Reply:
         return [b"0", []]
     options.parse(argv, 3)
     if hash_.encoding(keyspace.limits) == b"listpack":
-        return options.page_reply_with_values(
-            0, hash_.fields.items.copy(), hash_.values.copy(), bytes
-        )
+        return options.page_reply_with_values(0, hash_.all_fields(), hash_.all_values(), bytes)
     return options.reply_with_values(hash_.fields, hash_.values, bytes)

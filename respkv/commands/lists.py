@@ -1,6 +1,7 @@
 """List commands: push and pop, access by index or value, moves, and the blocking variants."""
 
 from functools import partial
+from typing import cast
 
 from respkv.commands.arguments import INT64_MIN, parse_int64, parse_natural
 from respkv.commands.common.blocking import (
@@ -17,33 +18,33 @@ from respkv.commands.table import BLOCKING, DENYOOM, FAST, NOSCRIPT, READONLY, W
 from respkv.errors import BadSyntax, CommandError, NoSuchKey, WrongArity, WrongType
 from respkv.keyspace.event_classes import GENERIC, LIST
 from respkv.keyspace.keyspace import Keyspace
-from respkv.keyspace.types.list import List
+from respkv.keyspace.packed.list import PackedList, new_packed_list
+from respkv.keyspace.types.list import List, bounds
+from respkv.keyspace.types.values import SMALL_ELEMENTS, Container
 from respkv.wire.reply import LARGE_BYTES, NULL_ARRAY, OK, ArrayInParts, Reply, stepped_if_large
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 
 @command(arity=-3, flags=WRITE | DENYOOM | FAST, group="list", keys=(1, 1, 1), access="RW insert")
 def lpush(keyspace: Keyspace, argv: Argv) -> int:
-    return push(keyspace, argv[1], argv[2:], left=True)
+    return _push(keyspace, argv[1], _lookup_any(keyspace, argv[1]), argv[2:], left=True)
 
 
 @command(arity=-3, flags=WRITE | DENYOOM | FAST, group="list", keys=(1, 1, 1), access="RW insert")
 def rpush(keyspace: Keyspace, argv: Argv) -> int:
-    return push(keyspace, argv[1], argv[2:], left=False)
+    return _push(keyspace, argv[1], _lookup_any(keyspace, argv[1]), argv[2:], left=False)
 
 
 @command(arity=-3, flags=WRITE | DENYOOM | FAST, group="list", keys=(1, 1, 1), access="RW insert")
 def lpushx(keyspace: Keyspace, argv: Argv) -> int:
-    if lookup_list(keyspace, argv[1]) is None:
-        return 0
-    return push(keyspace, argv[1], argv[2:], left=True)
+    list_ = _lookup_any(keyspace, argv[1])
+    return 0 if list_ is None else _push(keyspace, argv[1], list_, argv[2:], left=True)
 
 
 @command(arity=-3, flags=WRITE | DENYOOM | FAST, group="list", keys=(1, 1, 1), access="RW insert")
 def rpushx(keyspace: Keyspace, argv: Argv) -> int:
-    if lookup_list(keyspace, argv[1]) is None:
-        return 0
-    return push(keyspace, argv[1], argv[2:], left=False)
+    list_ = _lookup_any(keyspace, argv[1])
+    return 0 if list_ is None else _push(keyspace, argv[1], list_, argv[2:], left=False)
 
 
 @command(arity=-2, flags=WRITE | FAST, group="list", keys=(1, 1, 1), access="RW access delete")
@@ -58,39 +59,51 @@ def rpop(keyspace: Keyspace, argv: Argv) -> Reply:
 
 @command(arity=2, flags=READONLY | FAST, group="list", keys=(1, 1, 1), access="RO")
 def llen(keyspace: Keyspace, argv: Argv) -> int:
-    list_ = lookup_list(keyspace, argv[1])
+    list_ = _lookup_any(keyspace, argv[1])
     return 0 if list_ is None else len(list_)
 
 
 def lookup_list(keyspace: Keyspace, key: bytes) -> List | None:
-    """Return the list at `key`, or None if the key does not exist.
+    """Return the list at `key`, unpacked, or None if the key does not exist.
 
     Raises:
         WrongType: the key holds another type.
     """
-    value = keyspace.lookup(key)
+    value = keyspace.lookup_unpacked(key)
     if value is None or isinstance(value, List):
         return value
     raise WrongType
 
 
-def push(keyspace: Keyspace, key: bytes, items: list[bytes], left: bool) -> int:
-    """Push items to the list at `key`, creating it if needed, and return its new length.
+def _lookup_any(keyspace: Keyspace, key: bytes) -> List | PackedList | None:
+    """Like `lookup_list`, but a packed list may stay packed."""
+    value = keyspace.lookup_any_form(key)
+    if value is None or isinstance(value, (List, PackedList)):
+        return value
+    raise WrongType
 
-    Raises:
-        WrongType: the key holds another type.
-    """
-    list_ = lookup_list(keyspace, key)
+
+def _push(
+    keyspace: Keyspace, key: bytes, list_: List | PackedList | None, items: list[bytes], left: bool
+) -> int:
+    """Push items to the list at `key`, creating it if needed, and return its new length."""
+    if isinstance(list_, PackedList) and not list_.accepts(len(items), items):
+        list_ = cast(List, keyspace.unpack(key, list_))
     if list_ is None:
-        list_ = List()
+        if len(items) <= SMALL_ELEMENTS:
+            list_ = new_packed_list(items[::-1] if left and len(items) > 1 else items)
+        if list_ is None:
+            list_ = List()
+            list_.push(items, left)
         keyspace.set(key, list_)
-    list_.push(items, left)
+    else:
+        list_.push(items, left)
     keyspace.modified(key)
     keyspace.notify(LIST, b"lpush" if left else b"rpush", key)
-    return list_.count
+    return len(list_)
 
 
-def _after_pop(keyspace: Keyspace, key: bytes, list_: List, left: bool) -> None:
+def _after_pop(keyspace: Keyspace, key: bytes, list_: Container, left: bool) -> None:
     """Record a pop: mark the key as modified, notify, and delete the list if it is empty."""
     keyspace.shrunk(key, list_, LIST, b"lpop" if left else b"rpop")
 
@@ -100,7 +113,7 @@ def _pop(keyspace: Keyspace, argv: Argv, left: bool) -> Reply:
         raise WrongArity(argv[0].lower())
     if len(argv) == 3:
         return _pop_count(keyspace, argv, left)
-    list_ = lookup_list(keyspace, argv[1])
+    list_ = _lookup_any(keyspace, argv[1])
     if list_ is None:
         return None
     item = list_.pop(left)
@@ -133,10 +146,12 @@ def _pop_count(keyspace: Keyspace, argv: Argv, left: bool) -> Reply:
 @command(arity=4, flags=READONLY, group="list", keys=(1, 1, 1), access="RO access")
 def lrange(keyspace: Keyspace, argv: Argv) -> Reply:
     first, last = parse_int64(argv[2]), parse_int64(argv[3])
-    list_ = lookup_list(keyspace, argv[1])
+    list_ = _lookup_any(keyspace, argv[1])
     if list_ is None:
         return []
-    start, end = list_.bounds(first, last)
+    start, end = bounds(len(list_), first, last)
+    if isinstance(list_, PackedList):
+        return list_.between(start, end)
     if end - start >= LONG_ITEMS:
         return ArrayInParts(end - start, list_.part(start, end).pop_part)
     items = list_.between(start, end)
@@ -204,7 +219,7 @@ def ltrim(keyspace: Keyspace, argv: Argv) -> str:
     list_ = lookup_list(keyspace, key)
     if list_ is None:
         return OK
-    start, end = list_.bounds(first, last)
+    start, end = bounds(len(list_), first, last)
     remaining = end - start
     keyspace.notify(LIST, b"ltrim", key)
     if remaining == 0:
@@ -295,7 +310,7 @@ def is_left(raw: bytes) -> bool:
     Raises:
         BadSyntax: the argument is neither.
     """
-    word = raw.upper()
+    word = raw if raw in (b"LEFT", b"RIGHT") else raw.upper()
     if word not in (b"LEFT", b"RIGHT"):
         raise BadSyntax
     return word == b"LEFT"
@@ -309,12 +324,13 @@ def move(
     Raises:
         WrongType: one of the keys holds another type.
     """
-    source = lookup_list(keyspace, source_key)
+    source = _lookup_any(keyspace, source_key)
     if source is None:
         return None
-    lookup_list(keyspace, key)  # check the type first: nothing below may fail
-    item = source.pop(from_left)
-    push(keyspace, key, [item], to_left)
+    # A second lookup of the same key could unpack it, and leave `source` detached.
+    destination = source if key == source_key else _lookup_any(keyspace, key)
+    item = source.pop(from_left)  # nothing below may fail
+    _push(keyspace, key, destination, [item], to_left)
     _after_pop(keyspace, source_key, source, from_left)
     return item
 
@@ -363,7 +379,7 @@ def brpoplpush(keyspace: Keyspace, argv: Argv) -> Reply:
 
 @serves("BLPOP", "BRPOP", type_name="list")
 def _serve_pop(keyspace: Keyspace, argv: Argv, key: bytes) -> Reply:
-    list_ = lookup_list(keyspace, key)
+    list_ = _lookup_any(keyspace, key)
     if list_ is None:
         return NOT_SERVED
     left = argv[0].upper() == b"BLPOP"

@@ -1,6 +1,7 @@
 """Set commands: membership, union, intersection and difference, random members, and SSCAN."""
 
 from itertools import chain, compress
+from typing import cast
 
 from respkv.commands.arguments import parse_natural, parse_positive
 from respkv.commands.common.incremental_algebra import (
@@ -27,6 +28,8 @@ from respkv.commands.table import (
 from respkv.errors import BadSyntax, CommandError, WrongType
 from respkv.keyspace.event_classes import GENERIC, SET
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.packed.forms import packed_if_small
+from respkv.keyspace.packed.set import PackedSet, new_packed_set
 from respkv.keyspace.types.set import Set, all_integers
 from respkv.wire.reply import Reply, SetReply, stepped_if_large
 from respkv.wire.streamed_reply import LONG_ITEMS
@@ -34,15 +37,19 @@ from respkv.wire.streamed_reply import LONG_ITEMS
 
 @command(arity=-3, flags=WRITE | DENYOOM | FAST, group="set", keys=(1, 1, 1), access="RW insert")
 def sadd(keyspace: Keyspace, argv: Argv) -> int:
-    key = argv[1]
-    set_ = lookup_set(keyspace, key)
+    key, members = argv[1], argv[2:]
+    set_ = _lookup_any(keyspace, key)
     if set_ is None:
-        set_ = Set()
-        set_.add_all(argv[2:])
+        set_ = new_packed_set(members)
+        if set_ is None:
+            set_ = Set()
+            set_.add_all(members)
         keyspace.set(key, set_)
         keyspace.notify(SET, b"sadd", key)
         return len(set_)
-    added = int(set_.add(argv[2])) if len(argv) == 3 else set_.add_all(argv[2:])
+    if isinstance(set_, PackedSet) and not set_.accepts(len(members), members):
+        set_ = cast(Set, keyspace.unpack(key, set_))
+    added = int(set_.add(members[0])) if len(members) == 1 else set_.add_all(members)
     if added:
         keyspace.modified(key)
         keyspace.notify(SET, b"sadd", key)
@@ -82,41 +89,52 @@ def smove(keyspace: Keyspace, argv: Argv) -> int:
 
 @command(arity=3, flags=READONLY | FAST, group="set", keys=(1, 1, 1), access="RO")
 def sismember(keyspace: Keyspace, argv: Argv) -> int:
-    set_ = lookup_set(keyspace, argv[1])
-    return int(set_ is not None and argv[2] in set_.members.positions)
+    set_ = _lookup_any(keyspace, argv[1])
+    return int(set_ is not None and set_.contains(argv[2]))
 
 
 @command(arity=-3, flags=READONLY | FAST, group="set", keys=(1, 1, 1), access="RO access")
 def smismember(keyspace: Keyspace, argv: Argv) -> list[int]:
-    set_ = lookup_set(keyspace, argv[1])
+    set_ = _lookup_any(keyspace, argv[1])
     if set_ is None:
         return [0] * (len(argv) - 2)
+    if isinstance(set_, PackedSet):
+        return [int(set_.contains(member)) for member in argv[2:]]
     positions = set_.members.positions
     return [int(member in positions) for member in argv[2:]]
 
 
 @command(arity=2, flags=READONLY | FAST, group="set", keys=(1, 1, 1), access="RO")
 def scard(keyspace: Keyspace, argv: Argv) -> int:
-    set_ = lookup_set(keyspace, argv[1])
+    set_ = _lookup_any(keyspace, argv[1])
     return 0 if set_ is None else len(set_)
 
 
 @command(arity=2, flags=READONLY, group="set", keys=(1, 1, 1), access="RO access", tips=UNORDERED)
 def smembers(keyspace: Keyspace, argv: Argv) -> Reply:
-    set_ = lookup_set(keyspace, argv[1])
+    set_ = _lookup_any(keyspace, argv[1])
     if set_ is None:
         return SetReply([])
-    return stepped_if_large(SetReply(set_.in_order(keyspace.limits)), set_.payload_bytes)
+    reply = SetReply(set_.in_order(keyspace.limits))
+    return stepped_if_large(reply, set_.payload_bytes) if isinstance(set_, Set) else reply
 
 
 def lookup_set(keyspace: Keyspace, key: bytes) -> Set | None:
-    """Return the set at `key`, or None if the key does not exist.
+    """Return the set at `key`, unpacked, or None if the key does not exist.
 
     Raises:
         WrongType: the key holds another type.
     """
-    value = keyspace.lookup(key)
+    value = keyspace.lookup_unpacked(key)
     if value is None or isinstance(value, Set):
+        return value
+    raise WrongType
+
+
+def _lookup_any(keyspace: Keyspace, key: bytes) -> Set | PackedSet | None:
+    """Like `lookup_set`, but a packed set may stay packed."""
+    value = keyspace.lookup_any_form(key)
+    if value is None or isinstance(value, (Set, PackedSet)):
         return value
     raise WrongType
 
@@ -173,7 +191,7 @@ def sunionstore(keyspace: Keyspace, argv: Argv) -> int:
     if not sets:
         return _store(keyspace, argv[1], [], b"sunionstore")
     union = sets[0].of_union(sets[1:])
-    keyspace.set(argv[1], union)
+    keyspace.set(argv[1], packed_if_small(union))
     keyspace.notify(SET, b"sunionstore", argv[1])
     return len(union)
 
@@ -268,7 +286,7 @@ def _store(keyspace: Keyspace, key: bytes, members: list[bytes], event: bytes) -
     if members:
         set_ = Set()
         set_.extend(members)
-        keyspace.set(key, set_)
+        keyspace.set(key, packed_if_small(set_))
         keyspace.notify(SET, event, key)
     elif keyspace.contains(key):
         keyspace.delete(key)

@@ -60,7 +60,7 @@ def value_digest(value: Value, has_deadline: bool, digest: int = EMPTY) -> int:
     """Return the digest of a value, mixed into `digest`."""
     if isinstance(value, Container):
         digest = _mixed(digest, _REDIS_TYPES[value.type_code].to_bytes(4, "big"))
-        digest = _of_container(digest, value)
+        digest = _of_container(digest, value.unpacked())
     else:
         digest = _mixed(_mixed(digest, (0).to_bytes(4, "big")), bytes(value))
     if has_deadline:

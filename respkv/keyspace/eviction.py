@@ -21,7 +21,7 @@ def has_victims(keyspace: Keyspace, policy: str) -> bool:
     """Return whether there is any key that the policy allows to evict."""
     if policy.startswith("allkeys"):
         return any([bool(database.keys) for database in keyspace.databases])
-    return any([bool(database.deadlines.by_key) for database in keyspace.databases])
+    return any([database.deadlines.count > 0 for database in keyspace.databases])
 
 
 def choose_victims(
@@ -31,7 +31,7 @@ def choose_victims(
     volatile = policy.startswith("volatile")
     count = 0
     for database in keyspace.databases:
-        count += len(database.deadlines.by_key) if volatile else len(database.keys)
+        count += database.deadlines.count if volatile else len(database.keys)
     if not count:
         return []
     mean_bytes = max(1, keyspace.used_bytes() // max(1, sum_keys(keyspace)))
@@ -40,7 +40,7 @@ def choose_victims(
     sampled = min(keys * per_key + samples, SAMPLED_MAX)
     candidates: list[Candidate] = []
     for db, database in enumerate(keyspace.databases):
-        size = len(database.deadlines.by_key) if volatile else len(database.keys)
+        size = database.deadlines.count if volatile else len(database.keys)
         if size:
             share = max(1, sampled * size // count)
             candidates += _candidates(keyspace, db, database, policy, share, rng)
@@ -65,11 +65,11 @@ def _candidates(
 ) -> list[Candidate]:
     deadlines = database.deadlines
     if policy == "volatile-ttl":
-        return [(deadlines.by_key[key], db, key) for key in deadlines.earliest(count)]
+        return [(deadlines.get(key) or 0, db, key) for key in deadlines.earliest(count)]
     keys = database.keys
     sampled = {keys[rng.below(len(keys))]: None for _ in range(count)}
     if policy.startswith("volatile"):
-        sampled = {key: None for key in sampled if key in deadlines.by_key}
+        sampled = {key: None for key in sampled if deadlines.get(key) is not None}
         if len(sampled) < count:
             for key in deadlines.sample(count - len(sampled), SAMPLES_PER_BUCKET, rng):
                 sampled[key] = None

@@ -7,6 +7,8 @@ key's hash selects its bucket and a *tag*; the bucket stores a record of tag and
 
 from typing import TYPE_CHECKING, Final
 
+from respkv.keyspace.word_array import COMPILED
+
 if TYPE_CHECKING:
     from mypy_extensions import i64
 
@@ -26,46 +28,61 @@ class Tier:
     def __init__(self, first: int) -> None:
         self.first = first
         self.end = TIER_GROWTH * first
-        self.buckets: list[bytearray | None] = [None] * ((self.end - first) // BUCKET_RECORDS)
+        self.buckets: list[bytes] = [b""] * ((self.end - first) // BUCKET_RECORDS)
 
-    def insert(self, hashed: int, position: int) -> None:
+    def insert(self, hashed: "i64", position: "i64") -> None:
         """Add the record of a key with this hash."""
         number = (hashed >> TAG_BITS) % len(self.buckets)
-        record = (hashed & TAG_MASK | position << TAG_BITS).to_bytes(RECORD_BYTES, "little")
-        bucket = self.buckets[number]
-        if bucket is None:
-            self.buckets[number] = bytearray(record)
-        else:
-            bucket += record
+        record: int = hashed & TAG_MASK | position << TAG_BITS
+        self.buckets[number] += record.to_bytes(RECORD_BYTES, "little")
 
-    def find(self, hashed: int, key: bytes, keys: list[bytes], removes: bool) -> int:
+    def find(self, hashed: "i64", key: bytes, keys: list[bytes], removes: bool) -> int:
         """Return a key's position, -1 if it is not in this tier; `removes` deletes its record."""
         number = (hashed >> TAG_BITS) % len(self.buckets)
         bucket = self.buckets[number]
-        if bucket is None:
-            return -1
-        tag = (hashed & TAG_MASK).to_bytes(TAG_BYTES, "little")
-        at = bucket.rfind(tag)
+        at = _last_tagged(bucket, hashed & TAG_MASK, len(bucket))
         while at >= 0:
-            if at % RECORD_BYTES == 0:
-                position = _position_at(bucket, at + TAG_BYTES)
-                if keys[position] == key:
-                    if removes and len(bucket) == RECORD_BYTES:
-                        self.buckets[number] = None
-                    elif removes:
-                        del bucket[at : at + RECORD_BYTES]
-                    return position
-            at = bucket.rfind(tag, 0, at + TAG_BYTES - 1)
+            position = _position_at(bucket, at + TAG_BYTES)
+            if keys[position] == key:
+                if removes:
+                    start: int = at
+                    self.buckets[number] = bucket[:start] + bucket[start + RECORD_BYTES :]
+                return position
+            at = _last_tagged(bucket, hashed & TAG_MASK, at)
         return -1
 
 
-def _hash_of(key: bytes) -> int:
+def _last_tagged(bucket: bytes, tag: "i64", end: "i64") -> "i64":
+    """Return the offset of the last record before offset `end` that has this tag, or -1."""
+    if not COMPILED:
+        wanted = int(tag).to_bytes(TAG_BYTES, "little")
+        found = bucket.rfind(wanted, 0, end)
+        while found > 0 and found % RECORD_BYTES:
+            found = bucket.rfind(wanted, 0, found + TAG_BYTES - 1)
+        return found
+    at = end - RECORD_BYTES
+    while at >= 0:
+        low: i64 = bucket[at]
+        if low == tag & 0xFF:
+            middle: i64 = bucket[at + 1]
+            high: i64 = bucket[at + 2]
+            if low | middle << 8 | high << 16 == tag:
+                return at
+        at -= RECORD_BYTES
+    return -1
+
+
+def _hash_of(key: bytes) -> "i64":
     hashed: i64 = hash(key)
     return hashed & HASH_MASK
 
 
-def _position_at(bucket: bytearray, at: int) -> int:
-    return bucket[at] | bucket[at + 1] << 8 | bucket[at + 2] << 16 | bucket[at + 3] << 24
+def _position_at(bucket: bytes, at: "i64") -> "i64":
+    first: i64 = bucket[at]
+    second: i64 = bucket[at + 1]
+    third: i64 = bucket[at + 2]
+    fourth: i64 = bucket[at + 3]
+    return first | second << 8 | third << 16 | fourth << 24
 
 
 class KeyIndex:
@@ -87,11 +104,13 @@ class KeyIndex:
             self.append(key)
 
     def position(self, key: bytes) -> int:
-        """Return the position of an existing key."""
+        """Return the position of a key, -1 if it does not exist."""
+        if self.keys and self.keys[-1] == key:  # as when a new key gets its deadline
+            return len(self.keys) - 1
         return self._find(key, False)
 
-    def remove(self, key: bytes) -> None:
-        """Remove an existing key."""
+    def remove(self, key: bytes) -> int:
+        """Remove an existing key, and return the position that it had."""
         keys = self.keys
         position = self._find(key, True)
         if position != len(keys) - 1:
@@ -102,6 +121,7 @@ class KeyIndex:
         keys.pop()
         if self._tiers and 2 * len(keys) < self._tiers[-1].first:
             self._tiers.pop()
+        return position
 
     def free_some(self, count: int) -> int:
         """Drop about `count` references and return how many; the index is unusable afterwards."""
@@ -137,4 +157,4 @@ class KeyIndex:
             if position >= 0:
                 return position
             at -= 1
-        return self._first.pop(key) if removes else self._first[key]
+        return self._first.pop(key) if removes else self._first.get(key, -1)

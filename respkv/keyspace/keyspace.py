@@ -13,7 +13,7 @@ from zlib import crc32
 from respkv.clock import SeededRng, seed_of, shifted_ms
 from respkv.entry import SEMANTICS
 from respkv.errors import InvariantViolation, LogTimeBehind
-from respkv.keyspace import snapshot_format
+from respkv.keyspace import packing, snapshot_format
 from respkv.keyspace.blocked import BlockedCall, BlockedCallId, BlockedCalls
 from respkv.keyspace.cluster_wide.functions import Libraries
 from respkv.keyspace.cluster_wide.users import Users
@@ -21,9 +21,10 @@ from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.database import Database
 from respkv.keyspace.effects import Effects
 from respkv.keyspace.event_classes import EVICTED, EXPIRED, GENERIC, KEY_MISS, NEW
-from respkv.keyspace.expires import window_end_ms
+from respkv.keyspace.expires import Deadlines, window_end_ms
 from respkv.keyspace.lazyfree import HUGE_BYTES, LazyFreeQueue
 from respkv.keyspace.lru_lfu import AccessTracker
+from respkv.keyspace.packed.base import Packed
 from respkv.keyspace.strings.digests import StringHasher
 from respkv.keyspace.strings.shared import SharedStrings
 from respkv.keyspace.types.encoding_limits import Limits
@@ -128,6 +129,8 @@ class Keyspace:
         self.may_block = True
         if self.blocked.by_id or self.blocked.answered:
             self.blocked.begin_entry(term)
+        if self._database.unpacked_lately:  # bounds them also where no node runs, as in replay
+            packing.pack_surplus(self._database, packing.UNPACKED_MAX, packing.UNPACKED_MAX)
         self.select(0)
 
     def select(self, db: int) -> None:
@@ -144,9 +147,12 @@ class Keyspace:
         self._database: Database = database
         self._values: dict[bytes, Value] = database.values
         self._keys: list[bytes] = database.keys
-        self._deadlines: dict[bytes, int] = database.deadlines.by_key
+        self._deadlines: Deadlines = database.deadlines
         self._uncounted = database.uncounted
         self._counter_seed: Any = crc32(b"%d" % db)  # compiled, an int is boxed for each call
+        # The key that changed last, and its counter: the next command often changes it too.
+        self._changed_key: bytes = b""
+        self._changed_counter: int = self.counter_number(b"")
 
     def rng(self) -> SeededRng:
         """Return a random number generator for the current command; call it once per command.
@@ -164,11 +170,13 @@ class Keyspace:
     def lookup(self, key: bytes) -> Value | None:
         """Return the value of `key`, None when it is absent or expired.
 
+        A small container may be `Packed`, which suits callers that need only its type or length.
+
         Raises:
             LogTimeBehind: not applying, and the key has expired only by the leader's clock.
         """
         value = self._values.get(key)
-        if value is None or (self._deadlines and key in self._deadlines and self._expired(key)):
+        if value is None or (self._deadlines.count and self._expired(key)):
             if not self.applying:
                 self.misses += 1
                 self.notify(KEY_MISS, b"keymiss", key)
@@ -178,6 +186,31 @@ class Keyspace:
         if self.accesses is not None:
             self.accesses.touch(self._database.accesses, key, self.leader_ms)
         return value
+
+    def lookup_any_form(self, key: bytes) -> Value | None:
+        """Like `lookup`, for a handler that uses the elements in either form; hot values unpack.
+
+        Looking up the same key again may unpack it, so use only the latest result.
+        """
+        value = self.lookup(key)
+        if isinstance(value, Packed):
+            return self.unpack(key, value) if value.warm(self.leader_ms) else value
+        if isinstance(value, Container):
+            value.heat = 1
+        return value
+
+    def lookup_unpacked(self, key: bytes) -> Value | None:
+        """Like `lookup`, but unpack a packed value; it stays so at least until the handler ends."""
+        value = self.lookup(key)
+        if isinstance(value, Packed):
+            return self.unpack(key, value)
+        if isinstance(value, Container):
+            value.heat = 1
+        return value
+
+    def unpack(self, key: bytes, value: Packed) -> Container:
+        """Replace the packed value at `key` by its unpacked form, and return that."""
+        return packing.unpack(self._database, key, value)
 
     def peek(self, key: bytes) -> Value | None:
         """Like `lookup`, but without updating the key's LRU/LFU data."""
@@ -189,7 +222,7 @@ class Keyspace:
 
     def contains(self, key: bytes) -> bool:
         """Return whether `key` exists; raises like `lookup`, but updates no LRU/LFU data."""
-        if key not in self._values or (key in self._deadlines and self._expired(key)):
+        if key not in self._values or (self._deadlines.count and self._expired(key)):
             if not self.applying:
                 self.misses += 1
                 self.notify(KEY_MISS, b"keymiss", key)
@@ -200,6 +233,9 @@ class Keyspace:
 
     def set(self, key: bytes, value: Value, keeps_deadline: bool = False) -> None:
         """Store `value`, replacing any other; remove the deadline unless `keeps_deadline`."""
+        self._put(key, value, keeps_deadline, not keeps_deadline)
+
+    def _put(self, key: bytes, value: Value, keeps_deadline: bool, is_access: bool) -> None:
         old = self._values.get(key)
         growth = len(value) if type(value) is bytes else 0
         if old is None:
@@ -211,9 +247,9 @@ class Keyspace:
                 growth -= len(old)
             elif old is not value:
                 self._database.discount(key, old)
-                self._lazy_free.add_value(old)
-            if self._deadlines and not keeps_deadline:
-                self._database.deadlines.remove(key)
+                self._release(old)
+            if self._deadlines.count and not keeps_deadline:
+                self._deadlines.remove(key)
         if growth:
             self._database.used_bytes += growth
             if growth < -HUGE_BYTES and type(old) is bytes:
@@ -222,7 +258,7 @@ class Keyspace:
             self._database.count(key, value)
         self._values[key] = value
         self._count_change(key)
-        if self.accesses is not None and (old is None or not keeps_deadline):
+        if self.accesses is not None and (old is None or is_access):
             self.accesses.touch(self._database.accesses, key, self.leader_ms)
         if self.changed is not None:
             self.changed.append(key)
@@ -260,16 +296,16 @@ class Keyspace:
         """Remove `key`, expired or not; return whether it was there."""
         if key not in self._values:
             return False
-        self._lazy_free.add_value(self._unlink(key))
+        self._release(self._unlink(key))
         return True
 
     def store(self, db: int, key: bytes, value: Value, deadline_ms: int | None) -> None:
         """Store `value` at `key` of any database, with a deadline or without."""
         selected_db = self.db_index
         self.select(db)
-        self.set(key, value)
+        self._put(key, value, deadline_ms is not None, True)
         if deadline_ms is not None:
-            self._database.deadlines.set(key, deadline_ms)
+            self._deadlines.set(key, deadline_ms)
         self.select(selected_db)
 
     def contains_in(self, db: int, key: bytes) -> bool:
@@ -297,9 +333,9 @@ class Keyspace:
             database.discount(key, value)
         if database.accesses:
             database.accesses.pop(key, None)
-        database.positions.remove(key)
-        if self._deadlines:
-            database.deadlines.remove(key)
+        position = database.positions.remove(key)
+        if self._deadlines.count:
+            self._deadlines.key_removed(key, position)
         if not has_expired or self.semantics < WATCH_EXPIRY_SEMANTICS:
             self._count_change(key)
         if self.changed is not None:
@@ -307,6 +343,11 @@ class Keyspace:
         if self._blocked_keys:
             self.blocked.mark_gone(self.db_index, key)
         return value
+
+    def _release(self, value: Value) -> None:
+        """Pass a removed value to lazy free, unless it is certainly small."""
+        if len(value) > HUGE_BYTES if type(value) is bytes else not isinstance(value, Packed):
+            self._lazy_free.add_value(value)
 
     # --- deadlines ---------------------------------------------------------------------------
 
@@ -324,14 +365,14 @@ class Keyspace:
 
     def set_deadline(self, key: bytes, deadline_ms: int) -> None:
         """Make an existing key expire once now > `deadline_ms`, which is not negative."""
-        self._database.deadlines.set(key, deadline_ms)
+        self._deadlines.set(key, deadline_ms)
         self._count_change(key)
         if self.changed is not None:
             self.changed.append(key)
 
     def persist(self, key: bytes) -> bool:
         """Remove the deadline of `key`; return whether it had one."""
-        if not self._database.deadlines.remove(key):
+        if not self._deadlines.remove(key):
             return False
         self._count_change(key)
         if self.changed is not None:
@@ -342,7 +383,7 @@ class Keyspace:
         """Return when the next sweep is due, up to 1 s after the earliest deadline."""
         window = -1
         for database in self.databases:
-            if database.deadlines.by_key:
+            if database.deadlines.count:
                 first = database.deadlines.first_window()
                 if window < 0 or first < window:
                     window = first
@@ -355,7 +396,7 @@ class Keyspace:
         while removed < keys_max:
             window, db = -1, 0
             for number, database in enumerate(self.databases):
-                if database.deadlines.by_key:
+                if database.deadlines.count:
                     first = database.deadlines.first_window()
                     if window < 0 or first < window:
                         window, db = first, number
@@ -367,21 +408,22 @@ class Keyspace:
         return removed
 
     def _sweep_window(self, window: int, keys_max: int) -> int:
-        deadlines = self._database.deadlines
         removed = 0
-        while removed < keys_max and deadlines.holds(window):
-            key = deadlines.pop_last(window)
-            self._lazy_free.add_value(self._unlink(key, has_expired=True))
+        while removed < keys_max and (key := self._deadlines.last_key(window)) is not None:
+            self._release(self._unlink(key, has_expired=True))
             self.notify(EXPIRED, b"expired", key)
             removed += 1
         self.expired += removed
         return removed
 
     def _expired(self, key: bytes) -> bool:
-        deadline_ms = self._deadlines[key]
+        latest_ms = self.leader_ms if self.leader_ms > self.now_ms else self.now_ms
+        deadline_ms = self._deadlines.if_due(key, latest_ms)
+        if deadline_ms < 0:
+            return False
         if deadline_ms < self.now_ms:
             if self.applying:
-                self._lazy_free.add_value(self._unlink(key, has_expired=True))
+                self._release(self._unlink(key, has_expired=True))
                 self.notify(EXPIRED, b"expired", key)
                 self.expired += 1
             return True
@@ -416,7 +458,7 @@ class Keyspace:
         start, end = self._scanned(cursor, count)
         found = self._keys[start:end]
         found.reverse()
-        if self._deadlines:
+        if self._deadlines.count:
             found = [key for key in found if self.contains(key)]
         return start, found
 
@@ -439,7 +481,7 @@ class Keyspace:
 
     def all_keys(self) -> list[bytes]:
         """Return every key that has not expired."""
-        if self._deadlines:
+        if self._deadlines.count:
             return [key for key in list(self._keys) if self.contains(key)]
         return list(self._keys)
 
@@ -451,19 +493,15 @@ class Keyspace:
         Raises:
             LogTimeBehind: not applying, and more of them may have expired by the leader's clock.
         """
-        if self._deadlines and self.leader_ms > self.now_ms:
-            window = self._database.deadlines.first_window()
+        if self._deadlines.count and self.leader_ms > self.now_ms:
+            window = self._deadlines.first_window()
             if window_end_ms(window - 1) < self.leader_ms:
                 raise LogTimeBehind
         return self._keys[start:end]
 
     def live(self, keys: list[bytes]) -> list[bytes]:
         """Filter a result of `copy_keys` down to the keys that have not expired by log time."""
-        deadlines = self._deadlines
-        if not deadlines:
-            return keys
-        now_ms = self.now_ms
-        return [key for key in keys if deadlines.get(key, now_ms) >= now_ms]
+        return self._deadlines.unexpired(keys, self.now_ms)
 
     def flush(self, db: int) -> int:
         """Empty one database and return how many keys it had; `free_some` frees them later."""
@@ -537,8 +575,8 @@ class Keyspace:
             if database.uncounted:
                 database.count_changed()
             total += database.used_bytes
-            if database.deadlines.by_key:
-                total += DEADLINE_BYTES * len(database.deadlines.by_key)
+            if database.deadlines.count:
+                total += DEADLINE_BYTES * database.deadlines.count
                 total += BUCKET_BYTES * database.deadlines.buckets()
         return total
 
@@ -616,10 +654,14 @@ class Keyspace:
 
     def watched(self, db: int, key: bytes) -> Watched:
         """Return the WATCH state of a key, for a later `has_changed`."""
-        deadline_ms = self.databases[db].deadlines.by_key.get(key, -1)
+        deadline_ms = self.databases[db].deadlines.get(key)
         # The key may already have expired, swept or not. Under semantics 3 only the removal counts
         # as a change.
-        if deadline_ms < self.now_ms or self.semantics < WATCH_EXPIRY_SEMANTICS:
+        if (
+            deadline_ms is None
+            or deadline_ms < self.now_ms
+            or self.semantics < WATCH_EXPIRY_SEMANTICS
+        ):
             deadline_ms = -1
         return db, key, self.counter(db, key), deadline_ms
 
@@ -640,7 +682,10 @@ class Keyspace:
         return _crc32(key, self._counter_seed) & COUNTER_MASK
 
     def _count_change(self, key: bytes) -> None:
-        number = self.counter_number(key)
+        if key != self._changed_key:
+            self._changed_key = key
+            self._changed_counter = _crc32(key, self._counter_seed) & COUNTER_MASK
+        number = self._changed_counter
         self.counters[number] = self.counters[number] + 1
 
     def _count_keys_of(self, *dbs: int) -> None:
@@ -658,8 +703,7 @@ class Keyspace:
 
     def _live_keys(self, db: int) -> list[bytes]:
         database = self.databases[db]
-        deadlines, now_ms = database.deadlines.by_key, self.now_ms
-        return [key for key in database.keys if deadlines.get(key, now_ms) >= now_ms]
+        return database.deadlines.unexpired(database.keys, self.now_ms)
 
     # --- snapshots and digests ---------------------------------------------------------------
 

@@ -4,9 +4,10 @@ Releasing the last reference to a million objects takes 100 ms or more.
 """
 
 from ctypes import byref, c_int, c_ssize_t, c_void_p, py_object, pythonapi
-from typing import Final
+from typing import Any, Final
 
 from respkv.keyspace.database import Database
+from respkv.keyspace.expires import Deadlines
 from respkv.keyspace.key_index import KeyIndex
 from respkv.keyspace.strings.long_string import Block, LongString
 from respkv.keyspace.types.values import Container, Value
@@ -19,10 +20,9 @@ class LazyFreeQueue:
     """Dropped values and databases; each `free_some` call releases a bounded amount."""
 
     def __init__(self) -> None:
-        self._keys: list[KeyIndex] = []
+        self._indexes: list[KeyIndex | Deadlines] = []
         self._values: list[dict[bytes, Value]] = []
-        self._dicts: list[dict[bytes, int]] = []
-        self._windows: list[dict[int, dict[bytes, None]]] = []
+        self._dicts: list[dict[bytes, Any]] = []
         self._containers: list[Container] = []
         self._strings: list[HugeString] = []
         self._blocks: list[dict[int, Block]] = []
@@ -39,12 +39,10 @@ class LazyFreeQueue:
 
     def add_database(self, database: Database) -> None:
         """Queue an entire database that was replaced by an empty one."""
-        self._keys.append(database.positions)
+        self._indexes += (database.positions, database.deadlines)
         self._values.append(database.values)
-        self._dicts.append(database.deadlines.by_key)
-        self._dicts.append(database.accesses)
-        self._dicts.append(database.grown_bytes)
-        self._windows.append(database.deadlines.detach_buckets())
+        self._dicts += (database.accesses, database.grown_bytes)
+        self._dicts += (database.unpacked_earlier, database.unpacked_lately)
 
     def free_some(self, items: int) -> bool:
         """Drop about `items` references; return whether any are left."""
@@ -62,15 +60,13 @@ class LazyFreeQueue:
                 items -= self._free_blocks(items)
             elif self._values:
                 items -= self._free_values(items)
-            elif self._keys:
-                freed = self._keys[-1].free_some(items)
+            elif self._indexes:
+                freed = self._indexes[-1].free_some(items)
                 if freed == 0:
-                    self._keys.pop()
+                    self._indexes.pop()
                 items -= freed + 1
             elif self._dicts:
                 items -= _pop_some(self._dicts, items)
-            elif self._windows:
-                items -= self._free_windows(items)
             else:
                 return False
         return True
@@ -93,21 +89,8 @@ class LazyFreeQueue:
             blocks.popitem()
         return items
 
-    def _free_windows(self, items: int) -> int:
-        buckets = self._windows[-1]
-        if not buckets:
-            self._windows.pop()
-            return 1
-        window, bucket = buckets.popitem()
-        for freed in range(items):
-            if not bucket:
-                return freed + 1
-            bucket.popitem()
-        buckets[window] = bucket
-        return items
 
-
-def _pop_some(dicts: list[dict[bytes, int]], items: int) -> int:
+def _pop_some(dicts: list[dict[bytes, Any]], items: int) -> int:
     entries = dicts[-1]
     for freed in range(items):
         if not entries:

@@ -26,12 +26,13 @@ from typing import Final
 
 from respkv.errors import InvariantViolation
 from respkv.keyspace.database import Database
+from respkv.keyspace.packed.forms import load_container
 from respkv.keyspace.strings.digests import StringHasher
 from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import CONTIGUOUS_PACKER, Packer, unpack_items
 from respkv.keyspace.strings.shared import SharedStrings, unpack_long
 from respkv.keyspace.types.memory_estimate import KEY_BYTES
-from respkv.keyspace.types.values import LOADERS, Container, Value
+from respkv.keyspace.types.values import Container, Value
 
 VERSION: Final = 1
 CHUNK_BYTES: Final = 64 << 10
@@ -176,15 +177,13 @@ class Reader:
         elif kind == b"C":
             _, db, type_code, key_size = _CONTAINER.unpack_from(chunk)
             start = _CONTAINER.size + key_size
-            value = LOADERS[type_code](chunk[start:], self._shared)
+            value = load_container(type_code, chunk[start:], self._shared)
             _append(databases[db], chunk[_CONTAINER.size : start], value)
         elif kind == b"D":
             _, db, count = _COUNTED.unpack_from(chunk)
-            database = databases[db]
             positions = unpack_from(f"<{count}I", chunk, _COUNTED.size)
-            deadlines = list(unpack_from(f"<{count}Q", chunk, _COUNTED.size + 4 * count))
-            keys = database.keys
-            database.deadlines.restore([keys[position] for position in positions], deadlines)
+            deadlines = unpack_from(f"<{count}Q", chunk, _COUNTED.size + 4 * count)
+            databases[db].deadlines.restore(positions, deadlines)
         elif kind == b"T":
             self._shared.append(chunk[1:])
         elif kind == b"L":
@@ -210,10 +209,9 @@ def _read_strings(chunk: bytes, databases: list[Database], shared: list[bytes]) 
     database.used_bytes += sum(map(len, parts)) + KEY_BYTES * count
 
 
-def _deadlines(db: int, keys: list[bytes], database: Database) -> bytes:
-    count = len(keys)
-    positions = list(map(database.positions.position, keys))
-    deadlines = [database.deadlines.by_key[key] for key in keys]
+def _deadlines(db: int, positions: list[int], database: Database) -> bytes:
+    count = len(positions)
+    deadlines = [database.deadlines.at(position) for position in positions]
     return _COUNTED.pack(b"D", db, count) + pack(f"<{count}I{count}Q", *positions, *deadlines)
 
 

@@ -433,7 +433,7 @@ def _keyspace(node: Node) -> Fields:
         if replica.leads or not node.in_cluster_mode:
             for number, db in enumerate(replica.keyspace.databases):
                 keys[number] = keys.get(number, 0) + len(db.keys)
-                expires[number] = expires.get(number, 0) + len(db.deadlines.by_key)
+                expires[number] = expires.get(number, 0) + db.deadlines.count
     return {
         f"db{number}": f"keys={count},expires={expires[number]},avg_ttl=0"
         for number, count in keys.items()

@@ -47,6 +47,7 @@ from respkv.node.runtime.asyncio_runtime import NodeRuntime
 from respkv.node.runtime.fsync import Syncer
 from respkv.node.runtime.legacy_script_warning import warn_at_start
 from respkv.node.runtime.no_peers import NoPeers
+from respkv.node.runtime.packer import keep_packing
 from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.log_writer import LogWriter
@@ -345,6 +346,7 @@ class Process:
             if self._cluster is not None and self._cluster.membership.is_shared:
                 raise MemberDamaged(damage, self._cluster.membership.node_id) from None
             raise
+        self.spawn(keep_packing(self.node.replicas, self._runtime))
         if self._cluster is not None:
             await asyncio.gather(self._tick(), self._ready_with_leaders(self._cluster))
         await self._tick()

@@ -18,6 +18,7 @@ from typing import Final
 from respkv.clock import Clock, Rng
 from respkv.keyspace.eviction import choose_victims, has_victims
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.packing import pack_some
 from respkv.keyspace.types.memory_estimate import KEYSPACE_BYTES, memory_of
 from respkv.replica.replica import Replica
 
@@ -25,6 +26,7 @@ EVICTED_MAX: Final = 1_000  # keys per round; choosing and applying them takes a
 EXCESS_MAX: Final = 8  # growth is refused above limit + limit / 8, or + EXCESS_BYTES if more
 EXCESS_BYTES: Final = 4 << 20
 OWED_MS: Final = 1_000  # stop relying on a leader that has evicted nothing for this long
+LIMIT_BYTES_PER_UNPACKED: Final = 32 << 10  # leaves small unpacked values about 5 % of the limit
 
 NO_EVICTION: Final = "noeviction"
 
@@ -88,6 +90,8 @@ class MemoryGuard:
     def end_turn(self) -> None:
         """Decide whether to refuse growth during the next turn, and start evictions."""
         excess = self.used_bytes() - self.limit_bytes if self.limit_bytes else 0
+        if excess > 0 and self._pack_surplus():
+            excess = self.used_bytes() - self.limit_bytes
         if excess <= 0:
             self._refuse(False)
             return
@@ -103,6 +107,21 @@ class MemoryGuard:
         excess_max = max(self.limit_bytes // EXCESS_MAX, EXCESS_BYTES)
         self._refuse(not shrinking or excess > excess_max)
         self._evict(shrinking, excess)
+
+    def _pack_surplus(self) -> bool:
+        """Pack small values before keys are evicted or writes refused; return whether any were.
+
+        A cache is always at its limit, so it may keep a share unpacked for its hot values.
+        """
+        replicas = self._replicas()
+        found = False
+        for replica in replicas:
+            databases = replica.keyspace.databases
+            if any([database.unpacked_count() for database in databases]):
+                share = self.limit_bytes // LIMIT_BYTES_PER_UNPACKED // len(replicas)
+                evicts = self.policy != NO_EVICTION and has_victims(replica.keyspace, self.policy)
+                found |= pack_some(databases, share if evicts else 0, None)
+        return found
 
     def _evict(self, replicas: list[Replica], excess: int) -> None:
         """Evict the share of the partitions led here; other leaders evict theirs."""

@@ -31,6 +31,17 @@ def test_leaders_evict_and_every_replica_shrinks(cluster: SimulatedCluster) -> N
     assert min(map(used_bytes, cluster.nodes)) > before + 300_000
 
 
+def test_reads_that_unpack_small_values_cause_no_refusal(cluster: SimulatedCluster) -> None:
+    keys = [f"k{number}" for number in range(100)]
+    with cluster.nodes[0].redis_cluster() as client:
+        for key in keys:
+            client.zadd(key, {"a": 1, "b": 2})
+        limit(cluster, max(map(used_bytes, cluster.nodes)) + 10_000, "noeviction")
+        assert [client.zrank(key, "b") for key in keys] == [1] * len(keys)
+        assert all(client.zadd(key, {"c": 3}) for key in keys[:20])
+    limit(cluster, 0, "noeviction")
+
+
 def test_the_leader_refuses_and_others_still_redirect(cluster: SimulatedCluster) -> None:
     limit(cluster, 1, "noeviction")
     first_words = [str(node.call("SET", "k", "v")).split()[0] for node in cluster.nodes]

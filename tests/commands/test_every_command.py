@@ -94,11 +94,10 @@ def redis_digest(ours: Ours) -> bytes:
 
     def keys_of(db: int) -> list[tuple[bytes, Value, bool]]:
         database = ours.keyspace.databases[db]
-        deadlines = database.deadlines.by_key
+        deadlines = database.deadlines
         return [
-            (key, value, key in deadlines)
-            for key, value in database.values.items()
-            if deadlines.get(key, ours.keyspace.now_ms) >= ours.keyspace.now_ms
+            (key, database.values[key], deadlines.get(key) is not None)
+            for key in deadlines.unexpired(database.keys, ours.keyspace.now_ms)
         ]
 
     return b"+%b\r\n" % shown(dataset_digest(16, keys_of)).encode()

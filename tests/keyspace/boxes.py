@@ -12,6 +12,7 @@ class Box(Container):
     type_name = "box"
 
     def __init__(self, items: list[bytes]) -> None:
+        super().__init__()
         self.items = items
 
     def __len__(self) -> int:

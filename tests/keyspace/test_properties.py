@@ -64,8 +64,9 @@ def check(keyspace: Keyspace) -> None:
         assert set(database.keys) == set(database.values)
         assert all(database.positions.position(key) == at for at, key in enumerate(database.keys))
         deadlines = database.deadlines
-        assert set(deadlines.by_key) <= set(database.values)
-        assert sorted(deadlines.in_order()) == sorted(deadlines.by_key)
+        expiring = [at for at in range(len(database.keys)) if deadlines.at(at) >= 0]
+        assert sorted(deadlines.in_order()) == expiring
+        assert deadlines.count == len(expiring)
 
 
 @settings(max_examples=150, deadline=None)

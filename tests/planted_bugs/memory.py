@@ -1,8 +1,20 @@
-"""Planted bugs in cache eviction and in snapshots under memory or CPU pressure."""
+"""Planted bugs in cache eviction, in packed values, and in snapshots under memory or CPU pressure."""
 
 from tests.planted_bugs.bug import PlantedBug
 
 BUGS = [
+    PlantedBug(
+        "packing forgets a set's high-water mark",
+        "keyspace/packed/set.py",
+        [("_packed(members, set_.peak_entries, ", "_packed(members, len(members), ")],
+        simulation="tests.simulation.data",
+    ),
+    PlantedBug(
+        "packed value is changed after it was unpacked",
+        "commands/lists.py",
+        [("source if key == source_key else _lookup_any(", "_lookup_any(")],
+        test="tests/keyspace/test_packing.py::test_a_list_that_gets_hot_while_it_rotates_stays_whole",
+    ),
     PlantedBug(
         "log cache is never evicted",
         "replica/replica.py",

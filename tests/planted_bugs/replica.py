@@ -71,7 +71,7 @@ from respkv.wire.run import encode_command
                 """\
             now_ms, batch = self.log_clock.now_ms(), self.proposals.current
             for db, database in enumerate(self.keyspace.databases):
-                expired = [key for key, at in database.deadlines.by_key.items() if at < now_ms]
+                expired = [k for k in database.keys if 0 <= database.deadlines.if_due(k, now_ms) < now_ms]
                 if expired:
                     argv = [b"DEL", *expired]
                     batch.select(db)

@@ -3,7 +3,7 @@
 python -m tests.simulation.data [--seed N | --seeds A..B] [--seconds 60]
 
 Crashes, snapshots and leader changes occur between and within command sequences. Every few entries,
-the replicas of a partition must have the same digest.
+the replicas of a partition must have the same digest, although each packs other values.
 """
 
 import sys

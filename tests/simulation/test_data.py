@@ -11,6 +11,7 @@ def test_replicas_stay_identical_under_all_faults() -> None:
         return (
             counts["commands of every type answered"] > 100
             and counts["digests compared"] > 20
+            and min(counts["values packed"], counts["values unpacked"]) > 20
             and counts["snapshots built"] > 0
             and counts["kills"] + counts["power losses"] > 0
         )

@@ -183,6 +183,9 @@ class LexRange(Range):
 
 def _bound(raw: bytes) -> float:
     """Parse a score bound as plain strtod does: up to the first NUL byte; "" is 0."""
+    whole = short_number(raw)
+    if whole >= 0:
+        return float(whole)
     raw = raw.partition(b"\0")[0]
     number = strtod(raw) if raw else 0.0
     if number is None:

@@ -7,6 +7,7 @@ from respkv.commands.table import ASKING, DENYOOM, EXPANDS, READONLY, VARIES, WR
 from respkv.errors import BadSyntax, BusyKey, CommandError
 from respkv.keyspace.event_classes import GENERIC
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.packed.forms import packed_if_small
 from respkv.keyspace.rdb.containers import neutral_of, shift_times, value_of
 from respkv.keyspace.rdb.payload import body_bytes, seal
 from respkv.keyspace.rdb.values import dump_value, load_value
@@ -34,7 +35,7 @@ def restore(keyspace: Keyspace, argv: Argv) -> str:
     if ttl_ms < 0:
         raise CommandError(b"ERR Invalid TTL value, must be >= 0")
     neutral = load_value(argv[3], body_bytes(argv[3]))
-    value = value_of(shift_times(neutral, -keyspace.clock_offset_ms))
+    value = packed_if_small(value_of(shift_times(neutral, -keyspace.clock_offset_ms)))
     now_ms = keyspace.to_unix_ms(keyspace.now_ms)
     deadline_ms = ttl_ms if options.absolute else now_ms + ttl_ms
     if ttl_ms and not now_ms < deadline_ms <= INT64_MAX:  # already expired, or overflows in Redis

@@ -81,7 +81,9 @@ def _attempts(
         if attempt:
             with ReadContext(keyspace, db):
                 source = key, keyspace.counter(db, key)
-                copy_steps = copy_incrementally(keyspace, keyspace.lookup(key), options, held)
+                copy_steps = copy_incrementally(
+                    keyspace, keyspace.lookup_unpacked(key), options, held
+                )
         elements = yield from copy_steps
         found = yield from _attempt(keyspace, db, source, elements, options, held)
         if found is not None:
@@ -90,7 +92,7 @@ def _attempts(
             yield 0
     with ReadContext(keyspace, db):
         return sort_without_yielding(
-            keyspace, elements_of(keyspace, keyspace.lookup(key), options), options
+            keyspace, elements_of(keyspace, keyspace.lookup_unpacked(key), options), options
         )
 
 

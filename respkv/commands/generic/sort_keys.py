@@ -6,6 +6,7 @@ from typing import Any, Final
 from respkv.commands.common.scores import in_range
 from respkv.errors import CommandError, WrongType
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.packed.hash import PackedHash
 from respkv.keyspace.types.encoding_limits import DEFAULT_LIMITS
 from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.list import List
@@ -148,7 +149,7 @@ class Pattern:
             return None
         value = keyspace.lookup(self.prefix + element + self.suffix)
         if self.field is not None:
-            return value.get(self.field) if isinstance(value, Hash) else None
+            return value.get(self.field) if isinstance(value, (Hash, PackedHash)) else None
         return None if value is None or isinstance(value, Container) else bytes(value)
 
 

@@ -34,7 +34,7 @@ class Operation:
         if options > len(argv):
             raise BadSyntax
         self.sources: list[Source] = [
-            source_of(keyspace.lookup(key)) for key in argv[position + 1 : options]
+            source_of(keyspace.lookup_unpacked(key)) for key in argv[position + 1 : options]
         ]
         self.aggregate: Callable[[float, float], float] = _sum
         self.adds: bool = True

@@ -11,6 +11,7 @@ from respkv.commands.zsets.algebra_incremental import (
 )
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.packed.forms import packed_if_small
 from respkv.keyspace.types.zset import zset_of
 from respkv.wire.reply import Pairs, Reply
 
@@ -69,7 +70,7 @@ def _reply(operation: Operation, result: dict[bytes, float]) -> Reply:
 
 def _store(keyspace: Keyspace, key: bytes, result: dict[bytes, float], event: bytes) -> int:
     if result:
-        keyspace.set(key, zset_of(list(result), list(result.values())))
+        keyspace.set(key, packed_if_small(zset_of(list(result), list(result.values()))))
         keyspace.notify(SORTED_SET, event, key)
     elif keyspace.delete(key):
         keyspace.notify(GENERIC, b"del", key)

@@ -1,7 +1,7 @@
 """Basic sorted set commands: ZADD, ZINCRBY, ZREM, scores, ranks, counts, ZRANDMEMBER, ZSCAN."""
 
 from math import isnan
-from typing import Final
+from typing import Final, cast
 
 from respkv.commands.common.random_picks import parse_picks, picks
 from respkv.commands.common.scan_options import scan_options
@@ -11,6 +11,7 @@ from respkv.commands.table import DENYOOM, FAST, READONLY, VARIES, WRITE, Argv, 
 from respkv.errors import BadSyntax, CommandError, WrongType
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.packed.zset import PackedZSet, new_packed_zset
 from respkv.keyspace.types.indexed_set import BULK
 from respkv.keyspace.types.zset import ZSet
 from respkv.keyspace.types.zset_index import REMOVED_SINGLY
@@ -57,13 +58,13 @@ def zrem(keyspace: Keyspace, argv: Argv) -> int:
 
 @command(arity=3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access")
 def zscore(keyspace: Keyspace, argv: Argv) -> float | None:
-    zset = lookup_zset(keyspace, argv[1])
+    zset = lookup_any_zset(keyspace, argv[1])
     return None if zset is None else zset.score(argv[2])
 
 
 @command(arity=-3, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO access")
 def zmscore(keyspace: Keyspace, argv: Argv) -> list[float | None]:
-    zset = lookup_zset(keyspace, argv[1])
+    zset = lookup_any_zset(keyspace, argv[1])
     if zset is None:
         return [None] * (len(argv) - 2)
     return [zset.score(member) for member in argv[2:]]
@@ -71,7 +72,7 @@ def zmscore(keyspace: Keyspace, argv: Argv) -> list[float | None]:
 
 @command(arity=2, flags=READONLY | FAST, group="sorted-set", keys=(1, 1, 1), access="RO")
 def zcard(keyspace: Keyspace, argv: Argv) -> int:
-    zset = lookup_zset(keyspace, argv[1])
+    zset = lookup_any_zset(keyspace, argv[1])
     return 0 if zset is None else len(zset)
 
 
@@ -102,13 +103,21 @@ def zrevrank(keyspace: Keyspace, argv: Argv) -> int | None:
 
 
 def lookup_zset(keyspace: Keyspace, key: bytes) -> ZSet | None:
-    """Return the sorted set at `key`, or None if the key does not exist.
+    """Return the sorted set at `key`, unpacked, or None if the key does not exist.
 
     Raises:
         WrongType: the key holds another type.
     """
-    value = keyspace.lookup(key)
+    value = keyspace.lookup_unpacked(key)
     if value is None or isinstance(value, ZSet):
+        return value
+    raise WrongType
+
+
+def lookup_any_zset(keyspace: Keyspace, key: bytes) -> ZSet | PackedZSet | None:
+    """Like `lookup_zset`, but a packed sorted set may stay packed."""
+    value = keyspace.lookup_any_form(key)
+    if value is None or isinstance(value, (ZSet, PackedZSet)):
         return value
     raise WrongType
 
@@ -137,19 +146,28 @@ def remove_ranks(
 
 def _add_one(keyspace: Keyspace, key: bytes, score: float, member: bytes) -> int:
     """Fast path for the common ZADD: one member and no options."""
-    zset = lookup_zset(keyspace, key)
+    zset = lookup_any_zset(keyspace, key)
     if zset is None:
-        zset = ZSet()
-        zset.set(member, score)
-        keyspace.set(key, zset)
+        keyspace.set(key, _zset_of_one(member, score))
         keyspace.notify(SORTED_SET, b"zadd", key)
         return 1
+    if isinstance(zset, PackedZSet) and not zset.accepts(1, [member]):
+        zset = cast(ZSet, keyspace.unpack(key, zset))
     if zset.score(member) == score:
         return 0
     added = zset.set(member, score)
     keyspace.modified(key)
     keyspace.notify(SORTED_SET, b"zadd", key)
     return 1 if added else 0
+
+
+def _zset_of_one(member: bytes, score: float) -> ZSet | PackedZSet:
+    packed = new_packed_zset([member], [score])
+    if packed is not None:
+        return packed
+    zset = ZSet()
+    zset.set(member, score)
+    return zset
 
 
 def _add(keyspace: Keyspace, argv: Argv, flags: int) -> float | int | None:
@@ -163,21 +181,28 @@ def _add(keyspace: Keyspace, argv: Argv, flags: int) -> float | int | None:
         first += 1
     _check_options(flags, len(argv) - first)
     scores = parse_scores(argv[first::2])
-    key = argv[1]
-    zset = lookup_zset(keyspace, key)
+    key, members = argv[1], argv[first + 1 :: 2]
+    zset = lookup_any_zset(keyspace, key)
+    if isinstance(zset, PackedZSet) and not zset.accepts(len(members), members):
+        zset = cast(ZSet, keyspace.unpack(key, zset))
     if flags & INCR:
-        return _increment(keyspace, key, zset, argv[first + 1], scores[0], flags)
+        return _increment(keyspace, key, zset, members[0], scores[0], flags)
+    are_added = False
     if zset is None:
         if flags & XX:
             return 0
-        zset = ZSet()
+        zset = new_packed_zset(members, scores)
+        are_added = zset is not None
+        if zset is None:
+            zset = ZSet()
         keyspace.set(key, zset)
-    added = updated = 0
-    members = argv[first + 1 :: 2]
-    if not flags & XX and len(scores) >= BULK and zset.add_new(members, scores):
+    if isinstance(zset, ZSet) and not flags & XX and len(scores) >= BULK:
+        are_added = zset.add_new(members, scores)
+    if are_added:
         keyspace.modified(key)
         keyspace.notify(SORTED_SET, b"zadd", key)
         return len(members)
+    added = updated = 0
     for member, score in zip(members, scores, strict=True):
         old = zset.score(member)
         if old is None:
@@ -210,7 +235,12 @@ def _allowed(score: float, old: float, flags: int) -> bool:
 
 
 def _increment(
-    keyspace: Keyspace, key: bytes, zset: ZSet | None, member: bytes, score: float, flags: int
+    keyspace: Keyspace,
+    key: bytes,
+    zset: ZSet | PackedZSet | None,
+    member: bytes,
+    score: float,
+    flags: int,
 ) -> float | None:
     """Add `score` to a member's score; return the sum, or None if the options forbid it."""
     old = None if zset is None else zset.score(member)
@@ -228,9 +258,9 @@ def _increment(
         if score == old:
             return score
     if zset is None:
-        zset = ZSet()
-        keyspace.set(key, zset)
-    zset.set(member, score)
+        keyspace.set(key, _zset_of_one(member, score))
+    else:
+        zset.set(member, score)
     keyspace.modified(key)
     keyspace.notify(SORTED_SET, b"zincr", key)
     return score

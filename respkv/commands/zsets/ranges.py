@@ -7,10 +7,12 @@ from respkv.commands.common.scores import LexRange, Range, RankRange, ScoreRange
 from respkv.commands.common.semantics import LEX_SCAN_SEMANTICS
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import DENYOOM, EXPANDS, READONLY, WRITE, Argv, command
-from respkv.commands.zsets.basic import lookup_zset, remove_ranks
+from respkv.commands.zsets.basic import lookup_any_zset, lookup_zset, remove_ranks
 from respkv.errors import BadSyntax, CommandError
 from respkv.keyspace.event_classes import GENERIC, SORTED_SET
 from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.packed.forms import packed_if_small
+from respkv.keyspace.packed.zset import PackedZSet
 from respkv.keyspace.types.zset import ZSet, zset_of
 from respkv.keyspace.types.zset_index import Entry
 from respkv.wire.reply import Pairs, Reply
@@ -61,26 +63,33 @@ def zrangestore(keyspace: Keyspace, argv: Argv) -> int:
             keyspace.notify(GENERIC, b"del", argv[1])
         return 0
     members = [member for _, member in entries]
-    keyspace.set(argv[1], zset_of(members, [score for score, _ in entries]))
+    keyspace.set(argv[1], packed_if_small(zset_of(members, [score for score, _ in entries])))
     keyspace.notify(SORTED_SET, b"zrangestore", argv[1])
     return len(entries)
 
 
 @command(arity=4, flags=WRITE, group="sorted-set", keys=(1, 1, 1), access="RW delete")
 def zremrangebyrank(keyspace: Keyspace, argv: Argv) -> int:
-    return _remove(
-        keyspace, argv[1], RankRange(argv[2], argv[3], reverse=False), b"zremrangebyrank"
-    )
+    key, wanted = argv[1], RankRange(argv[2], argv[3], reverse=False)
+    return _remove(keyspace, key, lookup_zset(keyspace, key), wanted, b"zremrangebyrank")
 
 
 @command(arity=4, flags=WRITE, group="sorted-set", keys=(1, 1, 1), access="RW delete")
 def zremrangebyscore(keyspace: Keyspace, argv: Argv) -> int:
-    return _remove(keyspace, argv[1], ScoreRange(argv[2], argv[3]), b"zremrangebyscore")
+    key, wanted = argv[1], ScoreRange(argv[2], argv[3])
+    zset = lookup_any_zset(keyspace, key)
+    if not isinstance(zset, PackedZSet):
+        return _remove(keyspace, key, zset, wanted, b"zremrangebyscore")
+    removed = zset.remove_scores(wanted.low, wanted.low_open, wanted.high, wanted.high_open)
+    if removed:
+        keyspace.shrunk(key, zset, SORTED_SET, b"zremrangebyscore")
+    return removed
 
 
 @command(arity=4, flags=WRITE, group="sorted-set", keys=(1, 1, 1), access="RW delete")
 def zremrangebylex(keyspace: Keyspace, argv: Argv) -> int:
-    return _remove(keyspace, argv[1], LexRange(argv[2], argv[3]), b"zremrangebylex")
+    key, wanted = argv[1], LexRange(argv[2], argv[3])
+    return _remove(keyspace, key, lookup_zset(keyspace, key), wanted, b"zremrangebylex")
 
 
 class RangeOptions:
@@ -180,8 +189,7 @@ class RangeOptions:
         return LexRange(first, last, self.reverse)
 
 
-def _remove(keyspace: Keyspace, key: bytes, wanted: Range, event: bytes) -> int:
-    zset = lookup_zset(keyspace, key)
+def _remove(keyspace: Keyspace, key: bytes, zset: ZSet | None, wanted: Range, event: bytes) -> int:
     if zset is None:
         return 0
     start, stop = _ranks(keyspace, zset, wanted)

@@ -29,7 +29,7 @@ def value_of(neutral: Neutral) -> Value:
 def neutral_of(value: Value) -> Neutral:
     """Return the neutral form of a value."""
     if isinstance(value, Container):
-        return value.type_name, _CONTENT_OF[value.type_name](value)
+        return value.type_name, _CONTENT_OF[value.type_name](value.unpacked())
     return "string", bytes(value)
 
 

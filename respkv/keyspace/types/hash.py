@@ -5,11 +5,13 @@ from struct import pack, unpack_from
 from typing import ClassVar, Final
 
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
+from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.indexed_set import BULK, IndexedSet, close_gap
-from respkv.keyspace.types.values import LOADERS, Container
+from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, SMALL_PEAK, Container
 
 ENTRY_BYTES: Final = 180  # measured: two bytes objects, a slot in a dict, an int, two list slots
+HASH_BYTES: Final = 250  # an empty one
 
 
 class Hash(Container):
@@ -19,6 +21,7 @@ class Hash(Container):
     type_name: ClassVar[str] = "hash"
 
     def __init__(self) -> None:
+        super().__init__()
         self.fields: IndexedSet = IndexedSet()
         self.values: list[bytes] = []
         self.payload_bytes: int = 0
@@ -55,15 +58,26 @@ class Hash(Container):
 
     def set_all(self, items: list[bytes]) -> int:
         """Store alternating fields and values; return how many fields are new."""
-        fields, values = items[::2], items[1::2]
-        if len(fields) < BULK or not self.fields.add_new(fields):
-            return sum(map(self.set, fields, values))
-        self.values += values
+        if len(items) < 2 * BULK or not self.fields.add_new(items[::2]):
+            added = 0
+            for at in range(0, len(items), 2):
+                if self.set(items[at], items[at + 1]):
+                    added += 1
+            return added
+        self.values += items[1::2]
         sizes = list(map(len, items))
         self.payload_bytes += sum(sizes)
         self.peak_entries = max(self.peak_entries, len(self.values))
         self.peak_item_bytes = max(self.peak_item_bytes, max(sizes))
-        return len(fields)
+        return len(items) // 2
+
+    def all_fields(self) -> list[bytes]:
+        """Return the fields as a new list."""
+        return self.fields.items.copy()
+
+    def all_values(self) -> list[bytes]:
+        """Return the values as a new list."""
+        return self.values.copy()
 
     def remove(self, field: bytes) -> bool:
         """Remove `field`; return whether it was there."""
@@ -74,16 +88,18 @@ class Hash(Container):
         close_gap(self.values, position)
         return True
 
+    def is_small(self) -> bool:
+        return (
+            0 < len(self.values) <= SMALL_ELEMENTS
+            and self.peak_entries <= SMALL_PEAK
+            and self.peak_item_bytes < SHORT_BYTES
+        )
+
     def encoding(self, limits: Limits) -> bytes:
-        if (
-            self.peak_entries > limits.hash_max_listpack_entries
-            or self.peak_item_bytes > limits.hash_max_listpack_value
-        ):
-            return b"hashtable"
-        return b"listpack"
+        return hash_encoding(self.peak_entries, self.peak_item_bytes, limits)
 
     def memory_bytes(self) -> int:
-        return self.payload_bytes + ENTRY_BYTES * len(self.values)
+        return HASH_BYTES + self.payload_bytes + ENTRY_BYTES * len(self.values)
 
     def copy(self) -> "Hash":
         other = Hash()
@@ -103,6 +119,16 @@ class Hash(Container):
             del self.values[-freed:]
             return freed
         return self.fields.free_some(items)
+
+
+def hash_encoding(peak_entries: int, peak_item_bytes: int, limits: Limits) -> bytes:
+    """Return the encoding that Redis would use for a hash with these high-water marks."""
+    if (
+        peak_entries > limits.hash_max_listpack_entries
+        or peak_item_bytes > limits.hash_max_listpack_value
+    ):
+        return b"hashtable"
+    return b"listpack"
 
 
 def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Hash:

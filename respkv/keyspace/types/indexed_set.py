@@ -30,7 +30,11 @@ class IndexedSet:
     def extend(self, items: list[bytes]) -> None:
         """Append items, all distinct and new."""
         first = len(self.items)
-        self.positions.update(zip(items, range(first, first + len(items)), strict=True))
+        if len(items) < BULK:
+            for at in range(len(items)):
+                self.positions[items[at]] = first + at
+        else:
+            self.positions.update(zip(items, range(first, first + len(items)), strict=True))
         self.items.extend(items)
 
     def add_all(self, items: list[bytes]) -> list[bytes]:

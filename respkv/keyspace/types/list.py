@@ -5,9 +5,10 @@ from struct import pack, unpack_from
 from typing import ClassVar, Final
 
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_parts
+from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.list_block import BLOCK_ITEMS, Block
-from respkv.keyspace.types.values import LOADERS, Container
+from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, Container
 
 # Measured: an empty list, a block without its items, a bytes object with its slot in a block.
 LIST_BYTES: Final = 200
@@ -26,6 +27,7 @@ class List(Container):
     type_name: ClassVar[str] = "list"
 
     def __init__(self, items: list[bytes] | None = None) -> None:
+        super().__init__()
         self.count: int = 0
         self.payload_bytes: int = 0
         self._blocks: list[Block] = []
@@ -139,19 +141,6 @@ class List(Container):
         self.count += 1
         self.payload_bytes += len(item)
         self._compact(at, at + len(parts))
-
-    def bounds(self, first: int, last: int) -> tuple[int, int]:
-        """Return positions `first` to `last` (from the end if negative) as a half-open range.
-
-        It is (0, 0) if there are none.
-        """
-        count = self.count
-        if first < 0:
-            first = max(first + count, 0)
-        if last < 0:
-            last += count
-        last = min(last, count - 1)
-        return (0, 0) if first > last else (first, last + 1)
 
     def between(self, start: int, end: int) -> list[bytes]:
         """Return the items of the existing positions start <= position < end."""
@@ -300,6 +289,9 @@ class List(Container):
 
     # --- as a value --------------------------------------------------------------------------
 
+    def is_small(self) -> bool:
+        return self.count <= SMALL_ELEMENTS and self.payload_bytes < SHORT_BYTES * self.count
+
     def encoding(self, limits: Limits) -> bytes:
         return b"quicklist"
 
@@ -324,6 +316,19 @@ class List(Container):
         freed = min(items, self.count)
         self.drop(freed, left=False)
         return freed
+
+
+def bounds(count: int, first: int, last: int) -> tuple[int, int]:
+    """Return positions `first` to `last` (from the end if negative) as a half-open range.
+
+    It is (0, 0) if a list of `count` items has none of them.
+    """
+    if first < 0:
+        first = max(first + count, 0)
+    if last < 0:
+        last += count
+    last = min(last, count - 1)
+    return (0, 0) if first > last else (first, last + 1)
 
 
 def _without(items: list[bytes], item: bytes, left: bool, limit: int) -> list[bytes]:

@@ -12,9 +12,9 @@ from respkv.keyspace.types.values import Container, Value
 # Overhead of a key and its value: two object headers with rounding (82), a dict entry (40 to 60,
 # depending on load), a list slot (9), and a record in the key index (10 to 30).
 KEY_BYTES: Final = 165
-# An entry in a dict, an int, an entry in a bucket; and a bucket with its window.
-DEADLINE_BYTES: Final = 140
-BUCKET_BYTES: Final = 260
+# A record with its share of a page; and a bucket with its window and their dict entry.
+DEADLINE_BYTES: Final = 17
+BUCKET_BYTES: Final = 170
 KEYSPACE_BYTES: Final = 160_000  # an empty keyspace, mostly for its modification counters
 
 

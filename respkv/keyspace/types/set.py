@@ -5,14 +5,16 @@ from struct import Struct
 from typing import ClassVar, Final
 
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
+from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.indexed_set import BULK, IndexedSet
-from respkv.keyspace.types.values import LOADERS, Container
+from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, SMALL_PEAK, Container
 
 MEMBER_BYTES: Final = 125  # measured: a bytes object, a slot in a dict, an int, a list slot
+SET_BYTES: Final = 120  # an empty one
 DIGITS_MAX: Final = 19  # of a 64-bit integer
 INT64_END: Final = 1 << 63
-_HEADER: Final = Struct("<II?")
+DUMP_HEADER: Final = Struct("<II?")
 
 
 class Set(Container):
@@ -22,6 +24,7 @@ class Set(Container):
     type_name: ClassVar[str] = "set"
 
     def __init__(self) -> None:
+        super().__init__()
         self.members: IndexedSet = IndexedSet()
         self.payload_bytes: int = 0
         # High-water marks: a Redis set that has left the compact encoding never returns to it.
@@ -30,6 +33,10 @@ class Set(Container):
 
     def __len__(self) -> int:
         return len(self.members.items)
+
+    def contains(self, member: bytes) -> bool:
+        """Return whether `member` is there."""
+        return member in self.members.positions
 
     def add(self, member: bytes) -> bool:
         """Add `member`; return whether it is new."""
@@ -53,7 +60,11 @@ class Set(Container):
     def add_all(self, members: list[bytes]) -> int:
         """Add members; return how many are new."""
         if len(members) < BULK:
-            return sum([self.add(member) for member in members])
+            added = 0
+            for member in members:
+                if self.add(member):
+                    added += 1
+            return added
         new = self.members.add_all(members)
         self._added(new)
         return len(new)
@@ -102,13 +113,19 @@ class Set(Container):
             return sorted(self.members.items, key=int)
         return self.members.items.copy()
 
+    def is_small(self) -> bool:
+        count = len(self.members.items)
+        return (
+            count <= SMALL_ELEMENTS
+            and self.peak_entries <= SMALL_PEAK
+            and self.payload_bytes < SHORT_BYTES * count
+        )
+
     def encoding(self, limits: Limits) -> bytes:
-        if self.only_integers and self.peak_entries <= limits.set_max_intset_entries:
-            return b"intset"
-        return b"hashtable"
+        return set_encoding(self.peak_entries, self.only_integers, limits)
 
     def memory_bytes(self) -> int:
-        return self.payload_bytes + MEMBER_BYTES * len(self)
+        return SET_BYTES + self.payload_bytes + MEMBER_BYTES * len(self)
 
     def copy(self) -> "Set":
         other = Set()
@@ -120,11 +137,18 @@ class Set(Container):
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
         """Serialize with the high-water marks: recomputing them would read every member."""
-        header = _HEADER.pack(len(self), self.peak_entries, self.only_integers)
+        header = DUMP_HEADER.pack(len(self), self.peak_entries, self.only_integers)
         return header + packer.pack(self.members.items)
 
     def free_some(self, items: int) -> int:
         return self.members.free_some(items)
+
+
+def set_encoding(peak_entries: int, only_integers: bool, limits: Limits) -> bytes:
+    """Return the encoding that Redis would use for a set with these high-water marks."""
+    if only_integers and peak_entries <= limits.set_max_intset_entries:
+        return b"intset"
+    return b"hashtable"
 
 
 def is_integer(member: bytes) -> bool:
@@ -154,8 +178,8 @@ def all_integers(members: list[bytes]) -> bool:
 def load(dumped: bytes, shared: Sequence[bytes] = ()) -> Set:
     """Return the set that `Set.dump` described."""
     set_ = Set()
-    count, set_.peak_entries, set_.only_integers = _HEADER.unpack_from(dumped)
-    members = unpack_items(dumped, _HEADER.size, count, shared)
+    count, set_.peak_entries, set_.only_integers = DUMP_HEADER.unpack_from(dumped)
+    members = unpack_items(dumped, DUMP_HEADER.size, count, shared)
     set_.members.extend(members)
     set_.payload_bytes = sum(map(len, members))
     return set_

@@ -35,6 +35,7 @@ class Stream(Container):
     type_name: ClassVar[str] = "stream"
 
     def __init__(self) -> None:
+        super().__init__()
         self.nodes: list[Node] = []
         self.firsts: list[int] = []  # first id of each node
         self.length: int = 0

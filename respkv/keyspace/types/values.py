@@ -12,6 +12,10 @@ from respkv.keyspace.strings.long_string import LongString
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer
 from respkv.keyspace.types.encoding_limits import Limits
 
+# The bounds of a container that has a packed form (`keyspace/packed`).
+SMALL_ELEMENTS: Final = 32
+SMALL_PEAK: Final = 255  # the most elements that it has ever had
+
 
 class Container:
     """Base class of all values that are not strings.
@@ -20,9 +24,14 @@ class Container:
     empties a container deletes it (streams excepted).
     """
 
+    __slots__ = ("counted_bytes", "heat")
+
     type_code: ClassVar[int] = -1
     type_name: ClassVar[str] = ""
-    counted_bytes: int = 0  # the part of `memory_bytes()` that the database has counted
+
+    def __init__(self) -> None:
+        self.counted_bytes: int = 0  # the part of `memory_bytes()` that the database has counted
+        self.heat: int = 0  # recent uses, which decide the form: see `keyspace/packing.py`
 
     def __len__(self) -> int:
         """Return the number of elements."""
@@ -31,6 +40,14 @@ class Container:
     def references(self) -> int:
         """Return about how many elements `free_some` will have to drop."""
         return len(self)
+
+    def is_small(self) -> bool:
+        """Return whether this unpacked value may have a packed form, without traversing it."""
+        return False
+
+    def unpacked(self) -> "Container":
+        """Return this value, or an independent unpacked form of it if it is packed."""
+        return self
 
     def encoding(self, limits: Limits) -> bytes:
         """Return the name that OBJECT ENCODING reports."""

@@ -6,9 +6,10 @@ from struct import pack, unpack_from
 from typing import ClassVar, Final
 
 from respkv.keyspace.strings.packed import VERBATIM_PACKER, Packer, unpack_items
+from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.encoding_limits import Limits
 from respkv.keyspace.types.indexed_set import IndexedSet, close_gap
-from respkv.keyspace.types.values import LOADERS, Container
+from respkv.keyspace.types.values import LOADERS, SMALL_ELEMENTS, SMALL_PEAK, Container
 from respkv.keyspace.types.zset_index import Entry, ScoreIndex
 
 # Measured: a bytes object, a slot in a dict, an int, four slots.
@@ -27,6 +28,7 @@ class ZSet(Container):
     type_name: ClassVar[str] = "zset"
 
     def __init__(self) -> None:
+        super().__init__()
         self.members: IndexedSet = IndexedSet()
         self.scores: array[float] = array("d")
         self.order: ScoreIndex = ScoreIndex()
@@ -126,13 +128,15 @@ class ZSet(Container):
         position = self.members.positions.get(member, -1)
         return -1 if position < 0 else self.order.rank(self.scores[position], member)
 
+    def is_small(self) -> bool:
+        return (
+            0 < len(self.members.items) <= SMALL_ELEMENTS
+            and self.peak_entries <= SMALL_PEAK
+            and self.peak_member_bytes < SHORT_BYTES
+        )
+
     def encoding(self, limits: Limits) -> bytes:
-        if (
-            self.peak_entries > limits.zset_max_listpack_entries
-            or self.peak_member_bytes > limits.zset_max_listpack_value
-        ):
-            return b"skiplist"
-        return b"listpack"
+        return zset_encoding(self.peak_entries, self.peak_member_bytes, limits)
 
     def memory_bytes(self) -> int:
         return ZSET_BYTES + self.payload_bytes + ENTRY_BYTES * len(self.members.items)
@@ -164,6 +168,16 @@ class ZSet(Container):
         """Remove a member that was already removed from `order`."""
         close_gap(self.scores, self.members.remove(member))
         self.payload_bytes -= len(member)
+
+
+def zset_encoding(peak_entries: int, peak_member_bytes: int, limits: Limits) -> bytes:
+    """Return the encoding that Redis would use for a sorted set with these high-water marks."""
+    if (
+        peak_entries > limits.zset_max_listpack_entries
+        or peak_member_bytes > limits.zset_max_listpack_value
+    ):
+        return b"skiplist"
+    return b"listpack"
 
 
 def zset_of(members: list[bytes], scores: list[float]) -> ZSet:

@@ -17,6 +17,7 @@ Entry = tuple[float, bytes]
 ADDED_SINGLY: Final = 8  # add entries one by one if the index is already this many times larger
 BLOCK_MAX: Final = 1_000  # entries; inserting moves half of it on average: 8 KiB
 GROUP_SHIFT: Final = 5  # 32 blocks are a group
+SORTED_AS_PAIRS: Final = 32  # entries; for more, sorting the columns pays for its setup
 REMOVED_SINGLY: Final = 32  # entries; removing more rebuilds the block metadata
 
 
@@ -192,6 +193,12 @@ class ScoreIndex:
     def _fill(self, scores: list[float], members: list[bytes]) -> None:
         """Replace all entries by these."""
         self._count = len(scores)
+        if 0 < len(scores) <= SORTED_AS_PAIRS:
+            entries = sorted(zip(scores, members, strict=True))
+            self._scores = [array("d", [entry[0] for entry in entries])]
+            self._members = [[entry[1] for entry in entries]]
+            self._rebuild_firsts()
+            return
         # sort() asks for the keys in the order of the items, so each call returns the next score.
         ordered = sorted(members, key=partial(next, iter(scores)))
         column = array("d", sorted(scores))
@@ -205,6 +212,8 @@ class ScoreIndex:
     def _block(self, score: float, member: bytes) -> int:
         """Return the last block whose first entry is not above this one, or the first block."""
         firsts = self._first_scores
+        if len(firsts) == 1:
+            return 0
         at = bisect_right(firsts, score)
         if at and firsts[at - 1] == score:
             low = bisect_left(firsts, score, 0, at)
@@ -266,6 +275,8 @@ class ScoreIndex:
 
     def _before(self, at: int) -> int:
         """Return the number of entries in the blocks before block `at`."""
+        if not at:
+            return 0
         group = at >> GROUP_SHIFT
         before = sum(map(len, self._members[group << GROUP_SHIFT : at]))
         return before + sum(self._group_sums()[:group]) if group else before

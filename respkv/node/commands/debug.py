@@ -158,7 +158,7 @@ def _digest(session: Connection, argv: Argv) -> Reply:
 
     def keys_of(db: int) -> list[tuple[bytes, Value, bool]]:
         return [
-            (key, value, key in database.deadlines.by_key)
+            (key, value, database.deadlines.get(key) is not None)
             for database in [keyspace.databases[db] for keyspace in keyspaces]
             for key, value in database.values.items()
         ]
@@ -173,7 +173,7 @@ def _digest_value(session: Connection, argv: Argv) -> Reply:
         digest = EMPTY
         if found is not None:
             deadlines = found[0].databases[session.db].deadlines
-            digest = value_digest(found[1], key in deadlines.by_key)
+            digest = value_digest(found[1], deadlines.get(key) is not None)
         replies.append(shown(digest))
     return replies
 
@@ -186,7 +186,7 @@ def _htstats(session: Connection, argv: Argv) -> Reply:
         raise CommandError(b"ERR Out of range database")
     databases = [replica.keyspace.databases[db] for replica in session.node.replicas()]
     keys = sum([len(database.keys) for database in databases])
-    expires = sum([len(database.deadlines.by_key) for database in databases])
+    expires = sum([database.deadlines.count for database in databases])
     text = f"[Dictionary HT]\n number of elements: {keys}\n[Expires HT]\n"
     return Verbatim((text + f" number of elements: {expires}\n").encode())
 

@@ -82,7 +82,7 @@ FILLED = {
 @pytest.mark.parametrize("name", FILLED)
 def test_usage_counts_what_a_value_holds(name: str, served: Served) -> None:
     sizes = []
-    for text in ("x", "x" * 5_000):
+    for text in ("x" * 100, "x" * 5_100):
         served.call([b"DEL", b"k"])
         served.call(split(FILLED[name].format(text)))
         sizes.append(int(served.call([b"MEMORY", b"USAGE", b"k"])[1:]))

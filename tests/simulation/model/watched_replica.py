@@ -2,6 +2,7 @@
 
 from typing import TYPE_CHECKING, cast
 
+from respkv.clock import SeededRng, seed_of
 from respkv.consensus.raft import Raft
 from respkv.entry import Entry
 from respkv.keyspace.keyspace import Keyspace
@@ -17,6 +18,7 @@ from respkv.replica.log_writer import LogWriter
 from respkv.replica.replica import Replica
 from respkv.replica.runtime import Peers, Runtime
 from respkv.simulation.violation import Violation
+from tests.keyspace.forms import change_forms
 from tests.simulation.model.connection import ObservedConnection
 
 if TYPE_CHECKING:
@@ -24,6 +26,7 @@ if TYPE_CHECKING:
     from tests.simulation.model.node import SimulatedNode
 
 DIGEST_EVERY = 8  # entries: a digest costs as much as applying about ten of them
+FORMS_CHANGE_EVERY = 3  # entries or ticks, on average
 COMPLETIONS_AFTER_TRUNCATION = 3  # syncs checked: the first may cover the truncated entries
 
 
@@ -61,10 +64,26 @@ class WatchedReplica(Replica):
         self._invariants = invariants
         self._truncations = self.raft.truncations
         self._unchecked = 0
+        # A generator of its own, so that the forms of values do not shift the world's draws.
+        self._forms_rng = SeededRng(seed_of(node.world.seed, node.id, self.partition))
+
+    def tick(self) -> None:
+        """Also change the forms of values, as a node may during a script or a live snapshot."""
+        super().tick()
+        self._change_forms()
+
+    def _change_forms(self) -> None:
+        """Pack and unpack small values at random, differently on each replica."""
+        rng = self._forms_rng
+        if rng.below(FORMS_CHANGE_EVERY) == 0:
+            packed, unpacked = change_forms(self.keyspace, lambda: rng.below(2) == 0)
+            self._host.world.count("values packed", packed)
+            self._host.world.count("values unpacked", unpacked)
 
     def _apply(self, entry: Entry) -> int:
         self._invariants.check_entry(self._host, self, entry)
         applied = super()._apply(entry)
+        self._change_forms()
         self._check_proposal_queue()
         self._check_open_batches()
         if entry.index % DIGEST_EVERY == 0:

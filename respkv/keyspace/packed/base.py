@@ -1,0 +1,169 @@
+"""What the packed forms share: the layout of their bytes, and the loops that read it.
+
+    count u8, two bytes for the type, size u8 of each item, (score f64 of each item), the items
+
+Items are in the order of the type's dump, which differs only in its header and in 4-byte sizes.
+"""
+
+from io import BytesIO
+from typing import TYPE_CHECKING, Final
+
+from respkv.keyspace.strings.shared import SHORT_BYTES
+from respkv.keyspace.types.values import SMALL_ELEMENTS, Container
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64
+
+HEADER_BYTES: Final = 3
+ADDED_SINGLY: Final = 8  # elements; each one copies the value, so for more it is unpacked
+PACKED_BYTES: Final = 64  # the object; `KEY_BYTES` covers the header of its byte string
+UNPACKED_ELEMENT_BYTES: Final = 180  # at most
+BYTE: Final = tuple([bytes([number]) for number in range(256)])
+
+# `heat` holds the number of a period in its high bits, and the uses in that period in the low ones.
+# It stays below 256, because the interpreter allocates no object for such an int.
+PERIOD_BITS: Final = 10  # a period is 1,024 ms
+PERIOD_MASK: Final = 3
+USE_BITS: Final = 6
+HOT_USES: Final = (1 << USE_BITS) - 1
+
+
+class Packed(Container):
+    """At most `SMALL_ELEMENTS` elements, all short: longer strings may be shared between values.
+
+    A change replaces `data`. Before a handler adds or overwrites elements, it asks `accepts`.
+    """
+
+    __slots__ = ("data",)
+
+    def __init__(self, data: bytes) -> None:
+        super().__init__()
+        self.data = data
+
+    def __len__(self) -> int:
+        return self.data[0]
+
+    def accepts(self, elements: int, items: list[bytes]) -> bool:
+        """Return whether this many elements, made of these items, can be added in packed form."""
+        return (
+            elements <= ADDED_SINGLY
+            and self.data[0] + elements <= SMALL_ELEMENTS
+            and are_short(items)
+        )
+
+    def warm(self, now_ms: int) -> bool:
+        """Count a use; return whether the value is used so often that unpacking it pays."""
+        period = now_ms >> PERIOD_BITS & PERIOD_MASK
+        if self.heat >> USE_BITS != period:
+            self.heat = period << USE_BITS
+        elif self.heat & HOT_USES == HOT_USES:
+            return True
+        self.heat += 1
+        return False
+
+    def memory_bytes(self) -> int:
+        return PACKED_BYTES + len(self.data)
+
+    def unpacked_bytes(self) -> int:
+        return self.memory_bytes() + UNPACKED_ELEMENT_BYTES * self.data[0]
+
+    def free_some(self, items: int) -> int:
+        return 0
+
+
+def are_short(items: list[bytes]) -> bool:
+    """Return whether a packed value may hold each of these items."""
+    for item in items:  # noqa: SIM110 - interpreted, a generator takes three times as long
+        if len(item) >= SHORT_BYTES:
+            return False
+    return True
+
+
+def are_distinct(items: list[bytes]) -> bool:
+    """Return whether no item occurs twice."""
+    return len(items) == 1 or len(set(items)) == len(items)
+
+
+def header(count: int, second: int, third: int) -> bytes:
+    """Return the first `HEADER_BYTES` bytes."""
+    return BYTE[count] + BYTE[second] + BYTE[third]
+
+
+def sizes_of(items: list[bytes]) -> bytes:
+    """Return one byte for each of these short items: its size."""
+    if not COMPILED:
+        return bytes(map(len, items))
+    return b"".join([BYTE[len(item)] for item in items])
+
+
+def largest(sizes: bytes) -> int:
+    """Return the largest of some bytes; there must be one."""
+    if not COMPILED:
+        return max(sizes)
+    found = 0
+    for number in range(len(sizes)):
+        found = max(found, sizes[number])
+    return found
+
+
+def total_size(data: bytes, count: int) -> int:
+    """Return the size of the first `count` items."""
+    if not COMPILED:
+        return sum(data[HEADER_BYTES : HEADER_BYTES + count])
+    total: i64 = 0
+    at: i64 = HEADER_BYTES
+    end: i64 = HEADER_BYTES + count
+    while at < end:
+        total += data[at]
+        at += 1
+    return total
+
+
+def position_of(data: bytes, start: int, item: bytes) -> int:
+    """Return the position of `item` among the first `count` items, which begin at `start`, or -1."""
+    wanted = len(item)
+    for position in range(data[0]):
+        size = data[HEADER_BYTES + position]
+        end = start + size
+        # Names of one size tend to differ at their end, and comparing a byte allocates nothing.
+        if size == wanted and (not size or (data[end - 1] == item[-1] and data[start:end] == item)):
+            return position
+        start = end
+    return -1
+
+
+def split(data: bytes, start: int, first: int, count: int) -> list[bytes]:
+    """Return `count` items from position `first`, which begins at offset `start`."""
+    at = HEADER_BYTES + first
+    if not COMPILED:
+        source = BytesIO(data)  # copies nothing, and splits in a third of the time of slicing
+        source.seek(start)
+        return list(map(source.read, data[at : at + count]))
+    items = [b""] * count
+    for number in range(count):
+        end = start + data[at + number]
+        items[number] = data[start:end]
+        start = end
+    return items
+
+
+def dumped_sizes(data: bytes, count: int) -> bytearray:
+    """Return the sizes of the first `count` items as a dump has them, u32 each."""
+    sizes = bytearray(4 * count)
+    sizes[::4] = data[HEADER_BYTES : HEADER_BYTES + count]
+    return sizes
+
+
+def sizes_in_dump(dumped: bytes, at: int, count: int) -> bytes:
+    """Return the sizes of the `count` items that a dump has from offset `at` to its end, u8 each.
+
+    The result is empty unless all items are short.
+    """
+    end = at + 4 * count
+    sizes = dumped[at:end:4]
+    # The sum differs if any size has more than the low byte.
+    return sizes if sum(sizes) == len(dumped) - end and largest(sizes) < SHORT_BYTES else b""
+
+
+# Functions that mypyc has compiled have no code object. Their loops are faster than builtins.
+COMPILED: Final[bool] = not hasattr(are_short, "__code__")

@@ -1,0 +1,28 @@
+"""Packs idle and surplus small values in the background; see `keyspace/packing.py`."""
+
+import asyncio
+from collections.abc import Callable
+
+from respkv.clock import Clock
+from respkv.keyspace.packing import UNPACKED_MAX, pack_some
+from respkv.replica.replica import Replica
+
+PAUSE_SECONDS = 0.1
+
+
+async def keep_packing(replicas_of: Callable[[], list[Replica]], clock: Clock) -> None:
+    """Pack in steps between turns, until cancelled.
+
+    This is no part of the tick: under load a round takes hundreds of turns, and would delay
+    heartbeats.
+    """
+    while True:
+        replicas = replicas_of()
+        is_idle = True
+        for replica in replicas:
+            share = UNPACKED_MAX // len(replicas)
+            if pack_some(replica.keyspace.databases, share, clock.monotonic_ms()):
+                is_idle = False
+                await asyncio.sleep(0)
+        if is_idle:
+            await asyncio.sleep(PAUSE_SECONDS)

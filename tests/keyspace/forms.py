@@ -1,0 +1,24 @@
+"""Forces a keyspace's small values into their packed or unpacked form, between commands."""
+
+from collections.abc import Callable
+
+from respkv.keyspace.keyspace import Keyspace
+from respkv.keyspace.packed.base import Packed
+from respkv.keyspace.packing import pack, unpack
+from respkv.keyspace.types.values import Container
+
+
+def change_forms(keyspace: Keyspace, wants_packed: Callable[[], bool]) -> tuple[int, int]:
+    """Ask `wants_packed` for each container; return how many were packed, and how many unpacked."""
+    packed = unpacked = 0
+    for database in keyspace.databases:
+        for key, value in database.values.items():
+            if not isinstance(value, Container):
+                continue
+            if wants_packed():
+                pack(database, key)
+                packed += database.values[key] is not value
+            elif isinstance(value, Packed):
+                unpack(database, key, value)
+                unpacked += 1
+    return packed, unpacked

@@ -1,0 +1,59 @@
+"""Deadlines and their order agree with a plain dict while keys change their positions."""
+
+from random import Random
+
+import pytest
+
+from respkv.keyspace import expires
+from respkv.keyspace.expires import WINDOW_BITS
+from respkv.keyspace.key_index import IN_DICT
+from respkv.keyspace.keyspace import Keyspace
+
+
+def in_bucket_order(model: dict[bytes, int]) -> list[bytes]:
+    return sorted(model, key=lambda key: model[key] >> WINDOW_BITS)
+
+
+@pytest.mark.parametrize("due_max", [expires.DUE_MAX, 20])
+def test_deadlines_follow_their_keys(due_max: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(expires, "DUE_MAX", due_max)
+    rng = Random(due_max)
+    keyspace = Keyspace()
+    keyspace.applying = True
+    present = {b"%d" % number for number in range(IN_DICT + 1_500)}
+    names = sorted(present)
+    for key in names:
+        keyspace.set(key, b"v")
+    model: dict[bytes, int] = {}  # in the order in which the deadlines were set
+    now_ms = 0
+    for index in range(1, 9_001):
+        now_ms += 5_000 if index % 4_000 == 0 else rng.randrange(4)
+        keyspace.begin_entry(1, index, now_ms)
+        key, roll = rng.choice(names), rng.random()
+        if model.get(key, now_ms) < now_ms:
+            present.remove(key)
+            del model[key]
+        assert keyspace.contains(key) == (key in present)
+        assert keyspace.deadline(key) == model.pop(key, None)
+        if roll < 0.7:
+            model[key] = now_ms + (1 << 63 if roll < 0.01 else rng.randrange(8_000))
+            keyspace.store(0, key, b"v", model[key])
+            present.add(key)
+        elif roll < 0.8:
+            keyspace.persist(key)
+        else:
+            keyspace.delete(key)
+            present.discard(key)
+        if index % 1_500 == 0:
+            past = [key for key in model if model[key] >> WINDOW_BITS < now_ms >> WINDOW_BITS]
+            past.reverse()  # a bucket is swept from its end
+            swept = sorted(past, key=lambda key: model[key] >> WINDOW_BITS)[:300]
+            assert keyspace.sweep(300) == len(swept)
+            for key in swept:
+                present.remove(key)
+                del model[key]
+            assert set(keyspace.databases[0].keys) == present
+            assert keyspace.databases[0].deadlines.earliest(len(names)) == in_bucket_order(model)
+    loaded = Keyspace.load(list(keyspace.dump()))
+    assert loaded.databases[0].deadlines.earliest(len(names)) == in_bucket_order(model)
+    assert loaded.digest() == keyspace.digest()
