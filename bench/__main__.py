@@ -37,6 +37,7 @@ from bench.replicated import replicated
 from bench.report import BASELINE, BUILDS, COMPILED, ETCD, PURE, REDIS, VALKEY, Figure
 from bench.scaling import growing, twenty_nodes
 from bench.scenarios import SCENARIOS as ONE_NODE
+from bench.small_values import small_values
 from bench.snapshot_cost import SNAPSHOT_COST
 from bench.write_scaling import write_scaling
 from tests.harness.reference_programs import (
@@ -51,6 +52,7 @@ SCENARIOS = {
     **APPLICATIONS,
     **ONE_NODE,
     **DATA_TYPES,
+    "small-values": small_values,
     "many-keys": many_keys,
     "huge-commands": huge_commands,
     "scripts": scripts,
