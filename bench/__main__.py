@@ -21,6 +21,7 @@ from typing import Any
 
 from bench import report
 from bench.backup import backup, large_backup
+from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
 from bench.data_types import TYPES, containers, types
 from bench.elements import ELEMENT, elements
@@ -42,6 +43,7 @@ DATA_TYPES = {"types": types, "elements": elements, "containers": containers}
 SCENARIOS = {
     **ONE_NODE,
     **DATA_TYPES,
+    "cliffs": cliffs,
     "many-keys": many_keys,
     "huge-commands": huge_commands,
     "scripts": scripts,

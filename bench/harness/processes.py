@@ -99,6 +99,21 @@ class Process:
         """Return the CPU time of the server and its children, including those that exited."""
         return sum(map(_cpu_seconds, self._processes()))
 
+    def cpu_seconds_when_idle(self) -> float:
+        """Wait until the server sleeps; return its CPU time, without that of its children.
+
+        The clock of a running process advances only once a scheduler tick, which is too coarse for
+        a single command.
+        """
+        pid, before = self.process.pid, -1.0
+        while True:
+            is_running = _read_proc(pid, "stat").rpartition(")")[2].startswith((" R", " D"))
+            seconds = time.clock_gettime(~pid << 3 | _CPU_CLOCK)
+            if not is_running and seconds == before:
+                return seconds
+            before = seconds
+            time.sleep(0.0001)
+
     def memory_bytes(self) -> int:
         """Return the memory of the server and its children; shared pages count once (Pss)."""
         total = 0

@@ -1,0 +1,139 @@
+"""Measures the cases: the server's CPU time for one call, sent alone and answered in full.
+
+The time includes parsing, logging and encoding the reply.
+"""
+
+import contextlib
+import socket
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+from typing import Any
+
+from hiredis import Reader, ReplyError
+
+from bench.cliffs.case import Argv, Case, expand
+from bench.cliffs.commands import COMMANDS, fixture_commands, fixtures_of
+from bench.cliffs.libraries import LIBRARIES
+from bench.harness.bench import Bench
+from bench.harness.client import FILL_COMMANDS, REPLY_TIMEOUT_SECONDS
+from bench.harness.processes import Build, Server, running
+from bench.report import COMPILED, FASTEST, Figure, Goal
+from respkv.wire.run import encode_command
+
+CASES = [*COMMANDS, *LIBRARIES]
+POLICY = "no"
+# A case is repeated until it has this many samples, or until it has used this much of the server's
+# CPU time, its preparation included.
+SAMPLES_MAX = 9
+CASE_SECONDS = 0.05
+# respkv frees large values at its next tick. Waiting for it keeps that work out of the first sample,
+# which is the only one of a slow case.
+LAZY_ABOVE = 10_000
+TICK_SECONDS = 0.11
+# A write without effect. A server may free the arguments of one write only at the next.
+_WRITE = encode_command([b"DEL", b"absent"])
+
+
+def cliffs(bench: Bench, cases: Sequence[Case] = CASES) -> list[Figure]:
+    """Measure each case at each of its sizes."""
+    plans: dict[int, list[tuple[Case, Figure]]] = {}
+    for case in cases:
+        for size in case.sizes:
+            goals = {COMPILED: [Goal("≤", case.ratio_max, FASTEST)]}
+            figure = Figure(f"CPU of {case.name}, n = {size:,}", "µs", goals)
+            plans.setdefault(size, []).append((case, figure))
+
+    with contextlib.ExitStack() as stack:
+        links = {build: stack.enter_context(_connected(build, bench)) for build in bench.builds}
+        for number in range(bench.rounds):
+            bench.say(f"cliffs, round {number + 1} of {bench.rounds}")
+            for size, planned in plans.items():
+                sessions = {build: Session(*links[build], size) for build in links}
+                # The builds take turns in each case, so that a drift of the machine's speed cancels.
+                for case, figure in planned:
+                    for build in bench.builds_of_round(number):
+                        figure.add(build.name, sessions[build].cpu_us(case))
+                        figure.commands[build.name] = build.command_line(POLICY, *_options(build))
+    return [figure for planned in plans.values() for _, figure in planned]
+
+
+def _options(build: Build) -> tuple[str, str]:
+    """Return the option that keeps a server from writing snapshots."""
+    if build.is_redis:
+        return "--auto-aof-rewrite-percentage", "0"
+    return "--snapshot-log-bytes", "64gb"
+
+
+@contextlib.contextmanager
+def _connected(build: Build, bench: Bench) -> Iterator[tuple[Server, socket.socket]]:
+    with (
+        running(build, bench.scratch, POLICY, *_options(build)) as server,
+        socket.create_connection(("127.0.0.1", server.port), REPLY_TIMEOUT_SECONDS) as link,
+    ):
+        yield server, link
+
+
+class Session:
+    """Runs cases of one size on a server, which it empties first."""
+
+    def __init__(self, server: Server, link: socket.socket, size: int) -> None:
+        self._server = server
+        self._link = link
+        self._size = size
+        self._reader = Reader()
+        self._created: set[str] = set()
+        self._run([[b"FLUSHALL", b"SYNC"]])
+
+    def cpu_us(self, case: Case) -> float:
+        """Return the least CPU time of the case's call: other work only ever adds to a sample."""
+        for name in fixtures_of(case):
+            if name not in self._created:
+                self._created.add(name)
+                self._run(fixture_commands(name, self._size))
+        before = [self._request(line) for line in case.before]
+        request = self._request(case.line)
+        samples: list[float] = []
+        began = ended = self._server.cpu_seconds_when_idle()
+        while len(samples) < SAMPLES_MAX and ended - began < CASE_SECONDS:
+            self._exchange(before)
+            if not samples and self._size > LAZY_ABOVE and not self._server.build.is_redis:
+                time.sleep(TICK_SECONDS)
+            if before:
+                self._exchange([_WRITE])
+            started = self._server.cpu_seconds_when_idle()
+            self._exchange([request])
+            ended = self._server.cpu_seconds_when_idle()
+            samples.append(ended - started)
+        return min(samples) * 1e6
+
+    def _request(self, line: str) -> bytes:
+        """Encode a line; a last word `{dump:key}` stands for the server's own DUMP of that key."""
+        argv = expand(line, self._size)
+        if argv[-1].startswith(b"{dump:"):
+            [argv[-1]] = self._exchange([encode_command([b"DUMP", argv[-1][6:-1]])])
+        return encode_command(argv)
+
+    def _run(self, commands: Iterable[Argv]) -> None:
+        requests = map(encode_command, commands)
+        while pipeline := list(islice(requests, FILL_COMMANDS)):
+            self._exchange(pipeline)
+
+    def _exchange(self, requests: list[bytes]) -> list[Any]:
+        """Send requests and return their replies.
+
+        Raises:
+            RuntimeError: a reply is an error, or the server has closed the connection.
+        """
+        self._link.sendall(b"".join(requests))
+        replies = []
+        for request in requests:
+            while (reply := self._reader.gets()) is False:
+                data = self._link.recv(1 << 18)
+                if not data:
+                    raise RuntimeError(f"no reply to {request[:80]!r}:\n{self._server.log_end()}")
+                self._reader.feed(data)
+            if isinstance(reply, ReplyError):
+                raise RuntimeError(f"{request[:80]!r} failed: {reply}")
+            replies.append(reply)
+        return replies

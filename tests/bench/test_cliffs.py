@@ -1,0 +1,39 @@
+"""The `cliffs` scenario leaves no data command out, and a server accepts each of its cases."""
+
+import dataclasses
+import random
+import sys
+from pathlib import Path
+
+import pytest
+
+from bench.cliffs.case import expand
+from bench.cliffs.commands import COMMANDS
+from bench.cliffs.scenario import CASES, cliffs
+from bench.harness.bench import Bench
+from bench.harness.processes import Build
+from bench.report import PURE
+from respkv.commands.table import INTERNAL, TABLE, resolve
+
+
+def test_every_data_command_has_a_case() -> None:
+    data_commands = {
+        command.name
+        for top in TABLE.values()
+        for command in top.subcommands.values() or [top]
+        if command.handler.__module__.startswith("respkv.commands.")
+        and not command.flags & INTERNAL
+        and not command.name.endswith(b"|HELP")
+    }
+    assert len(data_commands) > 150
+    assert data_commands == {resolve(expand(case.line, 10)).name for case in COMMANDS}
+
+
+def test_every_case_runs_without_an_error_reply(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("bench.cliffs.scenario.SAMPLES_MAX", 2)
+    build = Build(PURE, str(Path(sys.executable).with_name("respkv")), False)
+    bench = Bench([build], None, tmp_path, 1, 0, 0, 0, random.Random(1), print)
+    figures = cliffs(bench, [dataclasses.replace(case, sizes=(10,)) for case in CASES])
+    assert [len(figure.rounds[PURE]) for figure in figures] == [1] * len(CASES)
