@@ -4,23 +4,26 @@ from typing import Final
 
 from respkv.commands.arguments import wrapped_int64
 from respkv.commands.hyperloglog.encoding import (
-    CHANGED,
     DENSE,
     EMPTY,
-    FULL,
-    HEADER_BYTES,
     OUT_OF_DATE,
-    REGISTERS,
-    SparseWriter,
     lookup_hll,
     raise_dense,
     register_maxima,
     registers_of,
-    run_at,
     to_dense,
 )
 from respkv.commands.hyperloglog.estimator import estimate_cardinality
-from respkv.commands.hyperloglog.murmur import murmur64a
+from respkv.commands.hyperloglog.murmur import add_elements, index_and_rank
+from respkv.commands.hyperloglog.sparse import (
+    FULL,
+    HEADER_BYTES,
+    REGISTERS,
+    SparseWriter,
+    add_sparse,
+    merge_sparse,
+    run_at,
+)
 from respkv.commands.key_specs import KeySpec
 from respkv.commands.table import ADMIN, DENYOOM, FAST, READONLY, WRITE, Argv, command
 from respkv.errors import CommandError, quoted
@@ -28,10 +31,8 @@ from respkv.keyspace.event_classes import STRING
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import OK, Reply
 
-_SEED: Final = 0xADC83B19
-_INDEX_BITS: Final = 14
-_LAST_RANK_BIT: Final = 1 << 50
-UNPACKED_FROM: Final = 1_000  # with this many elements, PFADD unpacks the registers first
+UNPACKED_FROM: Final = 100  # with this many elements, PFADD unpacks the registers first
+_IS_SET: Final = b"\0" + b"\1" * 255
 
 
 @command(
@@ -46,20 +47,14 @@ def pfadd(keyspace: Keyspace, argv: Argv) -> int:
         hll, changed = value, False  # safe in place: a dense value cannot be corrupt
     else:
         hll, changed = bytearray(value), False
-    writer = SparseWriter(hll)
-    for position in range(2, len(argv)):
-        if hll[4] == DENSE and len(argv) - position >= UNPACKED_FROM:
-            changed = _raise_many(hll, argv[position:]) or changed
-            break
-        index, rank = index_and_rank(argv[position])
-        if hll[4] != DENSE:
-            done = writer.raise_register(index, rank)
-            changed = changed or done == CHANGED
-            if done != FULL:
-                continue
-            hll = to_dense(hll, registers_of(hll))
-        if raise_dense(hll, index, rank):
-            changed = True
+    elements = argv[2:]
+    if hll[4] != DENSE:
+        taken, raised = add_sparse(hll, elements)
+        changed = changed or raised
+        if taken < len(elements):
+            hll, elements = to_dense(hll, registers_of(hll)), elements[taken:]
+    if hll[4] == DENSE:
+        changed = _add_dense(hll, elements) or changed
     if changed:
         hll[15] |= OUT_OF_DATE
         keyspace.set(key, hll, keeps_deadline=True)
@@ -100,44 +95,43 @@ def pfmerge(keyspace: Keyspace, argv: Argv) -> str:
     return OK
 
 
-def index_and_rank(element: bytes) -> tuple[int, int]:
-    """Hash an element; return its register index and its rank (trailing zeros + 1)."""
-    hashed = murmur64a(element, _SEED)
-    ranked = hashed >> _INDEX_BITS | _LAST_RANK_BIT
-    return hashed & (REGISTERS - 1), (ranked & -ranked).bit_length()
-
-
-def _raise_many(hll: bytearray, elements: list[bytes]) -> bool:
-    """Add many elements to a dense HyperLogLog, unpacking it once; return whether it changed."""
+def _add_dense(hll: bytearray, elements: list[bytes]) -> bool:
+    """Add elements to a dense HyperLogLog; return whether it changed."""
+    if len(elements) < UNPACKED_FROM:
+        return any([raise_dense(hll, *index_and_rank(element)) for element in elements])
     registers = bytearray(registers_of(hll))
-    changed = False
-    for element in elements:
-        index, rank = index_and_rank(element)
-        if registers[index] < rank:
-            registers[index] = rank
-            changed = True
+    changed = add_elements(registers, elements)
     hll[:] = to_dense(hll, bytes(registers))
     return changed
 
 
 def _merged(keyspace: Keyspace, keys: list[bytes]) -> tuple[bytes, bool]:
     """Return each register's maximum over `keys`, and whether any of the values is dense."""
-    registers = bytes(REGISTERS)
-    is_dense = False
+    registers = bytearray(REGISTERS)
+    is_empty, is_dense = True, False
     for key in keys:
         hll = lookup_hll(keyspace, key)
-        if hll is not None:
-            is_dense = is_dense or hll[4] == DENSE
-            registers = register_maxima(registers, registers_of(hll))
-    return registers, is_dense
+        if hll is None:
+            continue
+        if hll[4] == DENSE:
+            others = registers_of(hll)
+            registers[:] = others if is_empty else register_maxima(bytes(registers), others)
+            is_dense = True
+        else:
+            merge_sparse(bytes(hll), registers)
+        is_empty = False
+    return bytes(registers), is_dense
 
 
 def _raise_all(hll: bytearray, registers: bytes) -> bool:
     """Merge `registers` into a sparse HyperLogLog; return False if it must become dense."""
     writer = SparseWriter(hll)
-    for index, value in enumerate(registers):
-        if value and writer.raise_register(index, value) == FULL:
+    is_set = registers.translate(_IS_SET)
+    index = is_set.find(1)
+    while index >= 0:
+        if writer.raise_register(index, registers[index]) == FULL:
             return False
+        index = is_set.find(1, index + 1)
     return True
 
 

@@ -8,7 +8,7 @@ exact. The sum is therefore rounded only once, with or without fused multiply-ad
 from math import sqrt
 from typing import Final
 
-from respkv.commands.hyperloglog.encoding import REGISTERS
+from respkv.commands.hyperloglog.sparse import REGISTERS
 
 RANK_MAX: Final = 51  # one more than the 50 hash bits that remain after the index
 _ALPHA: Final = 0.721347520444481703680
@@ -37,12 +37,13 @@ def estimate_cardinality(registers: bytes) -> int:
 
 def _frequencies(registers: bytes) -> list[int]:
     frequencies = [0] * (RANK_MAX + 1)
-    left = len(registers)
     for rank in range(RANK_MAX + 1):
-        if left == 0:
+        # Each rank is half as frequent as the one before, so few passes are long.
+        higher = registers.translate(None, bytes((rank,)))
+        frequencies[rank] = len(registers) - len(higher)
+        if not higher:
             break
-        frequencies[rank] = registers.count(rank)
-        left -= frequencies[rank]
+        registers = higher
     return frequencies
 
 
