@@ -4,6 +4,7 @@ The cover is the center's cell and its eight neighbours, minus those that the ar
 Cells are visited in the same order as in Redis 7.0, because unsorted replies expose that order.
 """
 
+from collections.abc import Sequence
 from math import cos, isinf, nan, sqrt
 from typing import Final
 
@@ -14,6 +15,7 @@ from respkv.commands.geo.geohash import (
     Cell,
     Point,
     cell_of,
+    decode,
     distance,
     interleave,
     latitude_of,
@@ -21,6 +23,8 @@ from respkv.commands.geo.geohash import (
 )
 
 MERCATOR_MAX: Final = 20037726.37  # half of the equator, in meters
+
+Match = tuple[float, bytes, float]  # distance from the center in meters, member, score
 
 
 class Area:
@@ -46,7 +50,17 @@ class Area:
         else:
             self.reach_east_m = self.reach_north_m = self.reach_m = self.width_m
 
-    def distance_to(self, longitude: float, latitude: float) -> float:
+    def matches(self, scores: Sequence[float], members: list[bytes]) -> list[Match]:
+        """Return the members that lie in the area, in the given order."""
+        found: list[Match] = []
+        for position, score in enumerate(scores):
+            longitude, latitude = decode(score)
+            distance_m = self._distance_to(longitude, latitude)
+            if distance_m != -1.0:
+                found.append((distance_m, members[position], score))
+        return found
+
+    def _distance_to(self, longitude: float, latitude: float) -> float:
         """Return a point's distance from the center in meters, or -1 if it is outside the area."""
         if self.is_box:
             if distance(longitude, latitude, longitude, self.latitude) > self.height_m / 2:

@@ -5,14 +5,18 @@ score identifies a larger cell around the point, so each cell is a range of scor
 operations run in the same order as in Redis 7.0, because replies expose the last digit.
 """
 
-from math import asin, cos, isinf, pi, sin, sqrt
-from typing import Final
+from math import asin, cos, pi, sin, sqrt
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from mypy_extensions import u64
 
 LONGITUDE_MAX: Final = 180.0
 LATITUDE_MAX: Final = 85.05112878  # the limit of EPSG:900913, which excludes the poles
 STEPS_MAX: Final = 26
 EARTH_RADIUS_M: Final = 6372797.560856
 ALPHABET: Final = b"0123456789bcdefghjkmnpqrstuvwxyz"
+_LETTER_PAIRS: Final = [bytes((one, other)) for one in ALPHABET for other in ALPHABET]
 UINT32: Final = (1 << 32) - 1
 RADIAN: Final = pi / 180.0
 
@@ -44,7 +48,7 @@ def standard_geohash(score: float) -> bytes:
     column = int((longitude + 180.0) / 360.0 * (1 << STEPS_MAX))
     row = int((latitude + 90.0) / 180.0 * (1 << STEPS_MAX))
     bits = interleave(column, row)
-    return bytes([ALPHABET[bits >> shift & 31] for shift in range(47, 1, -5)]) + b"0"
+    return b"".join([_LETTER_PAIRS[bits >> shift & 1023] for shift in (42, 32, 22, 12, 2)]) + b"0"
 
 
 def distance(longitude: float, latitude: float, longitude2: float, latitude2: float) -> float:
@@ -81,7 +85,7 @@ def interleave(column: int, row: int) -> int:
     return _expand_bits(row) | _expand_bits(column) << 1
 
 
-def _expand_bits(number: int) -> int:
+def _expand_bits(number: "u64") -> "u64":
     """Insert a zero bit before each bit, by moving apart halves, then quarters, and so on."""
     number = (number | number << 16) & 0x0000FFFF0000FFFF
     number = (number | number << 8) & 0x00FF00FF00FF00FF
@@ -90,7 +94,7 @@ def _expand_bits(number: int) -> int:
     return (number | number << 1) & 0x5555555555555555
 
 
-def _compact_bits(bits: int) -> int:
+def _compact_bits(bits: "u64") -> int:
     """Extract the even bits: the inverse of `_expand_bits`."""
     bits &= 0x5555555555555555
     bits = (bits | bits >> 1) & 0x3333333333333333
@@ -100,10 +104,10 @@ def _compact_bits(bits: int) -> int:
     return (bits | bits >> 16) & UINT32
 
 
-def _uint64(score: float) -> int:
+def _uint64(score: float) -> "u64":
     """Cast a score to uint64, mimicking the hardware where C leaves the result undefined."""
-    if isinf(score) or abs(score) >= 18446744073709551616.0:
-        return 0 if score > 0 else 1 << 63
-    if score < -9223372036854775808.0:
-        return 1 << 63
-    return int(score) & 0xFFFFFFFFFFFFFFFF
+    if 0.0 <= score < 18446744073709551616.0:
+        return int(score)
+    if score > 0:
+        return 0
+    return (1 << 63) if score < -9223372036854775808.0 else int(score) & 0xFFFFFFFFFFFFFFFF

@@ -3,12 +3,13 @@
 from collections.abc import Sequence
 from heapq import merge
 from itertools import islice
+from operator import itemgetter
 from typing import Any, Final
 
 from respkv.commands.arguments import parse_int64
 from respkv.commands.common.effects import run_logged
 from respkv.commands.common.scores import parse_score
-from respkv.commands.geo.area import Area
+from respkv.commands.geo.area import Area, Match
 from respkv.commands.geo.basic import distance_reply, parse_point, parse_unit, point_reply
 from respkv.commands.geo.geohash import Point, decode
 from respkv.commands.table import Argv
@@ -16,7 +17,7 @@ from respkv.errors import BadSyntax, CommandError, HugeCommand, NotAFloat, quote
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.zset import ZSet, zset_of
 from respkv.steps import Steps, finish
-from respkv.wire.reply import Reply, SteppedReply
+from respkv.wire.reply import Reply, SteppedReply, interleave
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 UNSORTED: Final = 0
@@ -28,15 +29,7 @@ STEP_SORTED: Final = 5_000
 
 Candidates = tuple[Sequence[float], list[bytes]]  # scores and members
 
-
-class Match:
-    """A member that lies inside the search area."""
-
-    def __init__(self, member: bytes, score: float, point: Point, distance_m: float) -> None:
-        self.member = member
-        self.score = score
-        self.point = point
-        self.distance_m = distance_m
+_distance_of: Final = itemgetter(0)
 
 
 class Search:
@@ -151,10 +144,10 @@ class Search:
             raise HugeCommand
         found = finish(self._find(area, ranges, []))
         if self.store_distances:
-            scores = [match.distance_m / self.unit_m for match in found]
+            scores = [distance_m / self.unit_m for distance_m, _, _ in found]
         else:
-            scores = [match.score for match in found]
-        self._store(keyspace, self.target, [match.member for match in found], scores)
+            scores = [score for _, _, score in found]
+        self._store(keyspace, self.target, [member for _, member, _ in found], scores)
         return len(found)
 
     @staticmethod
@@ -162,8 +155,7 @@ class Search:
         if keyspace.effects is not None:
             run_logged(keyspace, [b"DEL", key])
             if members:
-                pairs = zip(scores, members, strict=True)
-                words = [word for score, member in pairs for word in (b"%.17g" % score, member)]
+                words = interleave(list(map(_score_text, scores)), members)
                 run_logged(keyspace, [b"ZADD", key, *words])
         elif members:  # an entry from an older release, which logged the search itself
             keyspace.set(key, zset_of(members, scores))
@@ -221,6 +213,9 @@ class Search:
         if not self.order:
             return found[: self.count] if self.count else found
         reverse = self.order == DESCENDING
+        if len(found) <= STEP_SORTED:
+            found.sort(key=_distance_of, reverse=reverse)
+            return found[: self.count or len(found)]
         runs: list[list[Match]] = []
         for start in range(0, len(found), STEP_SORTED):
             runs.append(found[start : start + STEP_SORTED])
@@ -242,34 +237,33 @@ class Search:
         for scores, members in ranges:
             for start in range(0, len(members), STEP_CANDIDATES):
                 end = start + STEP_CANDIDATES
-                for score, member in zip(scores[start:end], members[start:end], strict=True):
-                    point = decode(score)
-                    distance_m = area.distance_to(point[0], point[1])
-                    if distance_m == -1.0:
-                        continue
-                    found.append(Match(member, score, point, distance_m))
-                    if len(found) == limit:
-                        return
+                found += area.matches(scores[start:end], members[start:end])
+                if 0 < limit <= len(found):
+                    del found[limit:]
+                    return
                 yield 0
 
     def _replies(self, area: Area, ranges: list[Candidates], held: list[list[Any]]) -> Steps[Reply]:
         found = yield from self._find(area, ranges, held)
         replies: list[Reply] = []
         for start in range(0, len(found), STEP_CANDIDATES):
-            replies += [self._reply(match) for match in found[start : start + STEP_CANDIDATES]]
+            some = found[start : start + STEP_CANDIDATES]
+            if self.with_distance or self.with_hash or self.with_coord:
+                replies += map(self._details, some)
+            else:
+                replies += [member for _, member, _ in some]
             yield 0
         return replies
 
-    def _reply(self, match: Match) -> Reply:
-        if not (self.with_distance or self.with_hash or self.with_coord):
-            return match.member
-        parts: list[Reply] = [match.member]
+    def _details(self, match: Match) -> Reply:
+        distance_m, member, score = match
+        parts: list[Reply] = [member]
         if self.with_distance:
-            parts.append(distance_reply(match.distance_m / self.unit_m))
+            parts.append(distance_reply(distance_m / self.unit_m))
         if self.with_hash:
-            parts.append(int(match.score))
+            parts.append(int(score))
         if self.with_coord:
-            parts.append(point_reply(match.point))
+            parts.append(point_reply(decode(score)))
         return parts
 
 
@@ -283,12 +277,13 @@ def _candidates(zset: ZSet, area: Area) -> list[Candidates]:
     return found
 
 
+def _score_text(score: float) -> bytes:
+    """Format a score as %.17g does, but faster if it is a geohash."""
+    return b"%d" % score if 0 < score < 1e17 and score.is_integer() else b"%.17g" % score
+
+
 def _parse_length(raw: bytes, error: bytes) -> float:
     try:
         return parse_score(raw)
     except NotAFloat:
         raise CommandError(error) from None
-
-
-def _distance_of(match: Match) -> float:
-    return match.distance_m
