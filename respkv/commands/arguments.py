@@ -81,6 +81,8 @@ def parse_positive(raw: bytes, name: bytes) -> int:
 
 def wrapped_int64(number: int) -> int:
     """Wrap `number` to a signed 64-bit integer (two's complement overflow)."""
+    if 0 <= number <= INT32_MAX:  # compiled, the formula needs three long integers
+        return number
     return ((number + (1 << 63)) & ((1 << 64) - 1)) - (1 << 63)
 
 

@@ -258,6 +258,14 @@ def _combine_blocks(operation: bytes, blocks: list[Block]) -> bytes:
 # BITFIELD: big-endian integers of any width, at any bit offset.
 
 _UINT64_MASK: Final = (1 << 64) - 1
+# By name: width, mask, lowest and highest value.
+_TYPES: Final[dict[bytes, tuple[int, int, int, int]]] = {
+    **{b"u%d" % width: (width, 2**width - 1, 0, 2**width - 1) for width in range(1, 64)},
+    **{
+        b"i%d" % width: (width, 2**width - 1, -(2 ** (width - 1)), 2 ** (width - 1) - 1)
+        for width in range(1, 65)
+    },
+}
 _BAD_TYPE: Final = (
     b"ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but "
     b"i64 is."
@@ -305,20 +313,14 @@ class FieldOperation:
     def __init__(self, name: bytes, integer_type: bytes, offset: bytes) -> None:
         self.name = name
         self.writes = name != b"GET"
-        self.signed = integer_type[:1] == b"i"
-        width = int64_or_none(quoted(integer_type)[1:])
-        if integer_type[:1] not in (b"i", b"u") or width is None:
+        found = _TYPES.get(integer_type) or _TYPES.get(quoted(integer_type))
+        if found is None:
             raise CommandError(_BAD_TYPE)
-        if not 1 <= width <= (64 if self.signed else 63):
-            raise CommandError(_BAD_TYPE)
-        self.width: int = width
-        self.high: int = (1 << (width - 1 if self.signed else width)) - 1
-        self.low: int = -self.high - 1 if self.signed else 0
+        width, self.mask, self.low, self.high = found
         bit = parse_bit_offset(offset, width)
         self.start: int = bit >> 3
         self.end: int = (bit + width + 7) >> 3
         self.shift: int = self.end * 8 - bit - width  # bits that follow the field in its last byte
-        self.mask: int = (1 << width) - 1
         self.overflow = b"WRAP"
         self.argument = 0
 
@@ -327,7 +329,7 @@ class FieldOperation:
         part = value[self.start : self.end]
         missing = self.end - self.start - len(part)
         number = (int.from_bytes(part, "big") << 8 * missing >> self.shift) & self.mask
-        return self._with_sign(number)
+        return number if number <= self.high else self._with_sign(number)
 
     def write(self, value: bytearray | LongString, number: int) -> None:
         """Store `number` in the field; the string must already be long enough."""
@@ -340,7 +342,7 @@ class FieldOperation:
         if self.name == b"INCRBY":
             number = old + self.argument
         else:
-            number = self.argument if self.signed else self.argument & _UINT64_MASK
+            number = self.argument if self.low else self.argument & _UINT64_MASK
         if self.low <= number <= self.high:
             return number
         if self.overflow == b"FAIL":
@@ -359,22 +361,24 @@ class FieldOperation:
 def _parse_operations(argv: Argv) -> list[FieldOperation]:
     operations: list[FieldOperation] = []
     overflow = b"WRAP"
-    position = 2
-    while position < len(argv):
+    position, last = 2, len(argv) - 1
+    while position <= last:
         name = argv[position].upper()
-        left = len(argv) - position - 1
-        if name == b"OVERFLOW" and left >= 1:
+        left = last - position
+        if name == b"GET" and left >= 2:
+            operations.append(FieldOperation(name, argv[position + 1], argv[position + 2]))
+            position += 3
+        elif name == b"OVERFLOW" and left >= 1:
             overflow = argv[position + 1].upper()
             if overflow not in (b"WRAP", b"SAT", b"FAIL"):
                 raise CommandError(b"ERR Invalid OVERFLOW type specified")
             position += 2
-        elif (name == b"GET" and left >= 2) or (name in (b"SET", b"INCRBY") and left >= 3):
+        elif name in (b"SET", b"INCRBY") and left >= 3:
             operation = FieldOperation(name, argv[position + 1], argv[position + 2])
-            if operation.writes:
-                operation.argument = parse_int64(argv[position + 3])
-                operation.overflow = overflow
+            operation.argument = parse_int64(argv[position + 3])
+            operation.overflow = overflow
             operations.append(operation)
-            position += 4 if operation.writes else 3
+            position += 4
         else:
             raise BadSyntax
     return operations

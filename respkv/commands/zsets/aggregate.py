@@ -2,6 +2,7 @@
 
 from array import array
 from collections.abc import Callable
+from itertools import islice
 from math import copysign, isnan
 from typing import Final
 
@@ -16,6 +17,7 @@ from respkv.keyspace.types.values import Value
 from respkv.keyspace.types.zset import ZSet
 
 EXACT_MAX: Final = float(1 << 53)  # integers up to this magnitude add without rounding
+FILTERS_MAX: Final = 100  # nested iterators recurse on the C stack
 
 
 class Operation:
@@ -89,6 +91,16 @@ class Operation:
                 if len(result) == self.limit:
                     break
         return result
+
+    def intersection_size(self) -> int:
+        """Count the members that are in all sources, up to `limit` if that is set."""
+        smallest, *others = self.smallest_first(together=True)
+        if len(others) > FILTERS_MAX:
+            return len(self.intersection())
+        common = iter(smallest.members.items)
+        for source in others:
+            common = filter(source.members.positions.__contains__, common)
+        return len(list(islice(common, self.limit or None)))
 
     def difference(self) -> dict[bytes, float]:
         """Return the members of the first source that are in no other source."""

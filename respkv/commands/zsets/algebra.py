@@ -58,7 +58,7 @@ def zdiffstore(keyspace: Keyspace, argv: Argv) -> int:
          specs=(KeySpec("RO access", (1, 0, 1), counted=True),))  # fmt: skip
 def zintercard(keyspace: Keyspace, argv: Argv) -> Reply:
     operation = Operation(keyspace, argv, 1)
-    return incremental_count(operation) or len(operation.intersection())
+    return incremental_count(operation) or operation.intersection_size()
 
 
 def _reply(operation: Operation, result: dict[bytes, float]) -> Reply:
