@@ -16,6 +16,7 @@ import respkv.commands.hyperloglog.basic
 import respkv.commands.internal
 import respkv.commands.lists
 import respkv.commands.sets
+import respkv.commands.streams.append
 import respkv.commands.streams.entries
 import respkv.commands.streams.groups
 import respkv.commands.streams.info

@@ -9,6 +9,7 @@ from respkv.keyspace.rdb.payload import seal
 from respkv.keyspace.rdb.streams import NeutralStream
 from respkv.keyspace.rdb.values import Neutral, dump_value
 from respkv.keyspace.slots import SLOTS, slot_of
+from respkv.keyspace.types.stream import MAX_ID
 
 PIECE_BYTES: Final = 1 << 20
 PIECE_ITEMS: Final = 4_000  # even, and far below what `refuse-huge-commands` allows
@@ -75,7 +76,7 @@ def _stream_commands(key: bytes, stream: NeutralStream) -> Iterator[Command]:
     groups = NeutralStream()
     groups.groups = stream.groups
     yield b"RESTORE", key, 0, seal(dump_value(("stream", groups)))
-    for entry_id, items in stream.entries:
+    for entry_id, items in stream.entries.range(0, MAX_ID, len(stream.entries)):
         yield b"XADD", key, _id_text(entry_id), *items
     yield (
         *(b"XSETID", key, _id_text(stream.last_id)),

@@ -10,8 +10,10 @@ from respkv.errors import CommandError, InvalidStreamId, WrongType
 from respkv.keyspace.keyspace import Keyspace
 from respkv.keyspace.types.stream import MAX_ID, Stream
 from respkv.keyspace.types.stream_node import SEQUENCE_MASK
+from respkv.wire.digits import short_number
 
 ID_BYTES_MAX: Final = 127
+_KEY_BYTES: Final = 16
 _C_SPACES: Final = b" \t\n\v\f\r"
 
 
@@ -75,6 +77,31 @@ def lookup_stream(keyspace: Keyspace, key: bytes) -> Stream | None:
     raise WrongType
 
 
+def radix_nodes(ids: list[int]) -> int:
+    """Count the nodes that Redis' radix tree would have with these sorted IDs as 16-byte keys.
+
+    The tree has one node for the end of each key, and one for each branching point. It has one more
+    for each run of bytes between two such points, not counting the byte on which the first point
+    branches.
+    """
+    if not ids:
+        return 1
+    nodes = len(ids)
+    depths = [-1]  # the branching depths on the path to the current key
+    for position in range(1, len(ids) + 1):
+        depth = -1
+        if position < len(ids):
+            depth = _KEY_BYTES - ((ids[position] ^ ids[position - 1]).bit_length() + 7) // 8
+        if _KEY_BYTES - max(depths[-1], depth) > 1:
+            nodes += 1
+        while depths[-1] > depth:
+            branch = depths.pop()
+            nodes += 2 if branch - max(depths[-1], depth) > 1 else 1
+        if depths[-1] < depth:
+            depths.append(depth)
+    return nodes
+
+
 def _parse(raw: bytes, missing_sequence: int) -> int:
     if len(raw) > ID_BYTES_MAX:
         raise InvalidStreamId
@@ -84,6 +111,9 @@ def _parse(raw: bytes, missing_sequence: int) -> int:
 
 def _parse_u64(raw: bytes) -> int:
     """Parse an integer as C's strtoull does, but refuse a well-formed negative int64."""
+    value = short_number(raw)
+    if value >= 0:
+        return value
     digits, negative = raw, False
     if not raw.isdigit():
         number = int64_or_none(raw)

@@ -5,7 +5,7 @@ from typing import Final
 from respkv.commands.arguments import parse_int64
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.streams.entries import ALL, format_entries
-from respkv.commands.streams.ids import format_id, lookup_stream
+from respkv.commands.streams.ids import format_id, lookup_stream, radix_nodes
 from respkv.commands.table import READONLY, VARIES, Argv, command, container
 from respkv.errors import BadSubcommand, NoSuchGroupOfKey, NoSuchKey
 from respkv.keyspace.keyspace import Keyspace
@@ -14,7 +14,6 @@ from respkv.keyspace.types.stream_groups import UNKNOWN, Group, hashed_id
 from respkv.wire.reply import Reply
 
 FULL_COUNT: Final = 10
-ID_BYTES: Final = 16
 
 container("XINFO", group="stream")
 
@@ -142,28 +141,3 @@ def _full_group(keyspace: Keyspace, stream: Stream, group: Group, count: int) ->
         b"pending": pending,
         b"consumers": consumers,
     }
-
-
-def radix_nodes(ids: list[int]) -> int:
-    """Count the nodes that Redis' radix tree would have with these sorted IDs as 16-byte keys.
-
-    The tree has one node for the end of each key, and one for each branching point. It has one more
-    for each run of bytes between two such points, not counting the byte on which the first point
-    branches.
-    """
-    if not ids:
-        return 1
-    nodes = len(ids)
-    depths = [-1]  # the branching depths on the path to the current key
-    for position in range(1, len(ids) + 1):
-        depth = -1
-        if position < len(ids):
-            depth = ID_BYTES - ((ids[position] ^ ids[position - 1]).bit_length() + 7) // 8
-        if ID_BYTES - max(depths[-1], depth) > 1:
-            nodes += 1
-        while depths[-1] > depth:
-            branch = depths.pop()
-            nodes += 2 if branch - max(depths[-1], depth) > 1 else 1
-        if depths[-1] < depth:
-            depths.append(depth)
-    return nodes

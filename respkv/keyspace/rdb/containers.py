@@ -10,7 +10,7 @@ from respkv.keyspace.rdb.values import Neutral
 from respkv.keyspace.types.hash import Hash
 from respkv.keyspace.types.list import List
 from respkv.keyspace.types.set import Set
-from respkv.keyspace.types.stream import MAX_ID, Stream
+from respkv.keyspace.types.stream import Stream
 from respkv.keyspace.types.stream_groups import Consumer, Delivery, Group, hashed_id
 from respkv.keyspace.types.values import Container, Value
 from respkv.keyspace.types.zset import ZSet, zset_of
@@ -93,9 +93,7 @@ def _zset_content(zset: ZSet) -> list[tuple[bytes, float]]:
 
 
 def _stream(neutral: NeutralStream) -> Stream:
-    stream = Stream()
-    for entry_id, items in neutral.entries:
-        stream.append(entry_id, items)
+    stream = neutral.entries
     stream.last_id = neutral.last_id
     stream.max_deleted_id = neutral.max_deleted_id
     stream.entries_added = neutral.entries_added
@@ -117,18 +115,19 @@ def _stream(neutral: NeutralStream) -> Stream:
 
 def _stream_content(stream: Stream) -> NeutralStream:
     neutral = NeutralStream()
-    neutral.entries = stream.range(0, MAX_ID, len(stream))
+    neutral.entries = stream
     neutral.last_id = stream.last_id
     neutral.max_deleted_id = stream.max_deleted_id
     neutral.entries_added = stream.entries_added
     for group in stream.groups.values():
         each = NeutralGroup(group.name, group.last_id, group.entries_read)
         each.consumers = [(consumer.name, consumer.seen_ms) for consumer in group.in_order()]
-        for entry_id in group.pending.all():
-            delivery = group.deliveries[hashed_id(entry_id)]
-            pending = Pending(entry_id, delivery.time_ms, delivery.count)
-            pending.consumer = delivery.consumer.name
-            each.pending.append(pending)
+        ids = group.pending.all()
+        deliveries = map(group.deliveries.__getitem__, map(hashed_id, ids))
+        each.pending = [
+            Pending(entry_id, delivery.time_ms, delivery.count, delivery.consumer.name)
+            for entry_id, delivery in zip(ids, deliveries, strict=True)
+        ]
         neutral.groups.append(each)
     return neutral
 

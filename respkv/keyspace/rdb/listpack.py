@@ -3,18 +3,20 @@
 from typing import Final
 
 from respkv.errors import BadDataFormat
+from respkv.keyspace.strings.integers import NOT_INTEGER, integer_of
 from respkv.keyspace.strings.packed import SHARED_AT_ONCE, share_equal
 
 _HEADER_BYTES: Final = 6  # total bytes (u32) and number of elements (u16)
 _COUNT_UNKNOWN: Final = 0xFFFF
-_INTEGER_TEXT_MAX: Final = 20
 _INTEGER_BYTES: Final = {0xF1: 2, 0xF2: 3, 0xF3: 4, 0xF4: 8}
 
 # A small integer takes one byte, and another for its length. Many in a row are read at once: a
 # compressed payload of 1 MB may hold 40 million of them.
 _SMALL: Final = [b"%d" % number for number in range(128)]
-_FEW: Final = b"\x01" * 8
 _MANY: Final = b"\x01" * 4_096
+
+_PACKED_SMALL: Final = [bytes((number, 1)) for number in range(128)]
+_BYTES: Final = [bytes((number,)) for number in range(256)]
 
 
 def listpack_items(packed: bytes) -> list[bytes]:
@@ -37,7 +39,7 @@ def listpack_items(packed: bytes) -> list[bytes]:
         first = packed[at]
         start = at
         if first < 0x80:
-            if packed[at + 1 : at + 17 : 2] == _FEW:
+            if at + 15 <= end and _are_few_small(packed, at):
                 count = 4_096 if packed[at + 1 : at + 8_193 : 2] == _MANY else 8
                 numbers = packed[at : at + 2 * count : 2]
                 if numbers.isascii():
@@ -76,6 +78,14 @@ def listpack_items(packed: bytes) -> list[bytes]:
     return items
 
 
+def _are_few_small(packed: bytes, at: int) -> bool:
+    """Return whether the next eight elements seem to take one byte each."""
+    for offset in range(1, 17, 2):  # noqa: SIM110
+        if packed[at + offset] != 1:
+            return False
+    return True
+
+
 def _back_length_bytes(size: int) -> int:
     """Return the size of the back-length field that follows an element of `size` bytes."""
     if size < 128:
@@ -87,48 +97,71 @@ def _back_length_bytes(size: int) -> int:
     return 4 if size < 268_435_455 else 5
 
 
+class ListpackWriter:
+    """Builds a listpack element by element."""
+
+    def __init__(self) -> None:
+        self._parts: list[bytes] = []
+        self._count: int = 0
+
+    def add(self, item: bytes) -> None:
+        """Append an element; a decimal number becomes an integer, as in Redis."""
+        number = integer_of(item)
+        if number != NOT_INTEGER:
+            self.add_integer(number)
+            return
+        size = len(item)
+        if size < 64:
+            head = _BYTES[0x80 | size]
+        elif size < 4_096:
+            head = (0xE000 | size).to_bytes(2, "big")
+        else:
+            head = b"\xf0" + size.to_bytes(4, "little")
+        size += len(head)
+        self._parts.append(head)
+        self._parts.append(item)
+        self._parts.append(_BYTES[size] if size < 128 else _back_length(size))
+        self._count += 1
+
+    def add_integer(self, number: int) -> None:
+        """Append a 64-bit integer."""
+        if 0 <= number < 128:
+            packed = _PACKED_SMALL[number]
+        elif -4_096 <= number < 4_096:
+            packed = (0xC00002 | (number & 0x1FFF) << 8).to_bytes(3, "big")
+        elif -(1 << 15) <= number < 1 << 15:
+            packed = _wide_integer(0xF1, number, 2)
+        elif -(1 << 23) <= number < 1 << 23:
+            packed = _wide_integer(0xF2, number, 3)
+        elif -(1 << 31) <= number < 1 << 31:
+            packed = _wide_integer(0xF3, number, 4)
+        else:
+            packed = _wide_integer(0xF4, number, 8)
+        self._parts.append(packed)
+        self._count += 1
+
+    def finish(self) -> bytes:
+        """Return the listpack."""
+        body = b"".join(self._parts)
+        size = (_HEADER_BYTES + len(body) + 1).to_bytes(4, "little")
+        count = min(self._count, _COUNT_UNKNOWN).to_bytes(2, "little")
+        return b"".join([size, count, body, b"\xff"])
+
+
 def pack_listpack(items: list[bytes]) -> bytes:
-    """Return the listpack of these elements; decimal numbers become integers, as in Redis."""
-    parts = [b""]
-    size = _HEADER_BYTES + 1
+    """Return the listpack of these elements."""
+    writer = ListpackWriter()
     for item in items:
-        packed = _pack_item(item)
-        parts += (packed, _back_length(len(packed)))
-        size += len(packed) + len(parts[-1])
-    parts[0] = size.to_bytes(4, "little") + min(len(items), _COUNT_UNKNOWN).to_bytes(2, "little")
-    parts.append(b"\xff")
-    return b"".join(parts)
+        writer.add(item)
+    return writer.finish()
 
 
-def _pack_item(item: bytes) -> bytes:
-    if len(item) <= _INTEGER_TEXT_MAX and (item[:1].isdigit() or item[:1] == b"-"):
-        packed = _pack_integer(item)
-        if packed:
-            return packed
-    size = len(item)
-    if size < 64:
-        return bytes((0x80 | size,)) + item
-    if size < 4_096:
-        return bytes((0xE0 | size >> 8, size & 0xFF)) + item
-    return b"\xf0" + size.to_bytes(4, "little") + item
-
-
-def _pack_integer(text: bytes) -> bytes:
-    try:
-        number = int(text)
-    except ValueError:
-        return b""
-    if b"%d" % number != text or not -(1 << 63) <= number < 1 << 63:
-        return b""
-    if 0 <= number < 128:
-        return bytes((number,))
-    if -4_096 <= number < 4_096:
-        number &= 0x1FFF
-        return bytes((0xC0 | number >> 8, number & 0xFF))
-    for kind, width in _INTEGER_BYTES.items():
-        if -(1 << 8 * width - 1) <= number < 1 << 8 * width - 1:
-            return bytes((kind,)) + number.to_bytes(width, "little", signed=True)
-    return b""
+def _wide_integer(kind: int, number: int, width: int) -> bytes:
+    """Return an element of three parts: its kind, `width` bytes of the number, and its length."""
+    bits = 8 * width
+    return (kind | (number & (1 << bits) - 1 | width + 1 << bits) << 8).to_bytes(
+        width + 2, "little"
+    )
 
 
 def _back_length(size: int) -> bytes:

@@ -5,12 +5,15 @@ from typing import Final
 
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.lzf import decompress
+from respkv.keyspace.strings.integers import NOT_INTEGER, integer_of
 
 STRING_BYTES_MAX: Final = 512 << 20  # no string of Redis is longer by default
 
 _INTEGER_BYTES_MAX: Final = 11  # longer strings are never written as integers
 _SHORT: Final = 64
 _MIDDLE: Final = 16_384
+_JOINED_MAX: Final = 500  # strings; a join needs 80 bytes a part, which should stay in the cache
+_SHORT_LENGTHS: Final = [bytes((length,)) for length in range(_SHORT)]
 
 
 class Reader:
@@ -143,7 +146,7 @@ class Reader:
 def pack_length(length: int) -> bytes:
     """Return a length as `Reader.length` reads it."""
     if length < _SHORT:
-        return length.to_bytes(1, "big")
+        return _SHORT_LENGTHS[length]
     if length < _MIDDLE:
         return (0x4000 | length).to_bytes(2, "big")
     if length < 1 << 32:
@@ -153,29 +156,29 @@ def pack_length(length: int) -> bytes:
 
 def pack_string(value: bytes) -> bytes:
     """Return a string as `Reader.string` reads it; decimal numbers as integers, as Redis does."""
-    if len(value) <= _INTEGER_BYTES_MAX and (value[:1].isdigit() or value[:1] == b"-"):
-        packed = _pack_integer(value)
-        if packed:
-            return packed
-    return pack_length(len(value)) + value
+    return pack_strings([value])
+
+
+def pack_strings(values: list[bytes]) -> bytes:
+    """Return strings as `Reader.strings` reads them."""
+    if len(values) > _JOINED_MAX:
+        starts = range(0, len(values), _JOINED_MAX)
+        return b"".join([pack_strings(values[start : start + _JOINED_MAX]) for start in starts])
+    parts: list[bytes] = []
+    for value in values:
+        number = integer_of(value)
+        if number == NOT_INTEGER or not -(1 << 31) <= number < 1 << 31:
+            parts.append(pack_length(len(value)))
+            parts.append(value)
+        elif -128 <= number < 128:
+            parts.append((0xC0 | (number & 0xFF) << 8).to_bytes(2, "little"))
+        elif -32_768 <= number < 32_768:
+            parts.append((0xC1 | (number & 0xFFFF) << 8).to_bytes(3, "little"))
+        else:
+            parts.append((0xC2 | (number & 0xFFFFFFFF) << 8).to_bytes(5, "little"))
+    return b"".join(parts)
 
 
 def pack_double(number: float) -> bytes:
     """Return a double as `Reader.double` reads it."""
     return pack("<d", number)
-
-
-def _pack_integer(value: bytes) -> bytes:
-    try:
-        number = int(value)
-    except ValueError:
-        return b""
-    if b"%d" % number != value:
-        return b""
-    if -128 <= number < 128:
-        return b"\xc0" + number.to_bytes(1, "little", signed=True)
-    if -32_768 <= number < 32_768:
-        return b"\xc1" + number.to_bytes(2, "little", signed=True)
-    if -(1 << 31) <= number < 1 << 31:
-        return b"\xc2" + number.to_bytes(4, "little", signed=True)
-    return b""

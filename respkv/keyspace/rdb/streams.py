@@ -3,27 +3,25 @@
 from typing import Final
 
 from respkv.errors import BadDataFormat
-from respkv.keyspace.rdb.listpack import listpack_items, pack_listpack
+from respkv.keyspace.rdb.listpack import listpack_items
 from respkv.keyspace.rdb.primitives import Reader, pack_length, pack_string
+from respkv.keyspace.rdb.stream_entries import pack_entries, read_entries
+from respkv.keyspace.types.stream import Stream
 
-ENTRIES_PER_NODE: Final = 100
-
-_DELETED: Final = 1
-_SAME_FIELDS: Final = 2
 _U64: Final = (1 << 64) - 1
 _I64_END: Final = 1 << 63
-
-Entry = tuple[int, list[bytes]]  # the id, ms << 64 | sequence; alternating fields and values
 
 
 class Pending:
     """An entry that was delivered and not acknowledged."""
 
-    def __init__(self, entry_id: int, time_ms: int, deliveries: int) -> None:
+    def __init__(
+        self, entry_id: int, time_ms: int, deliveries: int, consumer: bytes | None = None
+    ) -> None:
         self.entry_id = entry_id
         self.time_ms = time_ms
         self.deliveries = deliveries
-        self.consumer: bytes | None = None
+        self.consumer = consumer
 
 
 class NeutralGroup:
@@ -38,10 +36,10 @@ class NeutralGroup:
 
 
 class NeutralStream:
-    """A stream, with nothing but live entries."""
+    """A stream. Only the live entries of `entries` count, not its counters and groups."""
 
     def __init__(self) -> None:
-        self.entries: list[Entry] = []
+        self.entries: Stream = Stream()
         self.last_id: int = 0
         self.max_deleted_id: int = 0
         self.entries_added: int = 0
@@ -56,7 +54,7 @@ def load_stream(reader: Reader, is_v2: bool) -> NeutralStream:
     """
     stream = NeutralStream()
     for _ in range(reader.count(least=0)):
-        _read_node(_read_id(reader.string()), listpack_items(reader.string()), stream.entries)
+        read_entries(_read_id(reader.string()), listpack_items(reader.string()), stream.entries)
     length = reader.length()
     stream.last_id = _length_id(reader)
     stream.entries_added = length
@@ -68,7 +66,7 @@ def load_stream(reader: Reader, is_v2: bool) -> NeutralStream:
     if (
         length != len(entries)
         or not length <= stream.entries_added < _I64_END
-        or (entries and entries[-1][0] > stream.last_id)
+        or entries.last_id > stream.last_id
     ):
         raise BadDataFormat
     names: dict[bytes, None] = {}
@@ -84,76 +82,18 @@ def load_stream(reader: Reader, is_v2: bool) -> NeutralStream:
 def dump_stream(stream: NeutralStream) -> bytes:
     """Serialize a stream in the second version of the format."""
     entries = stream.entries
-    nodes = range(0, len(entries), ENTRIES_PER_NODE)
-    parts = [pack_length(len(nodes))]
-    for start in nodes:
-        node = entries[start : start + ENTRIES_PER_NODE]
-        parts.append(pack_string(node[0][0].to_bytes(16, "big")))
-        parts.append(pack_string(_pack_node(node)))
+    listpacks = pack_entries(entries)
+    parts = [pack_length(len(listpacks))]
+    for base, listpack in listpacks:
+        parts += (pack_string(base.to_bytes(16, "big")), pack_string(listpack))
     parts.append(pack_length(len(entries)))
-    first_id = entries[0][0] if entries else 0
+    first_id = listpacks[0][0] if listpacks else 0
     for entry_id in (stream.last_id, first_id, stream.max_deleted_id):
         parts.append(_pack_length_id(entry_id))
     parts += (pack_length(stream.entries_added), pack_length(len(stream.groups)))
     for group in stream.groups:
         _pack_group(group, parts)
     return b"".join(parts)
-
-
-# --- entries --------------------------------------------------------------------------------------
-
-
-def _read_node(base: int, items: list[bytes], entries: list[Entry]) -> None:
-    """Add the live entries of one listpack, whose ids are differences to `base`."""
-    try:
-        count = int(items[2])
-        if not 0 < count <= len(items):
-            raise BadDataFormat
-        fields = items[3 : 3 + count]
-        at = 4 + count
-        while at < len(items):
-            flags = int(items[at])
-            ms = ((base >> 64) + int(items[at + 1])) & _U64
-            sequence = ((base & _U64) + int(items[at + 2])) & _U64
-            at += 3
-            if flags & _SAME_FIELDS:
-                content = [raw for pair in zip(fields, items[at : at + count]) for raw in pair]  # noqa: B905
-                at += count
-            else:
-                size = 2 * int(items[at])
-                if size <= 0:
-                    raise BadDataFormat
-                content = items[at + 1 : at + 1 + size]
-                at += 1 + size
-            at += 1  # skip the entry's length, which is for walking backwards
-            if at > len(items):
-                raise BadDataFormat
-            if flags & _DELETED:
-                continue
-            entry_id = ms << 64 | sequence
-            if entries and entries[-1][0] >= entry_id:
-                raise BadDataFormat
-            entries.append((entry_id, content))
-    except (IndexError, ValueError):
-        raise BadDataFormat from None
-
-
-def _pack_node(entries: list[Entry]) -> bytes:
-    base, first_items = entries[0]
-    fields = first_items[::2]
-    count = len(fields)
-    items = [b"%d" % len(entries), b"0", b"%d" % count, *fields, b"0"]
-    for entry_id, content in entries:
-        ms = _signed((entry_id >> 64) - (base >> 64))
-        sequence = _signed((entry_id & _U64) - (base & _U64))
-        if content[::2] == fields:
-            items += (b"%d" % _SAME_FIELDS, b"%d" % ms, b"%d" % sequence, *content[1::2])
-            items.append(b"%d" % (count + 3))
-        else:
-            pairs = len(content) // 2
-            items += (b"0", b"%d" % ms, b"%d" % sequence, b"%d" % pairs, *content)
-            items.append(b"%d" % (2 * pairs + 4))
-    return pack_listpack(items)
 
 
 def _signed(difference: int) -> int:

@@ -11,7 +11,13 @@ from typing import Any, Final
 from respkv.errors import BadDataFormat
 from respkv.keyspace.rdb.listpack import listpack_items
 from respkv.keyspace.rdb.old_packs import intset_items, ziplist_items, zipmap_items
-from respkv.keyspace.rdb.primitives import Reader, pack_double, pack_length, pack_string
+from respkv.keyspace.rdb.primitives import (
+    Reader,
+    pack_double,
+    pack_length,
+    pack_string,
+    pack_strings,
+)
 from respkv.keyspace.rdb.streams import dump_stream, load_stream
 
 Neutral = tuple[str, Any]
@@ -71,11 +77,11 @@ def dump_value(value: Neutral) -> bytes:
     if name == "string":
         return b"\0" + pack_string(content)
     if name == "list":
-        return b"\x01" + pack_length(len(content)) + b"".join(map(pack_string, content))
+        return b"\x01" + pack_length(len(content)) + pack_strings(content)
     if name == "set":
-        return b"\x02" + pack_length(len(content)) + b"".join(map(pack_string, content))
+        return b"\x02" + pack_length(len(content)) + pack_strings(content)
     if name == "hash":
-        return b"\x04" + pack_length(len(content) // 2) + b"".join(map(pack_string, content))
+        return b"\x04" + pack_length(len(content) // 2) + pack_strings(content)
     if name == "stream":
         return b"\x13" + dump_stream(content)
     parts = [b"\x05", pack_length(len(content))]

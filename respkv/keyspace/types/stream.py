@@ -51,7 +51,7 @@ class Stream(Container):
     def append(self, entry_id: int, items: list[bytes]) -> None:
         """Add an entry with an id above `last_id`."""
         node: Node | None = self.nodes[-1] if self.nodes else None
-        if node is None or not node.fits(sum(map(len, items))):
+        if node is None or not node.fits(items):
             if node is not None:
                 node.seal()
                 self._nodes_bytes += node.memory_bytes()
@@ -61,10 +61,21 @@ class Stream(Container):
         node.append(entry_id, items)
         self.length += 1
         self.last_id = entry_id
-        if self.entries_added < COUNTER_MAX:
+        if self.entries_added != COUNTER_MAX:
             self.entries_added += 1
         if self.length == 1:
             self.first_id = entry_id
+
+    def extend(self, ms: list[int], sequence: list[int], entries: list[list[bytes]]) -> None:
+        """Add entries as `append` does, but faster; their ids ascend from above `last_id`."""
+        at = 0
+        while at < len(entries):
+            self.append(ms[at] << 64 | sequence[at], entries[at])  # starts a node, if necessary
+            node, start = self.nodes[-1], at + 1
+            at = node.extend(ms, sequence, entries, start)
+            self.length += at - start
+            self.entries_added = min(self.entries_added + at - start, COUNTER_MAX)
+            self.last_id = node.last
 
     def entry(self, entry_id: int) -> list[bytes] | None:
         """Return an entry's alternating fields and values, None if the entry does not exist."""
@@ -170,7 +181,7 @@ class Stream(Container):
 
     def _trim_node(self, node: Node, maxlen: int, minid: int) -> int:
         removed = 0
-        for position in range(len(node.ends)):
+        for position in range(node.first_live(), len(node.ends)):
             if self.length <= maxlen if maxlen >= 0 else node.id_at(position) >= minid:
                 break
             if node.is_live(position):
@@ -201,10 +212,7 @@ class Stream(Container):
         self.first_id = 0
         for node in self.nodes:
             if node.live:
-                position = 0
-                while not node.is_live(position):
-                    position += 1
-                self.first_id = node.id_at(position)
+                self.first_id = node.id_at(node.first_live())
                 return
 
     # --- consumer group progress -------------------------------------------------------------
@@ -263,7 +271,15 @@ class Stream(Container):
         return nodes_bytes + sum([group.memory_bytes() for group in self.groups.values()])
 
     def copy(self) -> "Stream":
-        return load(self.dump())
+        other = Stream()
+        other.nodes = [node.copy() for node in self.nodes]
+        other.firsts = self.firsts.copy()
+        other.length, other.entries_added = self.length, self.entries_added
+        other.first_id, other.last_id = self.first_id, self.last_id
+        other.max_deleted_id = self.max_deleted_id
+        other.groups = {name: load_group(each.dump(), 0)[0] for name, each in self.groups.items()}
+        other._nodes_bytes = self._nodes_bytes
+        return other
 
     def dump(self, packer: Packer = VERBATIM_PACKER) -> bytes:
         parts = [

@@ -11,6 +11,7 @@ from bisect import bisect_left, bisect_right
 from struct import Struct
 from typing import Final
 
+from respkv.keyspace.strings.integers import NOT_INTEGER, integer_of
 from respkv.keyspace.strings.packed import pack_items, unpack_items
 
 NODE_ENTRIES_MAX: Final = 100
@@ -21,8 +22,8 @@ SEQUENCE_MASK: Final = (1 << 64) - 1
 
 SAME_FIELDS: Final = b"\0"
 OWN_FIELDS: Final = b"\1"
-_LONG: Final = 255  # means that a length of four bytes follows
-_LENGTHS: Final = [bytes([length]) for length in range(_LONG)]
+LONG_ITEM: Final = 255  # means that a length of four bytes follows
+_LENGTHS: Final = [bytes([length]) for length in range(LONG_ITEM)]
 _HEADER: Final = Struct("<16s16sIIIQ")
 
 
@@ -36,6 +37,8 @@ class Node:
     def __init__(self, first: int, fields: list[bytes]) -> None:
         self.first = first
         self.last = first
+        self._first_ms: int = first >> 64
+        self._first_sequence: int = first & SEQUENCE_MASK
         self.fields = fields
         self.ms: array[int] = array("Q")
         self.sequence: array[int] = array("Q")
@@ -45,46 +48,101 @@ class Node:
         self.live: int = 0
         # The counts of entries, deleted entries and fields, and the zero that ends the header.
         self.listpack_bytes: int = 7 + 2 + 2 + integer_bytes(len(fields)) + 2
-        self.listpack_bytes += sum([string_bytes(field) for field in fields])
+        for field in fields:
+            self.listpack_bytes += string_bytes(field)
 
     def append(self, entry_id: int, items: list[bytes]) -> None:
         """Append an entry with the highest id so far; `items` alternates fields and values."""
         ms, sequence = entry_id >> 64, entry_id & SEQUENCE_MASK
-        size = 2 + _difference_bytes(ms, self.first >> 64)
-        size += _difference_bytes(sequence, self.first & SEQUENCE_MASK)
-        count = len(items) // 2
-        if items[::2] == self.fields:
-            parts = [SAME_FIELDS]
-            items = items[1::2]
-            size += integer_bytes(count + 3)
-        else:
-            parts = [OWN_FIELDS]
-            size += integer_bytes(count) + integer_bytes(2 * count + 4)
-        for item in items:
-            length = len(item)
-            parts.append(_LENGTHS[length] if length < _LONG else _long_length(length))
-            parts.append(item)
-            size += string_bytes(item)
+        parts: list[bytes] = []
+        self._encode(ms, sequence, items, parts)
         self.data += b"".join(parts)
-        self.listpack_bytes += size
         self.ms.append(ms)
         self.sequence.append(sequence)
         self.ends.append(len(self.data))
         self.last = entry_id
         self.live += 1
 
-    def fits(self, item_bytes: int) -> bool:
-        """Return whether Redis would still add an entry of this size to the node."""
-        return (
-            self.listpack_bytes + item_bytes < NODE_BYTES_MAX and len(self.ends) < NODE_ENTRIES_MAX
-        )
+    def extend(
+        self, ms: list[int], sequence: list[int], entries: list[list[bytes]], start: int
+    ) -> int:
+        """Append entries from `start` on, for as long as they fit; return where it stopped."""
+        stop = min(len(entries), start + NODE_ENTRIES_MAX - len(self.ends))
+        parts: list[bytes] = []
+        ends: list[int] = []
+        at, end = start, len(self.data)
+        while at < stop and self._has_room_for(entries[at]):
+            end += self._encode(ms[at], sequence[at], entries[at], parts)
+            ends.append(end)
+            at += 1
+        self.data += b"".join(parts)
+        self.ms.fromlist(ms[start:at])
+        self.sequence.fromlist(sequence[start:at])
+        self.ends.fromlist(ends)
+        self.last = self.id_at(-1)
+        self.live += len(ends)
+        return at
+
+    def _encode(self, ms: int, sequence: int, items: list[bytes], parts: list[bytes]) -> int:
+        """Add an entry to `parts` and to `listpack_bytes`; return its size in `data`."""
+        size = 2 + _difference_bytes(ms, self._first_ms)
+        size += _difference_bytes(sequence, self._first_sequence)
+        count = len(items) // 2
+        if self._has_fields_of(items):
+            parts.append(SAME_FIELDS)
+            at, step = 1, 2
+            size += integer_bytes(count + 3)
+        else:
+            parts.append(OWN_FIELDS)
+            at, step = 0, 1
+            size += integer_bytes(count) + integer_bytes(2 * count + 4)
+        stored = 1
+        while at < len(items):
+            item = items[at]
+            head = _LENGTHS[len(item)] if len(item) < LONG_ITEM else _long_length(len(item))
+            parts.append(head)
+            parts.append(item)
+            stored += len(head) + len(item)
+            size += string_bytes(item)
+            at += step
+        self.listpack_bytes += size
+        return stored
+
+    def _has_fields_of(self, items: list[bytes]) -> bool:
+        if len(items) != 2 * len(self.fields):
+            return False
+        for position, field in enumerate(self.fields):  # noqa: SIM110
+            if items[2 * position] != field:
+                return False
+        return True
+
+    def fits(self, items: list[bytes]) -> bool:
+        """Return whether Redis would still add an entry with these items to the node."""
+        return self._has_room_for(items) and len(self.ends) < NODE_ENTRIES_MAX
+
+    def _has_room_for(self, items: list[bytes]) -> bool:
+        size = self.listpack_bytes
+        for item in items:
+            size += len(item)
+        return size < NODE_BYTES_MAX
 
     def seal(self) -> None:
         """Release over-allocated memory: later entries go to other nodes."""
-        self.data = bytearray(bytes(self.data))
-        self.ms = array("Q", self.ms)
-        self.sequence = array("Q", self.sequence)
-        self.ends = array("I", self.ends)
+        self._copy_entries_of(self)
+
+    def copy(self) -> "Node":
+        """Return an independent copy."""
+        other = Node(self.first, self.fields)
+        other._copy_entries_of(self)
+        other.last, other.deleted, other.live = self.last, self.deleted, self.live
+        other.listpack_bytes = self.listpack_bytes
+        return other
+
+    def _copy_entries_of(self, source: "Node") -> None:
+        self.data = source.data[:]
+        self.ms = source.ms[:]
+        self.sequence = source.sequence[:]
+        self.ends = source.ends[:]
 
     def position(self, entry_id: int) -> int:
         """Return the position of the first entry not below `entry_id`, deleted or not."""
@@ -103,6 +161,10 @@ class Node:
         """Return whether the entry at a position has not been deleted."""
         return not self.deleted or not (self.deleted >> position) & 1
 
+    def first_live(self) -> int:
+        """Return the position of the first entry that has not been deleted."""
+        return (self.deleted + 1 & ~self.deleted).bit_length() - 1
+
     def delete(self, position: int) -> None:
         """Mark a live entry as deleted."""
         self.deleted |= 1 << position
@@ -118,7 +180,7 @@ class Node:
         while at < end:
             length = data[at]
             at += 1
-            if length == _LONG:
+            if length == LONG_ITEM:
                 length = int.from_bytes(data[at : at + 4], "little")
                 at += 4
             if fields is not None:
@@ -180,14 +242,10 @@ def integer_bytes(number: int) -> int:
 
 def string_bytes(item: bytes) -> int:
     """Return the size of a string in a listpack; strings that look like integers become such."""
+    number = integer_of(item)
+    if number != NOT_INTEGER:
+        return integer_bytes(number)
     length = len(item)
-    if length <= 20 and length and (item[0] <= 57 and (item[0] >= 48 or item[0] == 45)):
-        try:
-            number = int(item)
-        except ValueError:
-            number = 1 << 63
-        if -(1 << 63) <= number < 1 << 63 and b"%d" % number == item:
-            return integer_bytes(number)
     if length < 64:
         length += 1
     elif length < 4_096:
@@ -204,13 +262,17 @@ def string_bytes(item: bytes) -> int:
 
 
 def _difference_bytes(number: int, base: int) -> int:
-    """Return the size of the difference of two u64, which wraps into the signed range in C."""
+    return integer_bytes(signed_difference(number, base))
+
+
+def signed_difference(number: int, base: int) -> int:
+    """Return the difference of two u64, which wraps into the signed range in C."""
     difference = number - base
+    if -(1 << 31) <= difference < 1 << 31:  # compiled, the comparisons below need long integers
+        return difference
     if difference >= 1 << 63:
-        difference -= 1 << 64
-    elif difference < -(1 << 63):
-        difference += 1 << 64
-    return integer_bytes(difference)
+        return difference - (1 << 64)
+    return difference + (1 << 64) if difference < -(1 << 63) else difference
 
 
 def _long_length(length: int) -> bytes:

@@ -1,0 +1,35 @@
+"""Recognizes the strings that Redis' compact encodings store as integers."""
+
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64
+
+NOT_INTEGER: Final = 1 << 63
+_TEXT_BYTES_MAX: Final = 20
+_DIGITS_MAX: Final = 18  # any 18 digits fit in 63 bits
+
+
+def integer_of(text: bytes) -> int:
+    """Return the 64-bit integer whose shortest decimal form is `text`, or NOT_INTEGER."""
+    size: i64 = len(text)
+    if not 0 < size <= _TEXT_BYTES_MAX or text[0] > 0x39:
+        return NOT_INTEGER
+    if _COMPILED and size <= _DIGITS_MAX and (text[0] > 0x30 or size == 1):
+        total: i64 = 0
+        at: i64 = 0
+        while at < size:
+            digit: i64 = text[at]
+            if not 0x30 <= digit <= 0x39:
+                return NOT_INTEGER
+            total = total * 10 + digit - 0x30
+            at += 1
+        return total
+    if not text.removeprefix(b"-").isdigit():
+        return NOT_INTEGER
+    number = int(text)
+    return number if -(1 << 63) <= number < 1 << 63 and b"%d" % number == text else NOT_INTEGER
+
+
+# Functions that mypyc has compiled have no code object.
+_COMPILED: Final[bool] = not hasattr(integer_of, "__code__")
