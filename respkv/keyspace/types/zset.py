@@ -14,6 +14,7 @@ from respkv.keyspace.types.zset_index import Entry, ScoreIndex
 # Measured: a bytes object, a slot in a dict, an int, four slots.
 ENTRY_BYTES: Final = 165
 ZSET_BYTES: Final = 850  # an empty one
+SCANNED_SHARE: Final = 8  # looking a member up costs about as much as comparing this many
 
 
 class ZSet(Container):
@@ -111,7 +112,10 @@ class ZSet(Container):
         """Return a new sorted set without the ranks start <= rank < stop, in log order."""
         size = len(self.members.items)
         remaining = self.order.members(0, start) + self.order.members(stop, size)
-        positions = sorted([self.members.positions[member] for member in remaining])
+        if len(remaining) * SCANNED_SHARE < size:
+            positions = sorted([self.members.positions[member] for member in remaining])
+        else:
+            positions = self._positions_outside(start, stop)
         left = ZSet()
         left.members.extend([self.members.items[position] for position in positions])
         left.scores.fromlist([self.scores[position] for position in positions])
@@ -120,6 +124,19 @@ class ZSet(Container):
         left.peak_entries = self.peak_entries
         left.peak_member_bytes = self.peak_member_bytes
         return left
+
+    def _positions_outside(self, start: int, stop: int) -> list[int]:
+        """Return the positions of the members whose ranks are not in start <= rank < stop."""
+        low, low_member = self.order.slice(start, start + 1)[0]
+        high, high_member = self.order.slice(stop - 1, stop)[0]
+        members = self.members.items
+        return [
+            position
+            for position, score in enumerate(self.scores.tolist())
+            if not low <= score <= high
+            or (score == low and members[position] < low_member)
+            or (score == high and members[position] > high_member)
+        ]
 
     def rank(self, member: bytes) -> int:
         """Return how many members come before `member`, -1 when it is not there."""
