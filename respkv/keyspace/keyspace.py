@@ -6,7 +6,7 @@ The state is deterministic: equal logs give an equal `digest()` on every machine
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from itertools import chain
+from itertools import chain, repeat
 from typing import Any, Final
 from zlib import crc32
 
@@ -653,8 +653,8 @@ class Keyspace:
             keys = [self._live_keys(db) for db in dbs]
         for db in dbs:
             seed = crc32(b"%d" % db)
-            for key in chain.from_iterable(keys):
-                self.counters[crc32(key, seed) & COUNTER_MASK] += 1
+            for checksum in map(crc32, chain.from_iterable(keys), repeat(seed)):
+                self.counters[checksum & COUNTER_MASK] += 1
 
     def _live_keys(self, db: int) -> list[bytes]:
         database = self.databases[db]
