@@ -174,8 +174,7 @@ class LuaState:
 def _own_chunks() -> tuple[bytes, ...]:
     """Return the sandbox's Lua files, compiled once: that is the slowest part of a new state.
 
-    The three pattern files are shared with the current engine. `test_legacy_files.py` pins all
-    four.
+    `test_legacy_files.py` pins all four.
     """
     from importlib.resources import files
 
@@ -191,9 +190,9 @@ def _own_chunks() -> tuple[bytes, ...]:
         )
         for path in (
             "legacy/sandbox.lua",
-            "lua/pattern_items.lua",
-            "lua/pattern_search.lua",
-            "lua/patterns.lua",
+            "legacy/pattern_items.lua",
+            "legacy/pattern_search.lua",
+            "legacy/patterns.lua",
         )
     )
 

@@ -8,23 +8,32 @@ local binary = {}
 
 -- Returns an integer's low `size` bytes, at most 8; negative integers in two's complement.
 function binary.integer(number, size)
-  local top, rest = floor(number / 2 ^ 32) % 2 ^ 32, number % 2 ^ 32
-  local bytes = char(
-    floor(top / 2 ^ 24), floor(top / 2 ^ 16) % 256, floor(top / 256) % 256, top % 256,
-    floor(rest / 2 ^ 24), floor(rest / 2 ^ 16) % 256, floor(rest / 256) % 256, rest % 256
-  )
-  return size == 8 and bytes or sub(bytes, 9 - size)
+  local rest = number % 2 ^ 32
+  local low, middle, high = rest % 256, rest % 2 ^ 16, rest % 2 ^ 24
+  local bytes = char((rest - high) / 2 ^ 24, (high - middle) / 2 ^ 16, (middle - low) / 256, low)
+  if size > 4 then
+    return binary.integer(floor(number / 2 ^ 32), size - 4) .. bytes
+  end
+  return size == 4 and bytes or sub(bytes, 5 - size)
 end
 
 -- Decodes an integer from up to 8 bytes.
 function binary.to_integer(bytes, is_signed)
   local size = #bytes
   local rest, top = 0, 0
-  for position = size > 4 and size - 3 or 1, size do
-    rest = rest * 256 + byte(bytes, position)
-  end
-  for position = 1, size - 4 do
-    top = top * 256 + byte(bytes, position)
+  if size == 4 or size == 8 then
+    local a, b, c, d, e, f, g, h = byte(bytes, 1, 8)
+    rest = ((a * 256 + b) * 256 + c) * 256 + d
+    if e then
+      top, rest = rest, ((e * 256 + f) * 256 + g) * 256 + h
+    end
+  else
+    for position = size > 4 and size - 3 or 1, size do
+      rest = rest * 256 + byte(bytes, position)
+    end
+    for position = 1, size - 4 do
+      top = top * 256 + byte(bytes, position)
+    end
   end
   if is_signed and size > 0 and byte(bytes, 1) >= 128 then
     if size > 4 then

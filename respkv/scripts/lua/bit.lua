@@ -2,26 +2,31 @@
 
 local guard = ...
 
-local floor, format, huge, select, sub, tonumber, upper
-  = math.floor, string.format, math.huge, select, string.sub, tonumber, string.upper
+local floor, format, huge, select, sub, tonumber, type, upper
+  = math.floor, string.format, math.huge, select, string.sub, tonumber, type, string.upper
 
 local WORD = 2 ^ 32
 local ROUNDING = 2 ^ 52 + 2 ^ 51 -- adding this rounds away the fraction
 
-local BOTH = {} -- bitwise AND of two 4-bit numbers
-for one = 0, 15 do
-  BOTH[one] = {}
-  for other = 0, 15 do
-    local common, power = 0, 1
-    for _ = 1, 4 do
-      if floor(one / power) % 2 == 1 and floor(other / power) % 2 == 1 then
-        common = common + power
-      end
-      power = power * 2
+-- BOTH[one][other] is the bitwise AND of two bytes. A row is built on first use, one bit at a time.
+local BOTH = setmetatable({}, {__index = function(rows, one)
+  local row, power = {[0] = 0}, 1
+  while power < 256 do
+    local common = one % (2 * power) >= power and power or 0
+    for other = 0, power - 1 do
+      row[power + other] = row[other] + common
     end
-    BOTH[one][other] = common
+    power = 2 * power
   end
+  rows[one] = row
+  return row
+end})
+
+local POWERS, MODULI = {}, {} -- 2 ^ count by a shift's count, and by the mask of that many low bits
+for count = 0, 31 do
+  POWERS[count], MODULI[2 ^ count - 1] = 2 ^ count, 2 ^ count
 end
+MODULI[WORD - 1] = WORD
 
 -- Returns the 32 bits of argument `place`.
 local function bits_of(name, place, value, given)
@@ -41,32 +46,55 @@ local function signed(bits)
 end
 
 local function both(one, other)
-  local common, power = 0, 1
-  while one > 0 and other > 0 do
-    local first, second = one % 16, other % 16
-    common = common + BOTH[first][second] * power
-    one, other, power = (one - first) / 16, (other - second) / 16, power * 16
-  end
-  return common
+  local first, second = one % 256, other % 256
+  local common = BOTH[first][second]
+  one, other = (one - first) / 256, (other - second) / 256
+  first, second = one % 256, other % 256
+  common = common + BOTH[first][second] * 256
+  one, other = (one - first) / 256, (other - second) / 256
+  first, second = one % 256, other % 256
+  return common + BOTH[first][second] * 2 ^ 16 + BOTH[(one - first) / 256][(other - second) / 256] * 2 ^ 24
 end
 
-local function fold(name, operation)
+-- Each function first tries its usual arguments, integers, with as few calls as it can: a call costs as
+-- much as the whole function does in Redis.
+
+-- AND, OR and XOR are each `sums` times the sum of two words, plus `commons` times their common bits.
+local function fold(name, sums, commons)
   return function(...)
-    local given = select("#", ...)
-    local bits = bits_of(name, 1, (...), given)
-    for place = 2, given do
-      bits = operation(bits, bits_of(name, place, (select(place, ...)), given))
+    local one, other = ...
+    local given, bits = select("#", ...), nil
+    local modulus = MODULI[other]
+    if given == 2 and type(one) == "number" and one % 1 == 0
+      and (modulus or type(other) == "number" and other % 1 == 0) then
+      if modulus and sums == 0 then
+        bits = one % modulus
+      else
+        one, other = one % WORD, other % WORD
+        bits = sums * (one + other) + commons * both(one, other)
+      end
+    else
+      bits = bits_of(name, 1, one, given)
+      for place = 2, given do
+        other = bits_of(name, place, (select(place, ...)), given)
+        bits = sums * (bits + other) + commons * both(bits, other)
+      end
     end
-    return signed(bits)
+    return bits >= 2 ^ 31 and bits - WORD or bits
   end
 end
 
 local function shift(name, operation)
   return function(...)
     local value, count = ...
-    local given = select("#", ...)
-    local bits = bits_of(name, 1, value, given)
-    return signed(operation(bits, 2 ^ (bits_of(name, 2, count, given) % 32)))
+    local power, bits = POWERS[count], nil
+    if power and type(value) == "number" and value % 1 == 0 then
+      bits = operation(value % WORD, power)
+    else
+      local given = select("#", ...)
+      bits = operation(bits_of(name, 1, value, given), 2 ^ (bits_of(name, 2, count, given) % 32))
+    end
+    return bits >= 2 ^ 31 and bits - WORD or bits
   end
 end
 
@@ -77,7 +105,11 @@ end
 
 local function of_one(name, operation)
   return function(...)
-    return signed(operation(bits_of(name, 1, (...), select("#", ...))))
+    local value = ...
+    local bits = operation(
+      type(value) == "number" and value % 1 == 0 and value % WORD or bits_of(name, 1, value, select("#", ...))
+    )
+    return bits >= 2 ^ 31 and bits - WORD or bits
   end
 end
 
@@ -91,18 +123,14 @@ return {
   bswap = of_one("bswap", function(bits)
     return bits % 256 * 2 ^ 24 + floor(bits / 256) % 256 * 2 ^ 16 + floor(bits / 2 ^ 16) % 256 * 256 + floor(bits / 2 ^ 24)
   end),
-  band = fold("band", both),
-  bor = fold("bor", function(one, other)
-    return one + other - both(one, other)
-  end),
-  bxor = fold("bxor", function(one, other)
-    return one + other - 2 * both(one, other)
-  end),
+  band = fold("band", 0, 1),
+  bor = fold("bor", 1, -1),
+  bxor = fold("bxor", 1, -2),
   lshift = shift("lshift", function(bits, power)
     return bits * power % WORD
   end),
   rshift = shift("rshift", function(bits, power)
-    return floor(bits / power)
+    return (bits - bits % power) / power
   end),
   arshift = shift("arshift", function(bits, power)
     return floor(signed(bits) / power) % WORD
@@ -113,6 +141,9 @@ return {
   end),
   tohex = function(...)
     local value, digits = ...
+    if digits == nil and type(value) == "number" and value % 1 == 0 then
+      return format("%08x", value % WORD)
+    end
     local given = select("#", ...)
     local bits = bits_of("tohex", 1, value, given)
     local count = digits == nil and 8 or signed(bits_of("tohex", 2, digits, given))

@@ -5,11 +5,13 @@ local guard, load_decoder = ...
 local error, getmetatable, next, rawget, select, setmetatable, tonumber, tostring, type
   = error, getmetatable, next, rawget, select, setmetatable, tonumber, tostring, type
 local find, floor, format, gsub, huge, sub = string.find, math.floor, string.format, string.gsub, math.huge, string.sub
-local concat = table.concat
+local byte, concat = string.byte, table.concat
 local charge, complain, wrong, wrong_type = guard.charge, guard.complain, guard.wrong, guard.wrong_type
+local contents_of, pcall = guard.contents_of, pcall
 
 local INT_MAX = 2 ^ 31 - 1
 local DEPTH_MAX = 4000 -- hard limit, whatever is set: about the capacity of Redis' stack
+local SHORT_MAX = 200 -- bytes of a string that is quoted by copying it
 local PIECE = 32768 -- string bytes, or document parts, processed at once
 
 local null = newproxy(true)
@@ -20,6 +22,7 @@ end
 -- --- strings ------------------------------------------------------------------------------------------
 
 local SPECIAL = '["\\/%z\1-\31\127]'
+local PLAIN = "^[_-~0-[ #-.!%]^\128-\255]*" -- the other bytes, the most frequent first
 local ESCAPES = setmetatable({
   ['"'] = '\\"', ["\\"] = "\\\\", ["/"] = "\\/", ["\b"] = "\\b", ["\f"] = "\\f", ["\n"] = "\\n", ["\r"] = "\\r",
   ["\t"] = "\\t",
@@ -30,8 +33,11 @@ end})
 
 local function put_text(out, length, text)
   if #text <= PIECE then
-    out[length + 1] = find(text, SPECIAL) and '"' .. gsub(text, SPECIAL, ESCAPES) .. '"' or '"' .. text .. '"'
-    return length + 1
+    local _, last = find(text, PLAIN)
+    out[length + 1] = '"'
+    out[length + 2] = last == #text and text or gsub(text, SPECIAL, ESCAPES)
+    out[length + 3] = '"'
+    return length + 3
   end
   out[length + 1] = '"'
   for first = 1, #text, PIECE do
@@ -43,10 +49,25 @@ local function put_text(out, length, text)
   return length + 2
 end
 
+-- Documents repeat their keys, so short ones are kept as they are encoded, with their colon.
+local KEYS_MAX, KEY_BYTES_MAX = 500, 40
+local encoded_keys, keys_count = {}, 0
+
+local function encoded_key(key)
+  if keys_count == KEYS_MAX then
+    encoded_keys, keys_count = {}, 0
+  end
+  local encoded = '"' .. gsub(key, SPECIAL, ESCAPES) .. '":'
+  encoded_keys[key], keys_count = encoded, keys_count + 1
+  return encoded
+end
+
 -- --- encoding -----------------------------------------------------------------------------------------
 
 local function number_text(settings, number)
-  if number ~= number or number == huge or number == -huge then
+  if number % 1 == 0 and number > 0 and number < settings.integers_below then
+    return format("%d", number) -- the same digits, in a third of the time
+  elseif number ~= number or number == huge or number == -huge then
     if settings.writes_invalid == 0 then
       error("Cannot serialise number: must not be NaN or Inf", 0)
     elseif settings.writes_invalid == 2 then
@@ -57,15 +78,16 @@ local function number_text(settings, number)
   return format(settings.number_format, number)
 end
 
--- Returns a table's length as an array, or 0 if it is encoded as an object.
+-- Returns a table's length as an array, or 0 if it is encoded as an object; and whether it has no gaps.
 local function length_of(settings, value)
   local length, count = 0, 0
   for key in next, value do
-    if type(key) ~= "number" or key < 1 or key % 1 ~= 0 or key == huge then
-      return 0
-    end
-    length = key > length and key or length
     count = count + 1
+    if key ~= count and (type(key) ~= "number" or key < 1 or key % 1 ~= 0 or key == huge) then
+      return 0
+    elseif key > length then
+      length = key
+    end
   end
   if settings.sparse_ratio > 0 and length > settings.sparse_safe and length > count * settings.sparse_ratio then
     if not settings.sparse_is_object then
@@ -73,70 +95,82 @@ local function length_of(settings, value)
     end
     return 0
   end
-  return length
+  return length, length == count
 end
 
-local put
+-- `put_table` and `put` append to `out`, which has `length` parts, and return its new length.
+local put_table
 
-local function put_members(settings, out, length, value, depth)
-  out[length + 1] = "{"
-  length = length + 1
-  local between = false
-  for key, item in next, value do
-    if between then
-      length = length + 1
-      out[length] = ","
-    end
-    between = true
-    if type(key) == "string" then
-      length = put_text(out, length, key)
-      length = length + 1
-      out[length] = ":"
-    elseif type(key) == "number" then
-      length = length + 1
-      out[length] = '"' .. number_text(settings, key) .. '":'
-    else
-      error("Cannot serialise " .. type(key) .. ": table key must be a number or string", 0)
-    end
-    length = put(settings, out, length, item, depth)
-  end
-  out[length + 1] = "}"
-  return length + 1
-end
-
-function put(settings, out, length, value, depth)
+local function put(settings, out, length, value, depth)
   local kind = type(value)
   if kind == "string" then
+    if #value <= SHORT_MAX then
+      local _, last = find(value, PLAIN)
+      if last == #value then
+        out[length + 1] = '"' .. value .. '"'
+        return length + 1
+      end
+    end
     return put_text(out, length, value)
   elseif kind == "number" then
     out[length + 1] = number_text(settings, value)
+  elseif kind == "table" then
+    return put_table(settings, out, length, value, depth + 1)
   elseif kind == "boolean" then
     out[length + 1] = value and "true" or "false"
   elseif kind == "nil" or value == null then
     out[length + 1] = "null"
-  elseif kind == "table" then
-    depth = depth + 1
-    if depth > settings.encode_depth or depth > DEPTH_MAX then
-      error(format("Cannot serialise, excessive nesting (%d)", depth), 0)
-    end
-    value = guard.contents_of[value] or value
-    local count = length_of(settings, value)
-    if count == 0 then
-      return put_members(settings, out, length, value, depth)
-    end
-    out[length + 1] = "["
-    length = length + 1
-    for position = 1, count do
-      if position > 1 then
-        length = length + 1
-        out[length] = ","
-      end
-      length = put(settings, out, length, rawget(value, position), depth)
-    end
-    out[length + 1] = "]"
   else
     error("Cannot serialise " .. kind .. ": type not supported", 0)
   end
+  return length + 1
+end
+
+local function put_key(settings, out, length, key)
+  local kind = type(key)
+  if kind == "number" then
+    out[length + 1] = '"' .. number_text(settings, key) .. '":'
+  elseif kind ~= "string" then
+    error("Cannot serialise " .. kind .. ": table key must be a number or string", 0)
+  elseif #key <= KEY_BYTES_MAX then
+    out[length + 1] = encoded_key(key)
+  else
+    length = put_text(out, length, key)
+    out[length + 1] = ":"
+  end
+  return length + 1
+end
+
+function put_table(settings, out, length, value, depth)
+  if depth > settings.encode_depth or depth > DEPTH_MAX then
+    error(format("Cannot serialise, excessive nesting (%d)", depth), 0)
+  end
+  value = contents_of[value] or value
+  local count, is_dense = 0, false
+  if not encoded_keys[(next(value))] then -- with a string key it is an object
+    count, is_dense = length_of(settings, value)
+  end
+  if count > 0 then
+    local before = "["
+    for position = 1, count do
+      out[length + 1], before = before, ","
+      length = put(settings, out, length + 1, is_dense and value[position] or rawget(value, position), depth)
+    end
+    out[length + 1] = "]"
+    return length + 1
+  end
+  local before = "{"
+  for key, item in next, value do
+    out[length + 1], before = before, ","
+    local encoded = encoded_keys[key]
+    if encoded then
+      out[length + 2] = encoded
+      length = put(settings, out, length + 2, item, depth)
+    else
+      length = put(settings, out, put_key(settings, out, length + 1, key), item, depth)
+    end
+  end
+  out[length + 1] = before == "{" and "{}" or "}"
   return length + 1
 end
 
@@ -220,6 +254,7 @@ local function settings_functions(settings)
   define("encode_number_precision", 1, function(name, value)
     settings.precision = integer(name, value, settings.precision, 1, 14)
     settings.number_format = "%." .. settings.precision .. "g"
+    settings.integers_below = settings.precision < 10 and 10 ^ settings.precision or INT_MAX
     return settings.precision
   end)
   define_choice("encode_keep_buffer", "keeps_buffer", OFF_ON)
@@ -235,23 +270,27 @@ local function new()
   local settings = {
     sparse_is_object = false, sparse_ratio = 2, sparse_safe = 10, encode_depth = 1000, decode_depth = 1000,
     precision = 14, number_format = "%.14g", keeps_buffer = 1, writes_invalid = 0, reads_invalid = 1,
+    integers_below = INT_MAX,
   }
   local library = settings_functions(settings)
 
-  local function checked(ok, result, ...)
-    if not ok then
-      guard.check()
-      complain(result)
-    end
-    return result, ...
+  local function fail(problem)
+    guard.check()
+    complain(problem)
   end
 
   function library.encode(...)
     if select("#", ...) ~= 1 then
       wrong(1, "encode", "expected 1 argument")
     end
-    local out = {}
-    local length = checked(pcall(put, settings, out, 0, (...), 0))
+    local out = { -- with room for a small document: growing a table costs more than filling it
+      nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil,
+      nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil,
+    }
+    local ok, length = pcall(put, settings, out, 0, (...), 0)
+    if not ok then
+      fail(length)
+    end
     return joined(out, length)
   end
 
@@ -266,10 +305,15 @@ local function new()
     elseif type(text) ~= "string" then
       wrong_type(1, "decode", "string", text)
     end
-    if #text > 1 and find(sub(text, 1, 2), "%z") then
+    local first, second = byte(text, 1, 2)
+    if second and (first == 0 or second == 0) then
       complain("JSON parser does not support UTF-16 or UTF-32")
     end
-    return checked(pcall(decode, text))
+    local ok, value = pcall(decode, text)
+    if not ok then
+      fail(value)
+    end
+    return value
   end
 
   library.null, library.new, library._NAME, library._VERSION = null, new, "cjson", "2.1.0"

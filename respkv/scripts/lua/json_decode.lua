@@ -4,7 +4,7 @@ local guard, settings, null, DEPTH_MAX = ...
 
 local byte, char, find, format, lower, match, sub
   = string.byte, string.char, string.find, string.format, string.lower, string.match, string.sub
-local concat, error, floor, tonumber = table.concat, error, math.floor, tonumber
+local concat, error, floor, tonumber, type = table.concat, error, math.floor, tonumber, type
 local charge = guard.charge
 
 local PIECE = 32768 -- bytes that are searched at once
@@ -16,7 +16,22 @@ local MARKS = {
   [":"] = "T_COLON",
 }
 
+-- Most tokens are read with the separator after them, by one call of Lua's matcher. Whatever these
+-- patterns do not match is read again, token by token. Nothing interrupts the matcher, so they are not used
+-- in a longer document than SHORT_MAX.
+local SHORT_MAX = 262144
+local KEY = '^ ?"([^"\\%z]*)": ?(.)' -- with the first character of its value
+local TEXT_MEMBER, NUMBER_MEMBER = '^"([^"\\%z]*)"([,}])', "^(%-?%d[%d.]*)([,}])"
+local TEXT_ELEMENT, NUMBER_ELEMENT = '^ ?"([^"\\%z]*)"([,%]])', "^ ?(%-?%d[%d.]*)([,%]])"
+local RUN = '^([^"\\%z]*)(["\\])(.?)' -- a string up to its end or an escape
+local MEMBERS = {['"'] = TEXT_MEMBER, ["-"] = NUMBER_MEMBER} -- by first character
+for digit = 0, 9 do
+  MEMBERS[digit .. ""] = NUMBER_MEMBER
+end
+local ELEMENTS = {string = TEXT_ELEMENT, number = NUMBER_ELEMENT} -- by the type of the element before
+
 local text, at -- the input, and the current offset
+local uses_patterns
 
 -- Returns the offset of the next character of `class`, starting at `from`.
 local function seek(class, from)
@@ -79,6 +94,21 @@ end
 local function read_text(wanted)
   local from = at + 1
   local parts, count
+  while uses_patterns do
+    local _, last, run, found, escape = find(text, RUN, from)
+    if found == '"' then
+      at = last + 1 - #escape
+      if not parts then
+        return run
+      end
+      parts[count + 1] = run
+      return concat(parts)
+    elseif not UNESCAPES[escape] then
+      break
+    end
+    parts, count = parts or {nil, nil, nil, nil, nil, nil, nil, nil}, count or 0
+    parts[count + 1], parts[count + 2], count, from = run, UNESCAPES[escape], count + 2, last + 1
+  end
   while true do
     local place = seek('["\\%z]', from)
     local found = place and byte(text, place)
@@ -109,8 +139,11 @@ end
 
 -- Returns the number at `at` and the offset after it, if there is one.
 local function number_here()
-  local _, last = find(text, "^[+-]?%d+%.?%d*", at)
-  if last then
+  local _, last, digits, following = find(text, "^([+-]?%d+%.?%d*)([xXeE]?)", at)
+  if following == "" and settings.reads_invalid == 1 then
+    return tonumber(digits), last + 1
+  elseif last then
+    last = last - #following
     if settings.reads_invalid == 0 and find(text, "^%+", at) or settings.reads_invalid == 0 and find(text, "^%-?0[xX%d]", at) then
       return nil
     end
@@ -189,11 +222,42 @@ local function read_array(depth)
     at = at + 1
     return list
   end
-  repeat
+  local pattern = uses_patterns and TEXT_ELEMENT
+  while true do
     count = count + 1
-    list[count] = read(depth)
-  until not goes_on(93, "comma or array end")
-  return list
+    local _, last, value, after
+    if pattern then
+      _, last, value, after = find(text, pattern, at)
+      if last and pattern == NUMBER_ELEMENT then
+        value = tonumber(value)
+      end
+    end
+    if value then
+      list[count], at = value, last + 1
+      if after ~= "," then
+        return list
+      end
+    else
+      value = read(depth)
+      list[count] = value
+      if not goes_on(93, "comma or array end") then
+        return list
+      end
+      pattern = uses_patterns and ELEMENTS[type(value)]
+    end
+  end
+end
+
+local function read_key()
+  if mark() ~= 34 then
+    expected("object key string")
+  end
+  local key = read_text("object key string")
+  if mark() ~= 58 then
+    expected("colon")
+  end
+  at = at + 1
+  return key
 end
 
 local function read_object(depth)
@@ -204,18 +268,35 @@ local function read_object(depth)
     at = at + 1
     return members
   end
-  repeat
-    if mark() ~= 34 then
-      expected("object key string")
+  while true do
+    local _, last, key, first, value, after
+    if uses_patterns then
+      _, last, key, first = find(text, KEY, at)
     end
-    local key = read_text("object key string")
-    if mark() ~= 58 then
-      expected("colon")
+    if key then
+      at = last
+      local pattern = MEMBERS[first]
+      if pattern then
+        _, last, value, after = find(text, pattern, last)
+        if last and pattern == NUMBER_MEMBER then
+          value = tonumber(value)
+        end
+      end
+    else
+      key = read_key()
     end
-    at = at + 1
-    members[key] = read(depth)
-  until not goes_on(125, "comma or object end")
-  return members
+    if value then
+      members[key], at = value, last + 1
+      if after ~= "," then
+        return members
+      end
+    else
+      members[key] = read(depth)
+      if not goes_on(125, "comma or object end") then
+        return members
+      end
+    end
+  end
 end
 
 function read(depth)
@@ -249,6 +330,10 @@ end
 
 return function(document)
   text, at = document, 1
+  uses_patterns = #document <= SHORT_MAX and settings.reads_invalid == 1
+  if #document > 1000 then
+    charge(#document / 4)
+  end
   local value = read(0)
   if mark() then
     expected("the end")

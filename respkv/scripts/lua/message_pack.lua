@@ -3,9 +3,10 @@
 local guard, binary = ...
 
 local byte, char, concat, floor, format, sub = string.byte, string.char, table.concat, math.floor, string.format, string.sub
-local error, next, pcall, rawget, select, tonumber, tostring, type, unpack
-  = error, next, pcall, rawget, select, tonumber, tostring, type, unpack
+local error, next, pcall, select, tonumber, tostring, type, unpack
+  = error, next, pcall, select, tonumber, tostring, type, unpack
 local charge, complain, wrong, wrong_type = guard.charge, guard.complain, guard.wrong, guard.wrong_type
+local contents_of, frexp = guard.contents_of, math.frexp
 local integer, to_integer = binary.integer, binary.to_integer
 
 local DEPTH_MAX = 16 -- deeper tables are packed as nil
@@ -15,61 +16,49 @@ local PIECE = 32768 -- parts that are joined at once
 
 -- --- encoding -----------------------------------------------------------------------------------------
 
-local out, length
-
-local function put(text)
-  length = length + 1
-  out[length] = text
+local BYTES = {} -- one-byte strings, by their code
+for code = 0, 255 do
+  BYTES[code] = char(code)
 end
 
--- Appends a length header; `one` is 0 if the type has no form with a one-byte length.
-local function put_head(count, short, short_max, one, two, four)
+-- Returns a length header; `one` is 0 if the type has no form with a one-byte length.
+local function head_of(count, short, short_max, one, two, four)
   if count < short_max then
-    put(char(short + count))
+    return BYTES[short + count]
   elseif count < 256 and one > 0 then
-    put(char(one, count))
+    return char(one, count)
   elseif count < 65536 then
-    put(char(two) .. integer(count, 2))
-  else
-    put(char(four) .. integer(count, 4))
+    return BYTES[two] .. integer(count, 2)
   end
+  return BYTES[four] .. integer(count, 4)
 end
 
-local function put_integer(number)
+local function packed_integer(number)
   if number >= 0 then
-    if number < 128 then
-      put(char(number))
-    elseif number < 2 ^ 8 then
-      put(char(0xCC, number))
-    elseif number < 2 ^ 16 then
-      put("\205" .. integer(number, 2))
-    elseif number < 2 ^ 32 then
-      put("\206" .. integer(number, 4))
-    else
-      put("\207" .. integer(number, 8))
-    end
+    return number < 2 ^ 32 and "\206" .. integer(number, 4) or "\207" .. integer(number, 8)
   elseif number >= -32 then
-    put(char(256 + number))
+    return BYTES[256 + number]
   elseif number >= -128 then
-    put(char(0xD0, 256 + number))
+    return char(0xD0, 256 + number)
   elseif number >= -2 ^ 15 then
-    put("\209" .. integer(number, 2))
+    return "\209" .. integer(number, 2)
   elseif number >= -2 ^ 31 then
-    put("\210" .. integer(number, 4))
-  else
-    put("\211" .. integer(number, 8))
+    return "\210" .. integer(number, 4)
   end
+  return "\211" .. integer(number, 8)
 end
 
-local function put_number(number)
+-- Packs any number but an integer from 0 to 65,535.
+local function packed_number(number)
   if number % 1 == 0 and number >= -2 ^ 63 and number < 2 ^ 63 then
-    return put_integer(number)
+    return packed_integer(number)
+  end
+  local part, power = frexp(number)
+  if power > -100 and power < 100 and part > -1 and part < 1 then -- in a float's range: do 24 bits hold it?
+    return part * 2 ^ 24 % 1 == 0 and "\202" .. binary.float(number) or "\203" .. binary.double(number)
   end
   local short = binary.float(number)
-  if binary.to_float(short) == number then
-    return put("\202" .. short)
-  end
-  put("\203" .. binary.double(number))
+  return binary.to_float(short) == number and "\202" .. short or "\203" .. binary.double(number)
 end
 
 -- Returns a table's number of entries, and whether they form an array.
@@ -78,53 +67,69 @@ local function count_of(value)
   local is_array = true
   for key in next, value do
     count = count + 1
-    if type(key) ~= "number" or key < 1 or key % 1 ~= 0 then
-      is_array = false
-    elseif key > most then
-      most = key
+    if is_array then
+      if key ~= count and (type(key) ~= "number" or key < 1 or key % 1 ~= 0) then
+        is_array = false
+      elseif key > most then
+        most = key
+      end
     end
   end
   return count, is_array and most == count
 end
 
-local function put_value(value, depth)
+-- Appends a value to `out`, which has `length` parts; returns its new length.
+local function put(out, length, value, depth)
   local kind = type(value)
   if kind == "string" then
-    put_head(#value, 0xA0, 32, 0xD9, 0xDA, 0xDB)
-    return put(value)
+    local size = #value
+    out[length + 1] = size < 32 and BYTES[0xA0 + size] or head_of(size, 0xA0, 32, 0xD9, 0xDA, 0xDB)
+    out[length + 2] = value
+    return length + 2
   elseif kind == "number" then
-    return put_number(value)
-  elseif kind == "boolean" then
-    return put(value and "\195" or "\194")
-  elseif kind ~= "table" or depth >= DEPTH_MAX then
-    return put("\192")
-  end
-  value = guard.contents_of[value] or value
-  local count, is_array = count_of(value)
-  if is_array then
-    put_head(count, 0x90, 16, 0, 0xDC, 0xDD)
-    for position = 1, count do
-      put_value(rawget(value, position), depth + 1)
+    local low = value % 256
+    if value < 0 or value >= 65536 or not BYTES[low] then
+      out[length + 1] = packed_number(value)
+    elseif value < 256 then
+      out[length + 1] = value < 128 and BYTES[low] or "\204" .. BYTES[low]
+    else
+      out[length + 1] = char(0xCD, (value - low) / 256, low)
     end
-    return
+  elseif kind == "boolean" then
+    out[length + 1] = value and "\195" or "\194"
+  elseif kind ~= "table" or depth >= DEPTH_MAX then
+    out[length + 1] = "\192"
+  else
+    value = contents_of[value] or value
+    local count, is_array = count_of(value)
+    length, depth = length + 1, depth + 1
+    if is_array then
+      out[length] = head_of(count, 0x90, 16, 0, 0xDC, 0xDD)
+      for position = 1, count do
+        length = put(out, length, value[position], depth) -- no gaps, so no metamethod runs
+      end
+    else
+      out[length] = head_of(count, 0x80, 16, 0, 0xDE, 0xDF)
+      for key, item in next, value do
+        length = put(out, put(out, length, key, depth), item, depth)
+      end
+    end
+    return length
   end
-  put_head(count, 0x80, 16, 0, 0xDE, 0xDF)
-  for key, item in next, value do
-    put_value(key, depth + 1)
-    put_value(item, depth + 1)
-  end
+  return length + 1
 end
 
 local function pack(...)
   if select("#", ...) == 0 then
     wrong(0, "pack", "MessagePack pack needs input.")
   end
-  out, length = {}, 0
+  local length, parts = 0, { -- with room for a small value: growing a table costs more than filling it
+    nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil,
+    nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil,
+  }
   for position = 1, select("#", ...) do
-    put_value((select(position, ...)), 0)
+    length = put(parts, length, (select(position, ...)), 0)
   end
-  local parts = out
-  out = nil
   while length > PIECE do
     local joined = {}
     for first = 1, length, PIECE do
@@ -209,13 +214,23 @@ function read(depth)
   if depth > DEPTH_READ_MAX then
     error("Bad data format in input.", 0)
   end
-  local mark = byte(data, at)
+  local first = at + 1
+  local mark, high, low = byte(data, at, at + 2)
   if not mark then
     error("Missing bytes in input.", 0)
   end
-  at = at + 1
+  at = first
   if mark < 0x80 then
     return mark
+  elseif mark >= 0xA0 and mark < 0xC0 and first + mark - 0xA1 <= #data then
+    at = first + mark - 0xA0
+    return sub(data, first, at - 1)
+  elseif mark == 0xCD and low then
+    at = first + 2
+    return high * 256 + low
+  elseif mark == 0xCC and high then
+    at = first + 1
+    return high
   elseif mark >= 0xE0 then
     return mark - 0x100
   elseif mark < 0x90 then

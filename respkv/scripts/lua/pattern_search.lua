@@ -3,7 +3,7 @@
 -- here, by functions made of the pattern's items, each calling what comes after it; so the hook that
 -- counts instructions sees them, and can end them.
 --
--- `charge(steps)` counts for the limit of instructions what Lua's functions do for this one; `items` is
+-- `charge(steps)` counts towards the next checkpoint what Lua's functions do for this one; `items` is
 -- what pattern_items.lua returns.
 
 local charge, items = ...
@@ -13,7 +13,7 @@ local ipairs, setmetatable, unpack = ipairs, setmetatable, unpack
 local complain, quoted = items.complain, items.quoted
 
 local LINEAR_WORK_MAX = 1e7 -- work of Lua's own matcher that grows as the text
-local OTHER_WORK_MAX = 2e4 -- or faster: such bounds are far from the truth, so more is not charged
+local OTHER_WORK_MAX = 3e5 -- or faster: about a millisecond, though such bounds are seldom near the truth
 local NEEDLE_MAX = 32 -- bytes that a plain search may compare at each place
 local UNFINISHED = {} -- instead of a capture that is not closed
 
@@ -245,20 +245,28 @@ local function work_of(entry, length)
   return work
 end
 
+-- Returns what to charge if Lua's own matcher may try every place of `length` bytes; otherwise nothing.
+local function cost_of(entry, length)
+  if entry.unit then
+    local work = work_of(entry, length)
+    if entry.linear then
+      return work <= LINEAR_WORK_MAX and work / 4 or nil
+    end
+    return work <= OTHER_WORK_MAX and work / 64 or nil
+  end
+end
+
 -- Returns where the next match begins and ends and its captures, as string.find.
 local function search(entry, text, from)
-  if entry.unit then
-    local length = #text - from + 1
-    local work = work_of(entry, length)
-    if work <= (entry.linear and LINEAR_WORK_MAX or OTHER_WORK_MAX) then
-      if entry.forward then
-        return charged(entry.unit, from, entry.anchored and 1 or length, find(text, entry.source, from))
-      end
-      charge(work / 4)
-      return find(text, entry.source, from)
-    end
+  local length = #text - from + 1
+  local cost = cost_of(entry, length)
+  if not cost then
+    return search_here(entry, text, from)
+  elseif entry.forward then
+    return charged(entry.unit, from, entry.anchored and 1 or length, find(text, entry.source, from))
   end
-  return search_here(entry, text, from)
+  charge(cost)
+  return find(text, entry.source, from)
 end
 
 local function search_plain(text, needle, from)
@@ -289,6 +297,6 @@ local function forget()
 end
 
 return {
-  search = search, search_plain = search_plain, work_of = work_of, charge_bytes = charge_bytes,
-  forget = forget, UNFINISHED = UNFINISHED, LINEAR_WORK_MAX = LINEAR_WORK_MAX,
+  search = search, search_plain = search_plain, cost_of = cost_of, charge_bytes = charge_bytes,
+  forget = forget, UNFINISHED = UNFINISHED,
 }

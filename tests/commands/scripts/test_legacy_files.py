@@ -2,8 +2,7 @@
 
 Replaying a log of release 0.1.0 must reproduce its original state. Lua error messages include line
 numbers and function names, and a script can catch and store them, so even a moved line in one of
-these files can change the result. Do not update a hash: to change the current engine's pattern
-matcher, give the legacy engine its own unchanged copies of the files.
+these files can change the result. Do not update a hash.
 """
 
 import subprocess
@@ -15,9 +14,9 @@ import pytest
 
 SHA256 = {
     "legacy/sandbox.lua": "764faf1656a1d6c33744b9ce6701a2ad907d9b347e17b9a20febe558a6311f1e",
-    "lua/pattern_items.lua": "a1a91507d475fb831fa55b89d780f06003fbf06781e78495f2f776061daf91da",
-    "lua/pattern_search.lua": "1f98a0a0953d5aff6a4dc34cd833b4bcd5e5afc71b567c405a44800ce95a36ab",
-    "lua/patterns.lua": "4e5cbbd552ed8cda98886443306853c4e4f874c20faf9cada5afeab0d3911f17",
+    "legacy/pattern_items.lua": "a1a91507d475fb831fa55b89d780f06003fbf06781e78495f2f776061daf91da",
+    "legacy/pattern_search.lua": "1f98a0a0953d5aff6a4dc34cd833b4bcd5e5afc71b567c405a44800ce95a36ab",
+    "legacy/patterns.lua": "4e5cbbd552ed8cda98886443306853c4e4f874c20faf9cada5afeab0d3911f17",
 }
 
 REPLAY_IN_NEW_PROCESS = """

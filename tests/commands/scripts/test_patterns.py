@@ -114,6 +114,59 @@ ARGUMENTS: Final = "\n".join(
 
 test_arguments_of_patterns = replies_test({"arguments": ARGUMENTS})
 
+REPEATED: Final = (
+    ALL
+    + """
+local function outcome(use) return table.concat(all(pcall(use)), '|') end
+for _, use in ipairs({
+  function() return text:find(pattern, number) end,
+  function() return text:find(pattern, number, true) end,
+  function() return text:match(pattern, number) end,
+  function() return text:gmatch(pattern)() end,
+  function() return text:gsub(pattern, other) end,
+}) do
+  local first, second = outcome(use), outcome(use)
+  if first ~= second then return {first, second} end
+end
+return 1
+"""
+)
+
+
+def test_a_repeated_call_gives_the_same_result(handlers: Ours) -> None:
+    """The second call on a short text skips the checks of the first."""
+    for pattern in (*ITEMS, *MARKS, b"^a", b"(a)(b?)", b"a\0%d", b"%d\0a"):
+        for start in (b"1", b"3", b"-2", b"9"):
+            argv = [b"EVAL", REPEATED.encode(), b"0", b"ab^a1.(]", pattern, b"x", start]
+            assert handlers.call(argv) == b":1\r\n", pattern
+
+
+@pytest.mark.parametrize(
+    "pattern", [b"o", b"%s+", b"quick", b"(%a+) (%d+)", b"[^;]+", b"x*", b"%f[%a]o", b"%d+%.$"]
+)
+@pytest.mark.parametrize("most", [b"1000000", b"700"])
+def test_gsub_of_a_long_text_in_pieces_misses_no_match(
+    pattern: bytes, most: bytes, handlers: Ours
+) -> None:
+    """A long replacement makes the pieces short. With COSTLY, the text is not cut at all."""
+    script = b"""
+        local text = ('the  quick fox, 42 or quick 7.'):rep(400)
+        local result, count = text:gsub(ARGV[1], '%1' .. ('-'):rep(900), tonumber(ARGV[2]))
+        return {count, redis.sha1hex(result)}
+        """
+    expected = handlers.call([b"EVAL", script, b"0", COSTLY + pattern, most])
+    assert expected.startswith(b"*2")
+    assert handlers.call([b"EVAL", script, b"0", pattern, most]) == expected
+
+
+def test_gsub_of_a_long_text_calls_a_function_for_every_match(handlers: Ours) -> None:
+    script = b"""
+        local result, count = ('ab=12; c=3;'):rep(2000):gsub('%a+=(%d+)', function(n) return n + 1 end)
+        return {count, result == ('13; 4;'):rep(2000)}
+        """
+    assert handlers.call([b"EVAL", script, b"0"]) == b"*2\r\n:4000\r\n:1\r\n"
+
+
 HOSTILE: Final = (
     'return ("a"):rep(40):find(("a*"):rep(12) .. "b")',
     'return ("a"):rep(40):match(("a-"):rep(12) .. "b")',
@@ -125,6 +178,8 @@ HOSTILE: Final = (
     'local text = ("a"):rep(1e6) while true do text:find("b", 1, true) end',
     'return ("a"):rep(2e6):find(("a"):rep(1e6) .. "b", 1, true)',
     'local text = ("a"):rep(1e5) while true do text:gsub("a", "b") end',
+    'local text = ("a"):rep(100) while true do text:match("a-b") end',
+    'return ("ab "):rep(5e6):gsub("%s+", "")',
     'return ("a"):rep(1e6):gsub("(b*)a", ("%1"):rep(1e6))',
     'return ("a"):rep(1e4):find("(a*)%1%1%1b")',
     'coroutine.wrap(function() return ("a"):rep(40):find(("a*"):rep(12) .. "b") end)()',
