@@ -22,6 +22,7 @@ from typing import Any
 from bench import report
 from bench.applications.scenarios import APPLICATIONS, WORKLOAD_NAMES
 from bench.backup import backup, large_backup
+from bench.cliffs.scenario import cliffs
 from bench.cluster import cluster
 from bench.data_types import TYPES, containers, types
 from bench.elements import ELEMENT, elements
@@ -53,6 +54,7 @@ SCENARIOS = {
     **ONE_NODE,
     **DATA_TYPES,
     "small-values": small_values,
+    "cliffs": cliffs,
     "many-keys": many_keys,
     "huge-commands": huge_commands,
     "scripts": scripts,

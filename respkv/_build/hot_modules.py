@@ -27,6 +27,9 @@ OTHERS = {
     "commands/": ("arguments", "hashes", "key_specs", "routing", "sets", "table"),
     "commands/common/": ("blocking", "scores"),
     "commands/generic/": ("expire", "keys"),
+    "commands/geo/": ("area", "geohash"),
+    "commands/hyperloglog/": ("murmur", "sparse"),
+    "commands/streams/": ("append", "ids"),
     "commands/zsets/": ("basic", "pops", "ranges"),
     "consensus/": (
         *("election_timer", "entry_log", "followers", "messages", "pair_heartbeat"),
@@ -35,9 +38,11 @@ OTHERS = {
     "keyspace/": ("blocked", "packing", "slots", "snapshot_format"),
     "keyspace/cluster_wide/": ("functions", "users", "versioned"),
     "keyspace/packed/": ("forms",),
+    "keyspace/rdb/": ("listpack", "primitives", "stream_entries"),
+    "keyspace/strings/": ("integers",),
     "keyspace/types/": (
         *("encoding_limits", "hash", "list", "list_block", "set"),
-        *("stream", "values", "zset", "zset_index"),
+        *("stream", "stream_node", "values", "zset", "zset_index"),
     ),
     "log/": ("batch_reader", "direct", "entry_index", "partition", "records", "segment", "wal"),
     "network/": ("socket_writer",),
