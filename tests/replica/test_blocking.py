@@ -44,7 +44,7 @@ def test_a_new_term_unblocks_all_calls_before_any_push() -> None:
         assert [call_id for call_id, _ in answered] == [(1, 0), (1, 1)]
         assert all("Unblocked" in reply for _, reply in answered)
         assert not each.blocked.by_id
-        assert each.lookup(b"k").all() == [b"x"]
+        assert each.lookup_unpacked(b"k").all() == [b"x"]
     assert loaded.digest() == keyspace.digest()
 
 
