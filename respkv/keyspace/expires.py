@@ -182,7 +182,8 @@ class Deadlines:
         return found
 
     def free_some(self, count: int) -> int:
-        """Drop at most `count` objects and return how many; nothing else works afterwards."""
+        """Drop at most `count` objects and return how many; afterwards no key has a deadline."""
+        self.count = 0
         for freed in range(count):
             if self._buckets:
                 self._buckets.popitem()

@@ -14,7 +14,7 @@ from respkv.keyspace.database import Database
 from respkv.keyspace.packed.forms import packed_if_small
 from respkv.keyspace.types.values import Container
 
-UNPACKED_MAX: Final = 100_000  # small values on a node; they take 1 to 2 KB each
+UNPACKED_MAX: Final = 100_000  # small values on a node; they take 1 to 10 KB each
 KEYS_AT_ONCE: Final = 500  # packing this many takes about 2 ms
 IDLE_MS: Final = 4_000  # a round; a value is packed in the first whole round without a use
 

@@ -346,7 +346,7 @@ class Process:
             if self._cluster is not None and self._cluster.membership.is_shared:
                 raise MemberDamaged(damage, self._cluster.membership.node_id) from None
             raise
-        self.spawn(keep_packing(self.node.replicas, self._runtime))
+        self.spawn(keep_packing(self.node.replicas, self.node.memory, self._runtime))
         if self._cluster is not None:
             await asyncio.gather(self._tick(), self._ready_with_leaders(self._cluster))
         await self._tick()

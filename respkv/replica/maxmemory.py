@@ -26,7 +26,7 @@ EVICTED_MAX: Final = 1_000  # keys per round; choosing and applying them takes a
 EXCESS_MAX: Final = 8  # growth is refused above limit + limit / 8, or + EXCESS_BYTES if more
 EXCESS_BYTES: Final = 4 << 20
 OWED_MS: Final = 1_000  # stop relying on a leader that has evicted nothing for this long
-LIMIT_BYTES_PER_UNPACKED: Final = 32 << 10  # leaves small unpacked values about 5 % of the limit
+LIMIT_BYTES_PER_UNPACKED: Final = 128 << 10  # leaves small unpacked values 1 to 8 % of the limit
 
 NO_EVICTION: Final = "noeviction"
 
@@ -65,6 +65,7 @@ class MemoryGuard:
         self.samples = 5
         self.refuses = False  # whether commands that may need memory are refused
         self.peak_bytes = 0
+        self.unpacked_surplus = 0  # values that must still be packed to get below the limit
         self._replicas = replicas
         self._rng = rng
         self._clock = clock
@@ -90,11 +91,15 @@ class MemoryGuard:
     def end_turn(self) -> None:
         """Decide whether to refuse growth during the next turn, and start evictions."""
         excess = self.used_bytes() - self.limit_bytes if self.limit_bytes else 0
+        earlier_surplus, self.unpacked_surplus = self.unpacked_surplus, 0
         if excess > 0 and self._pack_surplus():
             excess = self.used_bytes() - self.limit_bytes
         if excess <= 0:
+            self.unpacked_surplus = 0
             self._refuse(False)
             return
+        if self.unpacked_surplus and not 0 < earlier_surplus <= self.unpacked_surplus:
+            return  # packing is making progress, and may yet remove the excess
         if self.policy == NO_EVICTION:
             self._refuse(True)
             return
@@ -109,7 +114,7 @@ class MemoryGuard:
         self._evict(shrinking, excess)
 
     def _pack_surplus(self) -> bool:
-        """Pack small values before keys are evicted or writes refused; return whether any were.
+        """Pack some values before keys are evicted or writes refused; return whether any were.
 
         A cache is always at its limit, so it may keep a share unpacked for its hot values.
         """
@@ -121,6 +126,8 @@ class MemoryGuard:
                 share = self.limit_bytes // LIMIT_BYTES_PER_UNPACKED // len(replicas)
                 evicts = self.policy != NO_EVICTION and has_victims(replica.keyspace, self.policy)
                 found |= pack_some(databases, share if evicts else 0, None)
+                unpacked = sum([database.unpacked_count() for database in databases])
+                self.unpacked_surplus += max(0, unpacked - (share if evicts else 0))
         return found
 
     def _evict(self, replicas: list[Replica], excess: int) -> None:

@@ -27,7 +27,7 @@ QUICK_SYNC_SECONDS: Final = 0.001
 QUICK_SYNCS_MIN: Final = 16
 DISK_FULL_RETRY_SECONDS: Final = 0.1  # retry interval for a write that found the disk full
 SEAL_SECONDS: Final = 0.01  # idle time after which the last batch is sealed
-COALESCE_SECONDS: Final = 0.01  # the longest that ready replies wait for the client's next ones
+COALESCE_SECONDS: Final = 0.01  # ready replies stop waiting for the client's next ones after this
 
 
 class NodeRuntime(Runtime):
