@@ -151,7 +151,8 @@ class Replica(WritePath):
             self._resume_backpressured()
         self.resolve_unproposed()
         self._compact_memory()
-        if self.proposals.has_unproposed and self._may_speculate() and not self.log_writer.syncing:
+        has_waiting = self.proposals.has_unproposed or len(self.proposals.current.items) > 0
+        if has_waiting and self._may_speculate() and not self.log_writer.syncing:
             self.log_writer.touch(self)
         if (
             self._forwarder is not None
@@ -288,11 +289,28 @@ class Replica(WritePath):
             waiting = self.proposals.unproposed()
             # `all` stops at the first batch that still has to wait.
             self.proposals.has_unproposed = not all(map(self._propose, waiting))
+        keeps_collecting = self._awaits_speculation()
         if self._forwarder is not None and self._forwarder.arrived:
             self._forwarder.queue_arrived(self)
-        if self.proposals.current.items:
+        if self.proposals.current.items and not keeps_collecting:
             self._seal_batch()
             self.resolve_unproposed()
+
+    def _awaits_speculation(self) -> bool:
+        """Return whether the current batch could not be proposed until the whole log is applied.
+
+        It then stays open. Sealed batches with scripts would each take a commit of their own. It is
+        sealed if followers' batches could otherwise keep overtaking it.
+        """
+        proposals = self.proposals
+        return (
+            self.leading_term != 0
+            and (
+                proposals.has_unproposed
+                or (proposals.current.is_speculative and not self._has_arrived())
+            )
+            and self.applied_index < self.raft.last_index
+        )
 
     def _propose(self, batch: Batch) -> bool:
         """Propose or forward a batch; return whether the batches behind it may follow now."""

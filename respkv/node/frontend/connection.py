@@ -11,7 +11,7 @@ from respkv.errors import CommandError, TryAgain
 from respkv.network.addresses import is_loopback_client, keep_alive, local_address, remote_address
 from respkv.network.socket_writer import SocketWriter
 from respkv.node.clients.session import UNKNOWN
-from respkv.node.frontend.dispatch import Dispatcher
+from respkv.node.frontend.dispatch import Dispatcher, last_write_in
 from respkv.node.frontend.query_buffer import CHUNK_BYTES, QueryBuffer
 from respkv.node.frontend.streamed_output import StreamedOutput
 from respkv.node.node import Node
@@ -127,13 +127,16 @@ class Connection(Dispatcher):
         self.last_input = node.turn_time
         runs = parser.feed(data)
         while runs:
-            for argvs, raw in runs:
+            last_write = -1 if node.cluster is None else last_write_in(runs)
+            for position, (argvs, raw) in enumerate(runs):
                 if self._waiting is not None:
                     self._waiting.append((argvs, raw))
                     continue
+                self.write_follows = position < last_write
                 self.dispatch(argvs, raw)
                 if self.closing:
                     break
+            self.write_follows = False
             if not parser.held or self.closing:
                 break
             runs = parser.feed(b"")
@@ -223,8 +226,11 @@ class Connection(Dispatcher):
         if waiting is None or self.closing:
             return
         self.begin_input()
+        last_write = last_write_in(waiting)
         for position, (argvs, raw) in enumerate(waiting):
+            self.write_follows = position < last_write
             self.dispatch(argvs, raw)
+            self.write_follows = False
             if self.closing:
                 return
             still_waiting = self.requests_waiting()

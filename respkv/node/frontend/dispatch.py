@@ -37,7 +37,7 @@ from respkv.replica.client import BlockedCallHandle
 from respkv.replica.principal import Principal
 from respkv.scripts.cache import is_evalsha
 from respkv.wire.reply import OK, is_error
-from respkv.wire.run import Argv, encode_command
+from respkv.wire.run import Argv, Run, encode_command
 from respkv.wire.streamed_reply import LONG_ITEMS
 
 # A data command with none of these flags is *ordinary*: a run of it is submitted as a whole.
@@ -53,6 +53,7 @@ FROM_BROWSERS: Final = frozenset((b"POST", b"HOST:"))
 # These commands read keyspaces directly, so they wait while a keyspace holds uncommitted writes.
 READS_KEYSPACES: Final = frozenset((b"DEBUG", b"CLUSTER|COUNTKEYSINSLOT", b"CLUSTER|GETKEYSINSLOT"))
 AHEAD_SECONDS: Final = 0.001  # retry interval of READS_KEYSPACES commands
+LOOKAHEAD_RUNS: Final = 32  # searched for a write; reads behind a write join its batch anyway
 LATER: Final = object()  # returned by a handler that replies later, and then calls `resume`
 _clock: Final = perf_counter  # compiled code would look it up each time
 
@@ -397,3 +398,14 @@ class Dispatcher(Session):
     def is_resp2_subscriber(self) -> bool:
         """Whether the client has subscribed over RESP2, and so may not send ordinary commands."""
         return self.resp == 2 and self.subscriptions is not None
+
+
+def last_write_in(runs: list[Run]) -> int:
+    """Return the position of the last write among the first few runs; 0 if there is none."""
+    position = min(len(runs), LOOKAHEAD_RUNS) - 1
+    while position > 0:
+        command = TABLE.get(runs[position][0][0][0])
+        if command is not None and command.flags & WRITE:
+            return position
+        position -= 1
+    return 0

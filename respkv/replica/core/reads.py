@@ -169,6 +169,9 @@ class ReadPath(ReplicaBase):
             and not self.is_ahead
         ):
             self._read_now(client, handler, argvs, client.db, awaited)
+        elif client.write_follows and not (awaited or self.refusals.flags):
+            # The commit of that write confirms the read as well, which saves a round.
+            self._read_in_batch(client, handler, argvs, client.db, awaited)
         else:
             self._await_round(client, handler, argvs, awaited)
 
