@@ -4,7 +4,7 @@ python -m tests.manual.figures_table           prints the tables
 python -m tests.manual.figures_table --write   writes the tables into their pages, and redraws the plots
 
 A row gives a figure of a stored run a label for readers. The last table that quotes a run ends with
-the run's version, commit and command. The tables of applications exist once their runs are stored.
+the run's version, commit and command.
 """
 
 import argparse
@@ -135,8 +135,8 @@ def _cluster(workload: str) -> Ratio:
     return Ratio("applications-cluster", CLUSTER.label(workload, 128))
 
 
-def _with_values(ratio: Ratio) -> list[Cell | Ratio]:
-    return [*_compared(ratio.run, ratio.figure), ratio]
+def _small_value(kind: str) -> list[Cell]:
+    return [Cell("small-values", f"memory of a key: {kind}", build) for build in (COMPILED, VALKEY)]
 
 
 _MILLION: Final = "1,000,000 keys and writes, {}"
@@ -145,14 +145,36 @@ _COMPARED: Final = ("respkv", REDIS, VALKEY)
 TABLES: Final = {
     "headline": Table(
         README,
-        ("requests per second, `appendfsync always`", *_COMPARED),
+        (
+            "relative to the better of Redis 8.8 and Valkey 9.1",
+            "standalone: CPU",
+            "standalone: rate",
+            "replicated: rate",
+            "cluster: rate",
+        ),
         {
-            "standalone: SET, 50 clients, pipeline of 16": _compared(".", "SET -P 16, always"),
-            "standalone: GET, 50 clients, pipeline of 16": _compared(".", "GET -P 16, always"),
-            "replicated, 3 nodes: SET, 128 clients": _compared(
-                "cluster", "SET, 3 nodes, one server, 128 clients"
-            ),
-            "cluster, 3 nodes: SET, 128 clients": _compared("cluster", "SET, 3 nodes, 128 clients"),
+            name: [_cpu(name), _standalone(name), _replicated(name), _cluster(name)]
+            for name in WORKLOAD_NAMES
+        },
+    ),
+    "applications": Table(
+        PAGE,
+        (
+            "workload",
+            "standalone: CPU, µs",
+            "×",
+            "replicated: units/s",
+            "×",
+            "cluster: units/s",
+            "×",
+        ),
+        {
+            name: [
+                cell
+                for ratio in (_cpu(name), _replicated(name), _cluster(name))
+                for cell in (Cell(ratio.run, ratio.figure), ratio)
+            ]
+            for name in WORKLOAD_NAMES
         },
     ),
     "standalone": Table(
@@ -186,17 +208,6 @@ TABLES: Final = {
         },
         "Three nodes, appendfsync always: SETs per second",
     ),
-    "modes": Table(
-        PAGE,
-        ("respkv only", "replicated", "cluster"),
-        {
-            "SETs/s, 32 clients, pipeline of 16": _modes("SET, 3 nodes, 32 clients -P 16"),
-            "linearizable GETs/s, 128 clients": _modes("linearizable GET, 3 nodes, 128 clients"),
-            "CPU of all nodes per SET, 128 clients, µs": _modes(
-                "CPU of all nodes, SET, 3 nodes, 128 clients"
-            ),
-        },
-    ),
     "failover": Table(
         PAGE,
         ("fault", "time until writes resume, ms"),
@@ -204,6 +215,17 @@ TABLES: Final = {
             "leader killed (`kill -9`)": _failover("kill -9"),
             "leader frozen (SIGSTOP)": _failover("SIGSTOP"),
             "leader cut off from its peers": _failover("silent link cut"),
+        },
+    ),
+    "small-values": Table(
+        PAGE,
+        ("bytes per key", "respkv", VALKEY),
+        {
+            "32-byte string with a TTL": _small_value("string of 32 bytes with a TTL"),
+            **{
+                kind: _small_value(f"{kind} of 5 short elements")
+                for kind in ("hash", "set", "sorted set", "list")
+            },
         },
     ),
     "memory": Table(
@@ -224,7 +246,9 @@ TABLES: Final = {
         ("`appendfsync always`", "standalone", "cluster of 3"),
         {
             "longest lag of `follow`, s": _backup("backup follow, {}: longest lag"),
-            "extra CPU per write with `follow`, %": _backup("backup follow, {}: more CPU a write"),
+            "nodes' CPU spent on `follow`, %": _backup(
+                "backup follow, {}: RESPKV.BACKUP in the nodes' CPU"
+            ),
             "`create` of 1,000,000 keys, s": _backup(f"backup create of {_MILLION}"),
             "`restore` of them, s": _backup(f"restore of {_MILLION}"),
             "memory of `restore`, MB": _backup(f"restore of {_MILLION}: peak memory of the tool"),
@@ -267,42 +291,6 @@ TABLES: Final = {
         },
     ),
 }
-_APPLICATIONS: Final = {
-    "headline": Table(
-        README,
-        (
-            "relative to the better peer",
-            "standalone: CPU",
-            "standalone: rate",
-            "replicated: rate",
-            "cluster: rate",
-        ),
-        {
-            name: [_cpu(name), _standalone(name), _replicated(name), _cluster(name)]
-            for name in WORKLOAD_NAMES
-        },
-    ),
-    "applications": Table(
-        PAGE,
-        ("CPU per unit, µs", *_COMPARED, "ratio"),
-        {name: _with_values(_cpu(name)) for name in WORKLOAD_NAMES},
-    ),
-    "applications-replicated": Table(
-        PAGE,
-        ("units/s, 128 clients", *_COMPARED, "ratio", "ratio, 32 clients"),
-        {
-            name: [*_with_values(_replicated(name)), _replicated(name, 32)]
-            for name in WORKLOAD_NAMES
-        },
-    ),
-    "applications-cluster": Table(
-        PAGE,
-        ("units/s, 128 clients", *_COMPARED, "ratio"),
-        {name: _with_values(_cluster(name)) for name in WORKLOAD_NAMES},
-    ),
-}
-if (RESULTS / "applications").exists():
-    TABLES.update(_APPLICATIONS)
 
 
 def begin(name: str) -> str:
