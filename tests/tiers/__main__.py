@@ -23,9 +23,10 @@ def run_tier(tier: str, options: list[str]) -> bool:
     """Return whether the tier passed, on the second try for tests that timed out in CI."""
     # The tests of a file share their servers, so they go to one worker.
     workers = ("-n", "auto", "--dist", "loadfile" if tier in RETRIED_TIERS else "load")
+    order = "--no-loadscope-reorder"  # keeps the plugin's order, with the longest tests first
     with tempfile.TemporaryDirectory() as scratch:
         listed = Path(scratch) / "timed-out.json"
-        command = [*PYTEST, f"--tier={tier}", *workers, f"--timed-out={listed}", *options]
+        command = [*PYTEST, f"--tier={tier}", *workers, order, f"--timed-out={listed}", *options]
         if subprocess.run(command, check=False).returncode == 0:
             return True
         if not (in_ci() and listed.exists()):

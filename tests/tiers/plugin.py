@@ -20,6 +20,8 @@ TIERS = {
 }
 RETRIED_TIERS = ("system", "ecosystem")
 REFERENCE_FIXTURE = "redis_programs"  # any test that uses it, even indirectly, is in `reference`
+# In the system tier these run first: started last, they would leave the other workers idle for minutes.
+LONGEST_TESTS = ("tests/backup/", "tests/processes/", "tests/cluster/", "tests/cli/", "tests/http/")
 
 # The only skips that CI accepts. Each depends on the kernel, the container or micromamba.
 ALLOWED_SKIPS = {
@@ -87,6 +89,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             item.add_marker(tier)
         (selected if wanted in (tier, "all") else others).append(item)
     config.hook.pytest_deselected(items=others)
+    if wanted == "system":
+        selected.sort(key=lambda item: not item.nodeid.startswith(LONGEST_TESTS))
     items[:] = selected
 
 
