@@ -18,7 +18,8 @@ BUGS = [
         "fast path trusts the ACL of a stale replica",
         "node/node.py",
         [("            and replica.is_current()\n", "")],
-        simulation=REVOKING,
+        test="tests/cluster/security/test_users.py::"
+        "test_clients_of_a_cut_off_node_are_refused_and_then_disconnected",
     ),
     PlantedBug(
         "permissions rechecked on one replica only",
