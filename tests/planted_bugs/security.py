@@ -19,7 +19,7 @@ BUGS = [
         "node/node.py",
         [("            and replica.is_current()\n", "")],
         test="tests/cluster/security/test_users.py::"
-        "test_clients_of_a_cut_off_node_are_refused_and_then_disconnected",
+        "test_a_cut_off_node_does_not_rely_on_its_last_confirmation_of_the_acl",
     ),
     PlantedBug(
         "permissions rechecked on one replica only",

@@ -108,3 +108,14 @@ def test_clients_of_a_cut_off_node_are_refused_and_then_disconnected() -> None:
                 wait_until(lambda: stranger("PING") == "closed")
             assert bob("PING") == "closed"
             assert call_with_retries(leader, "GET a") is None
+
+
+def test_a_cut_off_node_does_not_rely_on_its_last_confirmation_of_the_acl() -> None:
+    with SimulatedReplicatedCluster("--cluster-hold-ms", "300") as nodes:
+        leader, isolated = nodes.leader(), nodes.followers()[0]
+        call_with_retries(leader, "ACL SETUSER bob on >pw ~a &* +@all")
+        with InlineClient(isolated, "bob pw") as bob:
+            assert bob.until_run("PUBLISH a b") == 0
+            nodes.cut(isolated)  # no login follows there, which would force a new confirmation
+            call_with_retries(leader, "ACL DELUSER bob")
+            assert "TRYAGAIN no leader has confirmed" in str(bob("PUBLISH a b"))
