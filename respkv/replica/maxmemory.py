@@ -123,11 +123,12 @@ class MemoryGuard:
         for replica in replicas:
             databases = replica.keyspace.databases
             if any([database.unpacked_count() for database in databases]):
-                share = self.limit_bytes // LIMIT_BYTES_PER_UNPACKED // len(replicas)
-                evicts = self.policy != NO_EVICTION and has_victims(replica.keyspace, self.policy)
-                found |= pack_some(databases, share if evicts else 0, None)
+                share = 0
+                if self.policy != NO_EVICTION and has_victims(replica.keyspace, self.policy):
+                    share = self.limit_bytes // LIMIT_BYTES_PER_UNPACKED // len(replicas)
+                found |= pack_some(databases, share, None)
                 unpacked = sum([database.unpacked_count() for database in databases])
-                self.unpacked_surplus += max(0, unpacked - (share if evicts else 0))
+                self.unpacked_surplus += max(0, unpacked - share)
         return found
 
     def _evict(self, replicas: list[Replica], excess: int) -> None:

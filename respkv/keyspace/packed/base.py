@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from respkv.keyspace.strings.shared import SHORT_BYTES
 from respkv.keyspace.types.values import SMALL_ELEMENTS, Container
+from respkv.keyspace.word_array import COMPILED  # compiled loops are faster than builtins
 
 if TYPE_CHECKING:
     from mypy_extensions import i64
@@ -163,7 +164,3 @@ def sizes_in_dump(dumped: bytes, at: int, count: int) -> bytes:
     sizes = dumped[at:end:4]
     # The sum differs if any size has more than the low byte.
     return sizes if sum(sizes) == len(dumped) - end and largest(sizes) < SHORT_BYTES else b""
-
-
-# Functions that mypyc has compiled have no code object. Their loops are faster than builtins.
-COMPILED: Final[bool] = not hasattr(are_short, "__code__")

@@ -1,5 +1,5 @@
 -- What a pattern of string.find and its kin consists of, how much work of Lua's own matcher it may be,
--- and how errors are told as Lua's own functions tell them.
+-- and errors that are worded like those of Lua's native functions.
 
 local find, gsub, match, sub = string.find, string.gsub, string.match, string.sub
 local error, getinfo, ipairs, pcall, tonumber = error, debug.getinfo, ipairs, pcall, tonumber

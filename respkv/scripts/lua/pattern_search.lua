@@ -17,7 +17,7 @@ local OTHER_WORK_MAX = 3e5 -- or faster: about a millisecond, though such bounds
 local NEEDLE_MAX = 32 -- bytes that a plain search may compare at each place
 local UNFINISHED = {} -- instead of a capture that is not closed
 
-local subject, size -- of the search that is under way
+local subject, size -- of the current search
 local starts, ends = {}, {} -- of its captures
 
 local function charge_bytes(count)
