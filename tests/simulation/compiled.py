@@ -23,8 +23,15 @@ INTERPRETED = (
 )
 ALSO_HOT = (  # hot only in the simulator, which has few commands and many turns per second
     *("respkv/log/recovery.py", "respkv/log/snapshot.py", "respkv/node/acl/access_control.py"),
-    *("respkv/node/cluster/coordinator.py", "respkv/node/cluster/rebalancer.py"),
-    "respkv/node/routing/leader_rpc.py",
+    *("respkv/cluster/view.py", "respkv/node/disk_watch.py", "respkv/node/routing/leader_rpc.py"),
+    "respkv/node/multiraft/failure_detector.py",
+    *[
+        f"respkv/node/cluster/{name}.py"
+        for name in (
+            *("clock_monitor", "coordinator", "health_monitor", "member_options"),
+            *("rebalancer", "rollback_guard"),
+        )
+    ],
     *("respkv/replica/snapshots/builder.py", "respkv/replica/snapshots/manager.py"),
     *[
         f"respkv/simulation/{name}.py"
