@@ -54,6 +54,7 @@ class Client:
         self.held: list[tuple[int, Callable[[], None]]] = []
         self.reads_followers: bool = False  # READONLY: accepts stale reads from a follower
         self.write_follows: bool = False  # a hint: a write is pipelined behind the current command
+        self.input_serial: int = 0  # `Runtime.inputs` when its last requests arrived; 0 if unknown
         self.is_blocked: bool = False  # its last command is blocked until an entry answers it
         self.submitted_call: SubmittedCall | None = None  # its last blocking command
         self.has_closed: bool = False  # the connection is closed or half-closed: no call may block

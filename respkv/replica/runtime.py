@@ -32,6 +32,7 @@ class Runtime(Clock):
 
     rng: Rng
     notifier: Notifier
+    inputs: int = 0  # counts the arrivals of requests from the node's clients
 
     def request_end_of_turn(self) -> None:
         """Call `LogWriter.end_turn()` once all input of this turn has been handled."""

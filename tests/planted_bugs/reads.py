@@ -9,6 +9,16 @@ BUGS = [
         [("confirmed.read_index = read_index", "confirmed.read_index = 0")],
     ),
     PlantedBug(
+        "round confirms a read that arrived later",
+        "replica/core/reads.py",
+        [
+            (
+                "round_began(number, self.runtime.inputs)",
+                "round_began(number, self.runtime.inputs + 9)",
+            )
+        ],
+    ),
+    PlantedBug(
         "follower reads answered out of order",
         "replica/core/read_index_queue.py",
         [

@@ -121,6 +121,7 @@ class Connection(Dispatcher):
         node = self.node
         runtime = node.runtime
         runtime.current_client = self
+        runtime.inputs = self.input_serial = runtime.inputs + 1
         self.acl_state = UNKNOWN
         self.begin_input()
         parser = self._parser

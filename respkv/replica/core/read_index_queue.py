@@ -10,8 +10,11 @@ LATE_TICKS: Final = 3  # after this, a ReadIndex request or its response is pres
 class ReadRound:
     """The reads that share one ReadIndex confirmation."""
 
-    def __init__(self, number: int, items: list[Item], batch_serial: int, since: float) -> None:
+    def __init__(
+        self, number: int, inputs: int, items: list[Item], batch_serial: int, since: float
+    ) -> None:
         self.number = number
+        self.inputs = inputs  # `Runtime.inputs` when the round began
         self.items = items
         self.since = since  # arrival of the first read, by the clock of `CommandStats`
         self.batch_serial = batch_serial  # the clients' own earlier writes come first
@@ -28,6 +31,8 @@ class ReadIndexQueue:
         self._open: list[ReadRound] = []
         self._ticks = 0  # since a round was last confirmed, while any is open
         self._confirmed: list[ReadRound] = []
+        self._served_inputs = 0  # of the last round that was served
+        self._served_index = 0
 
     def add(self, item: Item, after_serial: int) -> None:
         """Queue an item for the next round; it also waits for its client's last batch."""
@@ -44,10 +49,14 @@ class ReadIndexQueue:
         self._ticks = self._ticks + 1 if self._open else 0
         return self._ticks >= LATE_TICKS
 
-    def round_began(self, number: int) -> None:
+    def covers(self, input_serial: int, applied_index: int) -> bool:
+        """Return whether a round that began after this input arrived has been served."""
+        return 0 < input_serial <= self._served_inputs and applied_index >= self._served_index
+
+    def round_began(self, number: int, inputs: int) -> None:
         """Put all reads queued so far into this round."""
         self._open.append(
-            ReadRound(number, self._unassigned, self._unassigned_after_serial, self.since)
+            ReadRound(number, inputs, self._unassigned, self._unassigned_after_serial, self.since)
         )
         self._unassigned = []
         self._unassigned_after_serial = 0
@@ -70,6 +79,7 @@ class ReadIndexQueue:
         first = self._confirmed[0]
         if applied_index < first.read_index or done_serial < first.batch_serial:
             return None
+        self._served_inputs, self._served_index = first.inputs, first.read_index
         return self._confirmed.pop(0)
 
     def pop_all(self) -> list[Item]:

@@ -163,9 +163,8 @@ class ReadPath(ReplicaBase):
             # The client has a write in this batch: the read runs after it, and is not logged.
             self._read_in_batch(client, handler, argvs, client.db, awaited)
         elif (
-            self.is_sole_voter
-            and client.batch_serial <= self.proposals.done_serial
-            and self.serving
+            client.batch_serial <= self.proposals.done_serial
+            and self._is_confirmed(client)
             and not self.is_ahead
         ):
             self._read_now(client, handler, argvs, client.db, awaited)
@@ -174,6 +173,15 @@ class ReadPath(ReplicaBase):
             self._read_in_batch(client, handler, argvs, client.db, awaited)
         else:
             self._await_round(client, handler, argvs, awaited)
+
+    def _is_confirmed(self, client: Client) -> bool:
+        """Return whether all writes acknowledged before the client's requests arrived are applied.
+
+        A restricted user's requests have already waited for a round, which confirmed the ACL.
+        """
+        if self.is_sole_voter:
+            return self.serving
+        return self.read_queue.covers(client.input_serial, self.applied_index)
 
     def _read_in_batch(
         self, client: Client, handler: Handler, argvs: list[Argv], db: int, awaited: bool
@@ -282,7 +290,7 @@ class ReadPath(ReplicaBase):
         except NotLeader:
             self._move_reads_to_batch()
             return
-        self.read_queue.round_began(number)
+        self.read_queue.round_began(number, self.runtime.inputs)
 
     def _serve_reads(self) -> None:
         while not self.is_ahead:

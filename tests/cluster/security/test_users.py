@@ -119,3 +119,16 @@ def test_a_cut_off_node_does_not_rely_on_its_last_confirmation_of_the_acl() -> N
             nodes.cut(isolated)  # no login follows there, which would force a new confirmation
             call_with_retries(leader, "ACL DELUSER bob")
             assert "TRYAGAIN no leader has confirmed" in str(bob("PUBLISH a b"))
+
+
+def test_a_restricted_read_takes_no_more_round_trips_than_another() -> None:
+    with SimulatedReplicatedCluster() as nodes:
+        call_with_retries(nodes.leader(), "ACL SETUSER bob on >pw ~a +@all")
+
+        def duration(login: str) -> int:
+            with InlineClient(nodes.followers()[0], login) as client:
+                began = nodes.world.now
+                assert [client("GET a") for _ in range(100)] == [None] * 100
+                return nodes.world.now - began
+
+        assert duration("bob pw") < 1.2 * duration("")
