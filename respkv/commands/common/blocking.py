@@ -110,6 +110,9 @@ def parse_timeout(raw: bytes) -> int:
     Raises:
         CommandError: the timeout is not a number, is negative or is too large.
     """
+    whole = int64_or_none(raw)
+    if whole is not None and 0 <= whole <= INT64_MAX // 1000:
+        return whole * 1000
     try:
         seconds = long_double.parse(raw)
     except NotAFloat:

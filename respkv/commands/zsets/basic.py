@@ -44,7 +44,7 @@ def zincrby(keyspace: Keyspace, argv: Argv) -> float | int | None:
 
 @command(arity=-3, flags=WRITE | FAST, group="sorted-set", keys=(1, 1, 1), access="RW delete")
 def zrem(keyspace: Keyspace, argv: Argv) -> int:
-    zset = lookup_zset(keyspace, argv[1])
+    zset = lookup_any_zset(keyspace, argv[1])
     if zset is None:
         return 0
     removed = 0

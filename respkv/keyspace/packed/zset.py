@@ -63,6 +63,16 @@ class PackedZSet(Packed):
         ])  # fmt: skip
         return True
 
+    def remove(self, member: bytes) -> bool:
+        """Remove `member`; return whether it was there."""
+        at = self._score_offset(member)
+        if at < 0:
+            return False
+        count = self.data[0]
+        removed = (at - HEADER_BYTES - count) // SCORE_BYTES
+        self._keep([position for position in range(count) if position != removed])
+        return True
+
     def remove_scores(self, low: float, low_open: bool, high: float, high_open: bool) -> int:
         """Remove the members whose scores lie between two bounds; return how many."""
         scores = self._scores()
