@@ -1,17 +1,27 @@
 """Runs, the output of the request parsers: consecutive commands of the same shape."""
 
-from respkv.wire.reply import CRLF, array_header, bulk_header
+from typing import Final
+
+from respkv.wire.reply import BULK_HEADERS, CRLF, SHORT_ARRAY_ITEMS, SHORT_BULK_BYTES
 
 Argv = list[bytes]
 # Consecutive commands with one name and argument count, and the RESP bytes of all of them.
 Run = tuple[list[Argv], bytes]
 
+# A join costs more for each piece than for its bytes, so a line's end goes with the next header.
+_COUNTS: Final = [b"*%d" % count for count in range(SHORT_ARRAY_ITEMS)]
+_SEPARATORS: Final = [CRLF + header for header in BULK_HEADERS]
+
 
 def encode_command(argv: Argv) -> bytes:
     """Return a command's RESP bytes."""
-    parts = [array_header(len(argv))]
+    count = len(argv)
+    parts = [CRLF] * (2 * count + 2)
+    parts[0] = _COUNTS[count] if count < SHORT_ARRAY_ITEMS else b"*%d" % count
+    at = 1
     for argument in argv:
-        parts.append(bulk_header(len(argument)))
-        parts.append(argument)
-        parts.append(CRLF)
+        length = len(argument)
+        parts[at] = _SEPARATORS[length] if length < SHORT_BULK_BYTES else b"\r\n$%d\r\n" % length
+        parts[at + 1] = argument
+        at += 2
     return b"".join(parts)
