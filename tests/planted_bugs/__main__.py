@@ -31,8 +31,8 @@ Catch = tuple[int, str]  # seed, and the first line of its failure
 
 
 def plant(bug: PlantedBug, copy: Path) -> None:
-    """Copy the source and the tests, and apply the bug to the copy."""
-    ignored = shutil.ignore_patterns("__pycache__", "*.so", "node_modules")
+    """Copy the source and the tests, with their cached bytecode, and apply the bug to the copy."""
+    ignored = shutil.ignore_patterns("*.so", "node_modules")
     for name in ("respkv", "tests"):
         shutil.copytree(ROOT / name, copy / name, ignore=ignored)
     shutil.copy(ROOT / "pyproject.toml", copy)  # pytest's settings: asyncio mode and timeout
