@@ -12,21 +12,40 @@ from types import ModuleType
 from typing import Final
 
 LIBRARY: Final = "respkv__mypyc"  # mypyc's name for it
+NEVER_COMPILED: Final = ("respkv.testing", "respkv.compiled")
 
 
 class CompiledModules:
-    """A finder and loader for the modules in the compiled library."""
+    """A finder and loader for the modules in the compiled library.
 
-    def __init__(self, library: ModuleType) -> None:
-        self._library = library
+    The library is loaded on first use. A pytest run that only loads the plugin therefore neither
+    waits for it, nor fails if it was built for another machine.
+    """
+
+    def __init__(self, path: str) -> None:
+        self._path = path
+        self._loaded: ModuleType | None = None
+
+    @property
+    def _library(self) -> ModuleType:
+        if self._loaded is None:
+            loader = ExtensionFileLoader(LIBRARY, self._path)
+            library = loader.create_module(ModuleSpec(LIBRARY, loader, origin=self._path))
+            library.__file__ = self._path
+            sys.modules[LIBRARY] = library
+            loader.exec_module(library)
+            self._loaded = library
+        return self._loaded
 
     def find_spec(
         self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
         """Return the spec of a compiled module, or None if the module is not compiled."""
+        if not name.startswith("respkv.") or name.startswith(NEVER_COMPILED):
+            return None
         if not hasattr(self._library, _init_name(name)):
             return None
-        return ModuleSpec(name, self, origin=self._library.__file__)  # type: ignore[arg-type]
+        return ModuleSpec(name, self, origin=self._path)  # type: ignore[arg-type]
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
         """Create the module by calling the init function that the library exports for it."""
@@ -83,10 +102,5 @@ def use_compiled_modules() -> bool:
     path = os.path.join(os.path.dirname(__file__), LIBRARY + EXTENSION_SUFFIXES[0])
     if os.environ.get("RESPKV_COMPILED") == "no" or not os.path.exists(path):
         return False
-    loader = ExtensionFileLoader(LIBRARY, path)
-    library = loader.create_module(ModuleSpec(LIBRARY, loader, origin=path))
-    library.__file__ = path
-    sys.modules[LIBRARY] = library
-    loader.exec_module(library)
-    sys.meta_path.insert(0, CompiledModules(library))
+    sys.meta_path.insert(0, CompiledModules(path))
     return True
