@@ -179,6 +179,22 @@ class WrongArity(CommandError):
         super().__init__(b"ERR wrong number of arguments for '%b' command" % command)
 
 
+class WrongPassword(CommandError):
+    """The credentials in AUTH or HELLO are wrong."""
+
+    default_text = b"WRONGPASS invalid username-password pair or user is disabled."
+
+
+class HelloWithoutLogin(CommandError):
+    """HELLO came from a client that has yet to authenticate."""
+
+    default_text = (
+        b"NOAUTH HELLO must be called with the client already authenticated, otherwise the "
+        b"HELLO AUTH <user> <pass> option can be used to authenticate the client and "
+        b"select the RESP protocol version at the same time"
+    )
+
+
 class NotForSubscribers(CommandError):
     """A RESP2 client in subscriber mode sent a command that is not allowed in that mode."""
 

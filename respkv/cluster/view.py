@@ -98,6 +98,8 @@ class ClusterView:
         self.shown: list[int] = [0] * partitions
         self.voters: list[tuple[int, ...]] = [()] * partitions
         self.preferred: list[int] = [0] * partitions  # the preferred leader of each partition
+        # False once this node has given up its leadership on request, until it leads again.
+        self.reclaims_leadership = True
         self.partition_of_slot: list[int] = []
         for partition in range(partitions):
             slots = first_slot(partition + 1, partitions) - first_slot(partition, partitions)

@@ -431,6 +431,14 @@ _OPTIONS: Final = (
         "in replicated mode, let followers serve reads locally; the results may be stale",
     ),
     Option(
+        "report-role",
+        "actual",
+        parsers.one_of("actual", "master"),
+        True,
+        "role that INFO and ROLE report in replicated mode; master makes every node look like a "
+        "master without replicas, for clients that check the role behind a load balancer",
+    ),
+    Option(
         "sentinel-port",
         "0",
         parsers.number(0, 65535),
@@ -439,6 +447,21 @@ _OPTIONS: Final = (
     ),
     Option(
         "sentinel-master-name", "mymaster", str, False, "master name that Sentinel clients ask for"
+    ),
+    Option("sentinel-password", "", str, True, "password that clients of sentinel-port must send"),
+    Option(
+        "sentinel-password-file",
+        "",
+        parsers.plain,
+        False,
+        "file from which to read sentinel-password",
+    ),
+    Option(
+        "sentinel-require-tls",
+        "no",
+        parsers.yes_no,
+        True,
+        "refuse plaintext clients on sentinel-port, which also accepts TLS once tls-port is set",
     ),
     Option(
         "cluster-port",

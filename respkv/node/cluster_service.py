@@ -132,6 +132,13 @@ class ClusterService(Protocol):
         the log of `to` is too far behind) changes nothing and is not reported.
         """
 
+    def fail_over(self) -> None:
+        """Begin to move the leadership to a follower, in replicated mode.
+
+        Raises:
+            CommandError: the leader is changing already, or no follower can take over.
+        """
+
     def keyspace(self, partition: int) -> Keyspace | None:
         """Return the keyspace of the local replica of a partition, or None if there is none."""
 

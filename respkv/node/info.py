@@ -212,17 +212,23 @@ def _stats(node: Node) -> Fields:
     }
 
 
-def led_entries(node: Node) -> int:
-    """Return the sum of the last log indexes of the partitions that this node leads."""
-    return sum([replica.raft.last_index for replica in node.replicas() if replica.leads])
+def _hides_role(node: Node) -> bool:
+    """Return whether the node presents itself as a lone master, whether it leads or follows."""
+    return node.config["report-role"] == "master" and not node.in_cluster_mode
+
+
+def master_offset(node: Node) -> int:
+    """Return the sum of the last log indexes of the partitions that this node reports to lead."""
+    replicas = [replica for replica in node.replicas() if replica.leads or _hides_role(node)]
+    return sum([replica.raft.last_index for replica in replicas])
 
 
 def replicas_of(node: Node) -> list[tuple[NodeInfo, int, int]]:
     """Return each reachable follower, its offset, and the seconds since its last message."""
     cluster = node.cluster
-    if cluster is None:
+    if cluster is None or _hides_role(node):
         return []
-    offset, nodes = led_entries(node), cluster.view.nodes
+    offset, nodes = master_offset(node), cluster.view.nodes
     return [
         (nodes[follower.node], offset - follower.lag_entries, follower.lag_seconds)
         for follower in cluster.followers()
@@ -233,10 +239,11 @@ def replicas_of(node: Node) -> list[tuple[NodeInfo, int, int]]:
 def master_of(node: Node) -> tuple[NodeInfo, bool] | None:
     """Return the leader and whether it is reachable, or None if this node is a master.
 
-    Every node reports itself as a master in standalone and in cluster mode.
+    Every node reports itself as a master in standalone and in cluster mode, and with `report-role
+    master`.
     """
     cluster = node.cluster
-    if cluster is None or node.in_cluster_mode or node.replica.leads:
+    if cluster is None or node.in_cluster_mode or node.replica.leads or _hides_role(node):
         return None
     view = cluster.view
     leader = view.live_leader(0)
@@ -250,7 +257,7 @@ def _replication(node: Node) -> Fields:
     between this node's offset and a follower's is the number of entries that the follower lacks.
     """
     fields: Fields = {"role": "master"}
-    offset = led_entries(node)
+    offset = master_offset(node)
     master = master_of(node)
     if master is not None:
         address, is_up = master

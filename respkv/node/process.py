@@ -13,7 +13,6 @@ from typing import Any
 
 import respkv.node.commands  # noqa: F401 - registers the command handlers
 from respkv import is_compiled
-from respkv.cluster.redirect import ClientEndpoint
 from respkv.config import Config
 from respkv.consensus.raft import Raft
 from respkv.errors import LogFailed
@@ -42,7 +41,7 @@ from respkv.node.host.watchdog import watch
 from respkv.node.multiraft.cluster_file import runs_with_peers
 from respkv.node.multiraft.leadership_transfer import redirect_clients_before_stop
 from respkv.node.node import Node
-from respkv.node.replicated.sentinel import Sentinel
+from respkv.node.replicated.sentinel.port import SentinelPort
 from respkv.node.runtime.asyncio_runtime import NodeRuntime
 from respkv.node.runtime.fsync import Syncer
 from respkv.node.runtime.legacy_script_warning import warn_at_start
@@ -56,8 +55,6 @@ from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
 from respkv.steps import Result, Steps
 from respkv.system import system
-from respkv.wire.reply import Reply
-from respkv.wire.run import Argv
 
 logger = logging.getLogger("respkv")
 
@@ -136,7 +133,7 @@ class Process:
             node.backups,
         )
         self._disk_watch = DiskWatch(node)
-        self._sentinel = Sentinel(node)
+        self._sentinel = SentinelPort(node)
         self._install_wal(wal)
         raft = Raft(1, [1], 0, 0, 0, 0, [], self._runtime.rng)
         keyspace = Keyspace(config["databases"])
@@ -182,7 +179,7 @@ class Process:
 
     def on_leader_changed(self) -> None:
         """Notify Sentinel clients of a new leader."""
-        self._sentinel.leader_changed()
+        self._sentinel.announce_switch()
 
     def on_cut_off(self) -> None:
         """Close the Sentinel subscribers, because the node has lost its quorum."""
@@ -191,10 +188,6 @@ class Process:
     def persist_users(self, rules: dict[bytes, bytes]) -> None:
         """Store the users' rules for the next start."""
         self._users_file.write(rules)
-
-    def answer_sentinel(self, argv: Argv, client_endpoint: ClientEndpoint) -> Reply:
-        """Answer a SENTINEL command that arrived on a client port."""
-        return self._sentinel.answer(argv, client_endpoint)
 
     def stop(self) -> None:
         """Request a graceful shutdown: finish, sync, exit 0."""
@@ -528,6 +521,7 @@ class Process:
                 self.node.replica.tick()
                 self.node.snapshot_managers()[0].tick()
             self.node.users.tick()
+            self._sentinel.tick()
             for replica in self.node.replicas():
                 while replica.keyspace.free_some(FREE_ITEMS_PER_TURN):
                     await asyncio.sleep(0)

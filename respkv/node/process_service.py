@@ -3,10 +3,6 @@
 from collections.abc import Coroutine
 from typing import Protocol
 
-from respkv.cluster.redirect import ClientEndpoint
-from respkv.wire.reply import Reply
-from respkv.wire.run import Argv
-
 
 class ProcessService(Protocol):
     """The operations that need the operating system. `Process` and the simulator implement them."""
@@ -33,9 +29,6 @@ class ProcessService(Protocol):
         Raises:
             OSError: the file cannot be written.
         """
-
-    def answer_sentinel(self, argv: Argv, client_endpoint: ClientEndpoint) -> Reply:
-        """Answer a SENTINEL command, with the addresses that suit `client_endpoint`."""
 
     def on_config_changed(self) -> None:
         """Apply the options that concern the process, such as the log level."""

@@ -4,7 +4,6 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from respkv.clock import SeededRng
-from respkv.cluster.redirect import ClientEndpoint
 from respkv.config import Config
 from respkv.log.apply_marks import ApplyMarks
 from respkv.log.wal import Wal
@@ -17,8 +16,6 @@ from respkv.replica.runtime import Runtime
 from respkv.simulation.faulty_disk import FaultyDisk
 from respkv.simulation.world import MILLISECOND, SECOND, World
 from respkv.steps import Steps
-from respkv.wire.reply import Reply
-from respkv.wire.run import Argv
 
 WALL_AT_START_MS = 1_700_000_000_000
 PORT_BASE = 7000  # a node's port is this plus its number
@@ -61,7 +58,7 @@ class SimulatedStreamedReplies(StreamedReplyScheduler):
 
 
 class SimulatedProcess:
-    """The `ProcessService` of a simulated node, which has no listeners, tasks or Sentinel."""
+    """The `ProcessService` of a simulated node, which has no listeners, tasks or Sentinel port."""
 
     def __init__(self, host: "Host") -> None:
         self._host = host
@@ -84,10 +81,6 @@ class SimulatedProcess:
 
     def persist_users(self, rules: dict[bytes, bytes]) -> None:
         """Do nothing: a simulated node accepts no clients until it has loaded its log."""
-
-    def answer_sentinel(self, argv: Argv, client_endpoint: ClientEndpoint) -> Reply:
-        """Fail: a simulated node has no Sentinel."""
-        raise NotImplementedError("Sentinel is not simulated")
 
     def on_config_changed(self) -> None:
         """Do nothing: the options of the process are not simulated."""

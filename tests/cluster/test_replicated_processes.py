@@ -35,6 +35,10 @@ def test_http_shows_all_nodes_and_each_key_once(server: LocalReplicated) -> None
         assert browser.get("/health/ready").status_code == 200
         (partition,) = browser.get("/cluster").json()["partitions"]
         assert len(partition["followers"]) == 2
+    follower.call("CONFIG", "SET", "report-role", "master")
+    with HttpServer(follower.port) as http, http.client() as browser:
+        http.wait_healthy()
+        assert browser.get("/status").json()["keys"] == 2
 
 
 def test_sentinel_clients_find_the_master_and_its_successor(tmp_path: Path) -> None:

@@ -38,6 +38,7 @@ KINDS: Final = {  # the unit of a number, or the format of a string; sizes are b
     "requirepass": "string",
     "save": "seconds, changes; for each point",
     "sentinel-master-name": "name",
+    "sentinel-password": "string",
     "slowlog-log-slower-than": "microseconds from -1",
     "snapshot-log-bytes": "bytes, or auto",
     "tcp-backlog": "connections",

@@ -77,8 +77,9 @@ class NodeInfo:
                     self.counted[kind] = self.counted[kind].plus(more)
             elif name.startswith("db") and name[2:].isdigit():
                 self.keys += int(parse_info_value(value)["keys"])
-        if self.fields.get("role") == "slave":  # the leader reports the same keys
-            self.keys = 0
+        follows = any([row["role"] != "leader" for row in self.partitions])
+        if follows and self.fields.get("redis_mode") == "standalone":
+            self.keys = 0  # in replicated mode the leader reports the same keys
 
     def _waited(self, kind: str) -> CallTotals:
         """Return the time that commands waited for fsync or for peers, from their arrival."""

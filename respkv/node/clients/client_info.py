@@ -1,7 +1,21 @@
 """Formats a client's description for CLIENT LIST and ACL LOG."""
 
+from respkv.errors import CommandError
 from respkv.node.clients.session import Session
 from respkv.node.pubsub.broker import KINDS, Subscriptions
+
+
+def checked_name(name: bytes, subject: bytes = b"Client names") -> bytes:
+    """Validate a name that CLIENT LIST will print, and return it.
+
+    Raises:
+        CommandError: the name contains spaces or unprintable bytes.
+    """
+    if any(byte < 0x21 or byte > 0x7E for byte in name):
+        raise CommandError(
+            b"ERR %b cannot contain spaces, newlines or special characters." % subject
+        )
+    return name
 
 
 def describe(client: Session, now: float) -> str:

@@ -53,6 +53,7 @@ from respkv.node.multiraft.leadership_transfer import LeadershipTransfer
 from respkv.node.multiraft.partitions import Partitions
 from respkv.node.node import Node
 from respkv.node.replicated.broadcast import Broadcaster
+from respkv.node.replicated.failover import ManualFailover
 from respkv.node.routing.router import ClusterRouter
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.consistency_check import ConsistencyChecker
@@ -82,6 +83,7 @@ class ClusterCoordinator:
     rebalancer: Rebalancer
     metadata: MetadataGroup
     health: HealthMonitor
+    _failover: ManualFailover  # only in replicated mode
 
     def __init__(
         self, node: Node, fs: FileSystem, directory: str, adopt: Callable[[Replica], None]
@@ -415,6 +417,7 @@ class ClusterCoordinator:
             node, partitions, calls, self._publish, self.membership.starts
         )
         self.network.on_publication = self._broadcaster.handle_publication
+        self._failover = ManualFailover(partitions)
         return partitions.replicas[0]
 
     def joining_nodes(self) -> list[Member]:
@@ -430,6 +433,7 @@ class ClusterCoordinator:
         check_password(self.node, self.membership, self.topology)
         if self._broadcaster is not None:
             self._broadcaster.tick()
+            self._failover.tick()
         if self.early_replacement is not None:
             self._clocks.tick()
             self.early_replacement.tick()
@@ -566,6 +570,10 @@ class ClusterCoordinator:
     def transfer(self, partition: int, to: int, forced: bool) -> None:
         """Start a leadership transfer to node `to`; see `ClusterService`."""
         self.partitions.transfer(partition, to, forced)
+
+    def fail_over(self) -> None:
+        """Begin to move the leadership to a follower; see `ClusterService`."""
+        self._failover.start()
 
     def keyspace(self, partition: int) -> Keyspace | None:
         """Return the keyspace of the local replica of a partition, or None if there is none."""

@@ -8,8 +8,8 @@ from respkv.commands.common.blocking import parse_timeout_ms
 from respkv.commands.introspection.help import declare_help
 from respkv.commands.table import ADMIN, CONNECTION, LOADING, NOSCRIPT, STALE, command, container
 from respkv.errors import BadSubcommand, BadSyntax, CommandError, NotAnInteger
+from respkv.node.clients.client_info import checked_name
 from respkv.node.commands.client_unblock import UnblockRequest
-from respkv.node.commands.connection import checked_name
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
 from respkv.wire.reply import OK, Reply

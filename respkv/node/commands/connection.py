@@ -15,7 +15,16 @@ from respkv.commands.table import (
     STALE,
     command,
 )
-from respkv.errors import BadSyntax, CommandError, InvalidDatabase, SelectInCluster, WrongArity
+from respkv.errors import (
+    BadSyntax,
+    CommandError,
+    HelloWithoutLogin,
+    InvalidDatabase,
+    SelectInCluster,
+    WrongArity,
+    WrongPassword,
+)
+from respkv.node.clients.client_info import checked_name
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
 from respkv.node.info import REDIS_VERSION
@@ -43,23 +52,10 @@ def echo(session: Connection, argv: Argv) -> Reply:
     return argv[1]
 
 
-def checked_name(name: bytes, subject: bytes = b"Client names") -> bytes:
-    """Validate a name that CLIENT LIST will print, and return it.
-
-    Raises:
-        CommandError: the name contains spaces or unprintable bytes.
-    """
-    if any(byte < 0x21 or byte > 0x7E for byte in name):
-        raise CommandError(
-            b"ERR %b cannot contain spaces, newlines or special characters." % subject
-        )
-    return name
-
-
 def _authenticate(session: Connection, argv: Argv, user: bytes, password: bytes) -> None:
     users = session.node.users
     if not users.authenticate(session, user, password, argv[0]):
-        raise CommandError(b"WRONGPASS invalid username-password pair or user is disabled.")
+        raise WrongPassword()
 
 
 @command(arity=-2, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY, group="connection")
@@ -103,11 +99,7 @@ def hello(session: Connection, argv: Argv) -> Reply:
         else:
             raise CommandError(b"ERR Syntax error in HELLO option '%b'" % argv[at])
     if not session.authenticated:
-        raise CommandError(
-            b"NOAUTH HELLO must be called with the client already authenticated, otherwise the "
-            b"HELLO AUTH <user> <pass> option can be used to authenticate the client and "
-            b"select the RESP protocol version at the same time"
-        )
+        raise HelloWithoutLogin()
     session.node.users.close_outdated_http(session)
     session.resp = version
     return {

@@ -23,6 +23,7 @@ from respkv.commands.table import (
     VARIES,
     command,
     container,
+    resolve,
 )
 from respkv.config import Config, InvalidArgument, option_of
 from respkv.config.option import Option
@@ -35,7 +36,8 @@ from respkv.node.frontend.dispatch import LATER
 from respkv.node.host.config_file import rewrite_config
 from respkv.node.host.open_files import clients_possible
 from respkv.node.host.option_warnings import warn_of_appendfsync
-from respkv.node.info import info_text, led_entries, master_of, replicas_of
+from respkv.node.info import info_text, master_of, master_offset, replicas_of
+from respkv.node.replicated.sentinel.subcommands import answer_sentinel
 from respkv.node.runtime.snapshot_scheduler import SAVE
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
@@ -215,7 +217,7 @@ container("COMMAND", arity=-1, flags=_ALWAYS, group="server", categories=_CATEGO
 @command(arity=1, flags=CONNECTION | NOSCRIPT | FAST | LOADING | STALE, group="server",
          categories=("admin", "dangerous"))  # fmt: skip
 def role(session: Connection, argv: Argv) -> Reply:
-    """Report the replication role; in replicated mode, only the leader is the master."""
+    """Report the replication role; in replicated mode, `report-role` decides who is a master."""
     node = session.node
     master = master_of(node)
     if master is not None:
@@ -227,13 +229,18 @@ def role(session: Connection, argv: Argv) -> Reply:
         [replica.host.encode(), b"%d" % replica.port, b"%d" % offset]
         for replica, offset, _ in replicas_of(node)
     ]
-    return [b"master", led_entries(node), replicas]
+    return [b"master", master_offset(node), replicas]
 
 
 @command(arity=-1, flags=CONNECTION | INTERNAL | LOADING | STALE, group="server")
 def sentinel(session: Connection, argv: Argv) -> Reply:
     """Answer as Redis Sentinel would; clients without a password use `sentinel-port` instead."""
-    return session.node.process.answer_sentinel(argv, session.endpoint)
+    node = session.node
+
+    def check_failover() -> None:
+        node.users.check(session, resolve([b"FAILOVER"]), [b"FAILOVER"])
+
+    return answer_sentinel(node, argv, session.endpoint, check_failover)
 
 
 @command(name="COMMAND|INFO", arity=-2, flags=_ALWAYS, group="server", categories=_CATEGORIES,

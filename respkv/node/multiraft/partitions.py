@@ -224,6 +224,7 @@ class Partitions:
             partition
             for partition, replica in self.replicas.items()
             if self._is_preferred(partition)
+            and self.view.reclaims_leadership
             and own_number in replica.raft.voters
             and replica.raft.may_lead
             and replica.raft.accepts_transfer

@@ -20,7 +20,7 @@ ARGUMENT_BYTES_MAX: Final = 128
 _SECRET_OPTIONS: Final = frozenset(
     (
         *(b"REQUIREPASS", b"MASTERAUTH", b"MASTERUSER"),
-        *(b"TLS-KEY-FILE-PASS", b"TLS-CLIENT-KEY-FILE-PASS"),
+        *(b"TLS-KEY-FILE-PASS", b"TLS-CLIENT-KEY-FILE-PASS", b"SENTINEL-PASSWORD"),
     )
 )
 _AUTH_WORDS: Final = {b"AUTH": 1, b"AUTH2": 2}  # MIGRATE options, and how many secrets follow each

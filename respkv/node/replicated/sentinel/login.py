@@ -1,0 +1,73 @@
+"""Who may use the Sentinel port, and who may start a failover there.
+
+With `sentinel-password`, that password grants both. Without it the port is open for discovery, and
+a failover needs what the user `default` needs on a client port. Otherwise the Sentinel port would
+be a way around the password, the ACL or the client certificates of the data.
+"""
+
+import hmac
+from typing import Final
+
+from respkv.acl.user import DEFAULT, hash_of
+from respkv.commands.table import resolve
+from respkv.config.tokenizer import to_bytes
+from respkv.errors import CommandError, WrongPassword
+from respkv.node.node import Node
+
+_NEEDS_LOGIN: Final = (
+    b"NOAUTH SENTINEL FAILOVER needs authentication: send AUTH with sentinel-password or, if that "
+    b"is not set, with the password of the default user. Other users must use a client port"
+)
+_NEEDS_TLS: Final = (
+    b"NOPERM this node has no plaintext client port: send SENTINEL FAILOVER over TLS, or set "
+    b"sentinel-password"
+)
+
+
+class Login:
+    """The credentials of one connection."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self._was_admitted = not node.config["sentinel-password"]
+        self._password_hash = b""
+
+    @property
+    def is_admitted(self) -> bool:
+        """Whether the client may run commands. As in Redis, a new password ends no login."""
+        return self._was_admitted or not self._node.config["sentinel-password"]
+
+    def authenticate(self, user: bytes, password: bytes) -> None:
+        """Log in. Without `sentinel-password` this never fails: many clients send the data's.
+
+        Raises:
+            CommandError: the credentials are wrong.
+        """
+        hashed = hash_of(password) if user == DEFAULT else b""
+        if self._node.config["sentinel-password"] and not self._is_sentinel_password(hashed):
+            raise WrongPassword()
+        self._was_admitted, self._password_hash = True, hashed
+
+    def check_failover(self, has_tls: bool) -> None:
+        """Check the credentials against the current passwords and permissions.
+
+        Raises:
+            CommandError: the client may not start a failover.
+        """
+        config, users = self._node.config, self._node.users
+        if config["sentinel-password"]:
+            if not self._is_sentinel_password(self._password_hash):
+                raise CommandError(_NEEDS_LOGIN)
+            return
+        if not (has_tls or config["port"]):
+            raise CommandError(_NEEDS_TLS)
+        user = users.find(DEFAULT)
+        if user is None or users.acl_unverified or not user.accepts(self._password_hash):
+            raise CommandError(_NEEDS_LOGIN)
+        denial = user.denial(resolve([b"FAILOVER"]), [b"FAILOVER"])
+        if denial is not None:
+            raise CommandError(denial.message())
+
+    def _is_sentinel_password(self, hashed: bytes) -> bool:
+        expected = hash_of(to_bytes(self._node.config["sentinel-password"]))
+        return hmac.compare_digest(hashed, expected)
