@@ -6,7 +6,8 @@ import os
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
+from urllib.parse import quote
 
 from respkv.embedded.resources import HOST, kill_child, start_child
 from respkv.keywords import directives
@@ -14,6 +15,21 @@ from respkv.own_modules import run_module
 
 LOG_BYTES_SHOWN: Final = 1 << 20
 _WILDCARD_TO_LOOPBACK: Final = {"*": HOST, "0.0.0.0": HOST, "::*": "::1", "::": "::1"}
+
+
+class Address(NamedTuple):
+    """Where clients connect, and the password that they need."""
+
+    host: str
+    port: int
+    password: str
+
+    @property
+    def url(self) -> str:
+        """`redis://host:port`, with the password if there is one."""
+        password = f":{quote(os.fsencode(self.password), safe='')}@" if self.password else ""
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"redis://{password}{host}:{self.port}"
 
 
 class Child:
@@ -48,6 +64,11 @@ class Child:
             "clock_seconds": self.clock_seconds,
             "disk_is_full": self.disk_is_full,
         }
+
+    @property
+    def address(self) -> Address:
+        """The node's own address."""
+        return Address(self.host, self.port, self.password)
 
     @property
     def is_alive(self) -> bool:

@@ -8,24 +8,14 @@ import redis.asyncio
 import redis.asyncio.cluster
 import redis.cluster
 
-from respkv.embedded.child import Child
+from respkv.embedded.child import Address, Child
 
 
-def plain_client(children: Sequence[Child], is_async: bool, settings: dict[str, Any]) -> Any:
-    """Return a non-cluster client. With several nodes, each new connection picks a live one."""
-    first = children[0]
-    address = {"host": first.host, "port": first.port, "password": first.password or None}
+def plain_client(address: Address, is_async: bool, settings: dict[str, Any]) -> Any:
+    """Return a non-cluster client."""
     kind: Any = redis.asyncio.Redis if is_async else redis.Redis
-    client = kind(**{**address, **settings})
-    if len(children) > 1 and "port" not in settings:
-
-        def best_port(_: object) -> int:
-            return max(children, key=lambda child: (child.is_responsive, -len(child.cut))).port
-
-        pool = client.connection_pool
-        port = property(best_port, lambda *_: None)
-        pool.connection_class = type("Connection", (pool.connection_class,), {"port": port})
-    return client
+    host, port, password = address
+    return kind(**{"host": host, "port": port, "password": password or None, **settings})
 
 
 def cluster_client(children: Sequence[Child], is_async: bool, settings: dict[str, Any]) -> Any:

@@ -1,5 +1,6 @@
 """`respkv.Cluster`: several nodes on this machine, with fault injection."""
 
+import contextlib
 import json
 import os
 from collections.abc import Callable
@@ -7,15 +8,16 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self
 
-from respkv.embedded.child import Child
+from respkv.embedded.child import Address, Child
 from respkv.embedded.group import LOG_LINES, TIMEOUT_SECONDS, Error, Group, leader
 from respkv.embedded.resources import HOST
-from respkv.embedded.service import Service, url_of
+from respkv.embedded.service import Service
 
 if TYPE_CHECKING:
     import redis
 
 PORTS_FILE: Final = "ports.json"  # ports are reused: nodes that all moved could not find each other
+URL_PORT_FILE: Final = "url-port"  # so that `url` stays the same too
 DERIVED_OPTIONS: Final = ("cluster_enabled", "cluster_peers", "cluster_join", "cluster_port")
 FIRST_NODE_OPTIONS: Final = ("http_port", "unixsocket", "pidfile")
 PER_NODE_PORTS: Final = ("tls_port", "sentinel_port")
@@ -25,7 +27,10 @@ class Node:
     """A node of a `Cluster`. The object stays valid when the node is killed and restarted."""
 
     def __init__(
-        self, number: int, child: Child, client: Callable[[dict[str, Any]], "redis.Redis"]
+        self,
+        number: int,
+        child: Child,
+        client: Callable[[Address, bool, dict[str, Any]], "redis.Redis"],
     ) -> None:
         self.number = number  # starts at 1
         self.host = child.host
@@ -36,7 +41,7 @@ class Node:
     @property
     def url(self) -> str:
         """`redis://host:port`, with the password if there is one."""
-        return url_of(self._child)
+        return self._child.address.url
 
     @property
     def state(self) -> str:
@@ -47,7 +52,7 @@ class Node:
 
     def client(self, **settings: Any) -> "redis.Redis":
         """Return a new client that connects only to this node."""
-        return self._client(settings)
+        return self._client(self._child.address, False, settings)
 
     def log(self, lines: int = LOG_LINES) -> str:
         """Return the last lines of the node's log."""
@@ -85,6 +90,12 @@ class Cluster(Service):
         self.nodes: tuple[Node, ...] = ()  # filled by start()
         self._count = nodes
         self._is_replicated = one_server
+        self._balancer_port = 0  # only in replicated mode
+
+    @property
+    def _address(self) -> Address:
+        first = super()._address
+        return Address(HOST, self._balancer_port, first.password) if self._is_replicated else first
 
     def _children(self, group: Group) -> list[Child]:
         scratch = group.resources.directory
@@ -106,9 +117,11 @@ class Cluster(Service):
             own.update(port=port, cluster_port=cluster_port, dir=directory / name)
             children.append(Child(own, scratch / f"{name}.log"))
         self.nodes = tuple(
-            Node(number, child, partial(self._client, [child], False, False))
-            for number, child in enumerate(children, 1)
+            Node(number, child, self._client) for number, child in enumerate(children, 1)
         )
+        if self._is_replicated:
+            self._balancer_port = self._url_port(directory / URL_PORT_FILE, group, children)
+            group.start_balancer(self._balancer_port)
         return children
 
     def _ports(self, path: Path, free_port: Callable[[], int]) -> list[list[int]]:
@@ -131,6 +144,16 @@ class Cluster(Service):
             )
         return ports
 
+    def _url_port(self, path: Path, group: Group, children: list[Child]) -> int:
+        """Return the balancer's port, reusing the one saved in `path`."""
+        with contextlib.suppress(FileNotFoundError, ValueError):
+            return int(path.read_text())
+        port = group.resources.free_port()
+        while port in [child.port for child in children]:  # given or saved ports are not reserved
+            port = group.resources.free_port()
+        path.write_text(str(port))
+        return port
+
     def _child(self, node: Node | int) -> Child:
         for known, child in zip(self.nodes, self._group.children, strict=True):
             if node in (known, known.number):
@@ -141,17 +164,21 @@ class Cluster(Service):
 
     # --- clients and leaders -----------------------------------------------------------------
 
+    @property
+    def _client_target(self) -> Address | list[Child]:
+        return self._address if self._is_replicated else self._group.children
+
     def client(self, **settings: Any) -> Any:
         """Return a new `redis.RedisCluster`, which is closed when the cluster stops.
 
         `settings` are passed to redis-py. With `one_server` the client is a `redis.Redis` that
-        connects to any running node, as if through a load balancer.
+        connects to `url`.
         """
-        return self._client(self._group.children, not self._is_replicated, False, settings)
+        return self._client(self._client_target, False, settings)
 
     def async_client(self, **settings: Any) -> Any:
         """Return an asyncio client like that of `client`. The caller must close it."""
-        return self._client(self._group.children, not self._is_replicated, True, settings)
+        return self._client(self._client_target, True, settings)
 
     def leader_of(self, key: str | bytes, timeout: float = TIMEOUT_SECONDS) -> Node:
         """Return the leader of a key, waiting until there is one that can reach a majority.
@@ -212,7 +239,7 @@ class Cluster(Service):
             self._group.wait_until_healthy()
 
     def pause(self, node: Node | int) -> None:
-        """Freeze a node: its connections stay open, but it does not respond."""
+        """Freeze a node: connections to its own `url` stay open, but it does not respond."""
         child = self._child(node)
         if child.is_responsive:
             self._group.request([child], "pause")
@@ -224,7 +251,7 @@ class Cluster(Service):
         self._apply_faults()
 
     def cut(self, a: Node | int, b: Node | int | None = None) -> None:
-        """Cut the link between two nodes, or isolate `a`. Clients can still reach every node."""
+        """Cut the link between two nodes, or isolate `a`. Each node's own `url` still reaches it."""
         for one, other in self._links(a, b):
             one.cut.add(other.port)
         self._apply_faults()

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeVar
 
+from respkv.embedded.balancer import Balancer, usable_nodes
 from respkv.embedded.child import Child
 from respkv.embedded.resources import TempResources
 
@@ -48,6 +49,7 @@ class Group:
     def __init__(self, is_temporary: bool) -> None:
         self.resources = TempResources()
         self.children: list[Child] = []
+        self._balancer: Balancer | None = None
         self.is_temporary = is_temporary  # the data is deleted on stop
         self.needs_rebuild = False  # a flush is not enough: `reset` must rebuild the nodes
         self._partitions = 1
@@ -77,16 +79,33 @@ class Group:
         """Poll the views of the ready nodes until `check` returns a true value; return it."""
         deadline = time.monotonic() + seconds
         while True:
-            asked = self.responsive()
-            views = zip(asked, self.request(asked, "view"), strict=True)
-            found = check({child: view for child, view in views if view})
+            found = check(self._poll())
             if found:
                 return found
             if time.monotonic() > deadline:
                 raise Error(f"timed out after {seconds:g} s waiting for {what}\n{self.log()}")
             time.sleep(POLL_SECONDS)
 
+    def _poll(self) -> Views:
+        """Return the views of the ready nodes, and point the balancer at the usable ones."""
+        asked = self.responsive()
+        replies = zip(asked, self.request(asked, "view"), strict=True)
+        views = {child: view for child, view in replies if view}
+        if self._balancer is not None:
+            self._balancer.route(usable_nodes(self.children, leader(0, views)))
+        return views
+
+    def _update_balancer(self) -> None:
+        if self._balancer is not None:
+            self._poll()
+
     # --- starting and stopping ---------------------------------------------------------------
+
+    def start_balancer(self, port: int) -> None:
+        """Put a load balancer in front of the nodes, which must be in replicated mode."""
+        self._balancer = Balancer(port)
+        if reason := self._balancer.start_error():
+            raise Error(f"the load balancer cannot listen on port {port}; free it: {reason}")
 
     def start(self, children: Sequence[Child]) -> None:
         """Start the given nodes, and wait until they accept commands."""
@@ -118,6 +137,7 @@ class Group:
         with self._request_lock:
             for child in children:
                 child.end(STOP_SECONDS if gracefully else 0)
+        self._update_balancer()
 
     def close(self) -> None:
         """Stop all nodes and delete temporary data. Does nothing in a fork of the owner."""
@@ -129,6 +149,8 @@ class Group:
         finally:
             for child in self.children:
                 child.end()
+            if self._balancer is not None:
+                self._balancer.close()
             self.resources.close()
 
     # --- leaders -----------------------------------------------------------------------------
@@ -146,17 +168,21 @@ class Group:
         self.wait(are_led, "new leaders")
 
     def wait_until_healthy(self, seconds: float = TIMEOUT_SECONDS) -> None:
-        """Wait until all partitions have leaders: the preferred ones, if no fault is active."""
+        """Wait until all partitions have leaders: the preferred ones, if no fault is active.
+
+        After SENTINEL FAILOVER any leader will do, as the preferred one does not take over again.
+        """
 
         def is_healthy(views: Views) -> bool:
             leaders = [leader(partition, views) for partition in range(self._partitions)]
             if not all(child.is_fault_free for child in self.children):
                 return all(leaders)
             ports = [each and each.port for each in leaders]
+            is_pinned = all(leaders) and not all(view["reclaims"] for view in views.values())
             return len(views) == len(self.children) and all(
                 len(view["reached"]) + 1 >= len(views)
                 and not view["refuses_writes"]
-                and [partition["preferred"] for partition in view["partitions"]] == ports
+                and (is_pinned or [each["preferred"] for each in view["partitions"]] == ports)
                 for view in views.values()
             )
 
@@ -168,6 +194,7 @@ class Group:
         """Send each running node its faults; a paused or stopped node receives them later."""
         for child in self.responsive():
             self.request([child], "set_faults", child.faults())
+        self._update_balancer()
 
     def heal(self) -> None:
         """Undo all faults, restart stopped nodes, and wait until the cluster is healthy."""

@@ -128,6 +128,7 @@ class ControlHandler:
             "partitions": partitions,
             "serving": [replica.partition for replica in node.replicas() if replica.serving],
             "reached": reached,
+            "reclaims": node.cluster is None or node.cluster.view.reclaims_leadership,
             "refuses_writes": bool(node.write_refusal),
             "password": node.config["requirepass"],
         }

@@ -34,11 +34,11 @@ class Server(Service):
 
     def client(self, **settings: Any) -> "redis.Redis":
         """Return a new client, which is closed with the server. `settings` go to redis-py."""
-        return cast("redis.Redis", self._client(self._group.children, False, False, settings))
+        return cast("redis.Redis", self._client(self._address, False, settings))
 
     def async_client(self, **settings: Any) -> "redis.asyncio.Redis":
         """Return a new asyncio client. The caller must close it."""
-        client = self._client(self._group.children, False, True, settings)
+        client = self._client(self._address, True, settings)
         return cast("redis.asyncio.Redis", client)
 
     def kill(self) -> None:

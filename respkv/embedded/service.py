@@ -5,18 +5,10 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Self
-from urllib.parse import quote
 from weakref import WeakSet
 
-from respkv.embedded.child import Child
+from respkv.embedded.child import Address, Child
 from respkv.embedded.group import LOG_LINES, Error, Group
-
-
-def url_of(child: Child) -> str:
-    """Return a node's URL, with its password."""
-    password = f":{quote(os.fsencode(child.password), safe='')}@" if child.password else ""
-    host = f"[{child.host}]" if ":" in child.host else child.host
-    return f"redis://{password}{host}:{child.port}"
 
 
 class Service(ABC):
@@ -53,19 +45,32 @@ class Service(ABC):
         return self._running is not None
 
     @property
+    def _address(self) -> Address:
+        """The address in `url`."""
+        return self._group.children[0].address
+
+    @property
+    def _host_and_port(self) -> Address:
+        # A given `port` is the first node's, and `self.port` has always returned it.
+        return self._group.children[0].address if self._options.get("port") else self._address
+
+    @property
     def host(self) -> str:
         """The host that clients connect to."""
-        return self._group.children[0].host
+        return self._host_and_port.host
 
     @property
     def port(self) -> int:
-        """The client port; for a cluster, the first node's."""
-        return self._group.children[0].port
+        """The option `port` if it was given, and otherwise the port in `url`."""
+        return self._host_and_port.port
 
     @property
     def url(self) -> str:
-        """`redis://host:port`, including any password; for a cluster, the first node's."""
-        return url_of(self._group.children[0])
+        """`redis://host:port`, including any password.
+
+        In replicated mode it leads to a node that can serve. In cluster mode it is the first node's.
+        """
+        return self._address.url
 
     def log(self, lines: int = LOG_LINES) -> str:
         """Return the last lines of each node's log."""
@@ -118,11 +123,15 @@ class Service(ABC):
         self._group.reset()
 
     def _client(
-        self, children: Sequence[Child], is_cluster: bool, is_async: bool, settings: dict[str, Any]
+        self, target: Address | Sequence[Child], is_async: bool, settings: dict[str, Any]
     ) -> Any:
+        """Return a plain client of an address, or a cluster client of some nodes."""
         from respkv.embedded.clients import cluster_client, plain_client
 
-        client = (cluster_client if is_cluster else plain_client)(children, is_async, settings)
+        if isinstance(target, Address):
+            client = plain_client(target, is_async, settings)
+        else:
+            client = cluster_client(target, is_async, settings)
         if not is_async:  # an asyncio client can only be closed on its own event loop
             self._clients.add(client)
         return client

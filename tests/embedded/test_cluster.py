@@ -42,6 +42,42 @@ def test_client_keeps_working_whichever_node_is_killed(cluster):
     assert client.get("key") == b"value"
 
 
+@pytest.mark.parametrize("fault", ["kill", "pause", "cut"])
+def test_url_survives_the_loss_of_the_node_behind_it(cluster, fault):
+    """The client has no timeout and does not retry, so it needs its connection to be closed."""
+    lost = cluster.leader_of(fault)
+    with redis.Redis.from_url(cluster.url, socket_timeout=None, retry=None) as client:
+        client.set(fault, "before")
+        assert client.info()["tcp_port"] == lost.port  # so clients that check the role accept it
+        getattr(cluster, fault)(lost)
+        cluster.wait_until_healthy()
+        assert client.getset(fault, "after") == b"before"
+
+
+def test_url_keeps_its_connections_while_another_node_fails(cluster):
+    with redis.Redis(cluster.host, cluster.port) as client:
+        before, port = client.client_id(), client.info()["tcp_port"]
+        cluster.pause(next(node for node in cluster.nodes if node.port != port))
+        assert client.client_id() == before
+
+
+def test_url_answers_a_client_that_has_half_closed(cluster):
+    with socket.create_connection((cluster.host, cluster.port)) as connection:
+        connection.sendall(b"*2\r\n$4\r\nECHO\r\n$300000\r\n%b\r\n" % bytes(300_000))
+        connection.shutdown(socket.SHUT_WR)
+        with connection.makefile("rb") as replies:
+            assert replies.read() == b"$300000\r\n%b\r\n" % bytes(300_000)
+
+
+def test_url_is_the_same_after_a_restart_on_a_directory(tmp_path):
+    with respkv.Cluster(1, one_server=True, dir=tmp_path, requirepass="secret") as cluster:
+        url, port = cluster.url, cluster.port
+    with socket.create_server(("127.0.0.1", port)), pytest.raises(respkv.Error, match="free it"):
+        cluster.start()
+    with cluster, redis.Redis.from_url(url) as client:
+        assert client.set("key", "value")
+
+
 def test_a_paused_leader_is_replaced_and_answers_only_afterwards(cluster):
     paused = cluster.leader_of("key")
     with socket.create_connection((paused.host, paused.port)) as connection:
