@@ -1,7 +1,14 @@
-"""The pytest plugin: settings and fixtures. Every pytest run loads it, so imports are lazy."""
+"""The pytest plugin: settings and fixtures.
+
+Every pytest run in the environment loads this module, also those of projects that do not use respkv.
+So it imports nothing else until a fixture is used, adds no hook to their tests, prefixes all its
+names, and needs no more of pytest than version 6.2 has. Its annotations are never evaluated.
+"""
+
+from __future__ import annotations
 
 import sys
-from collections.abc import AsyncIterator, Callable, Generator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 import pytest
@@ -19,7 +26,7 @@ SETTINGS: Final = {
 }
 OPTION_HELP: Final = "NAME=VALUE, a `respkv server` option for all nodes"
 
-_SESSION: Final = pytest.StashKey["Session"]()
+SESSION_PLUGIN: Final = "respkv-session"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -40,15 +47,18 @@ def _setting(config: pytest.Config, name: str) -> str:
     return str(given or config.getini(f"respkv_{name}"))
 
 
-def _session(config: pytest.Config) -> "Session":
-    if _SESSION not in config.stash:
+def _session(config: pytest.Config) -> Session:
+    """Return the state behind the fixtures, which is a plugin of its own from its first use."""
+    session: Session | None = config.pluginmanager.get_plugin(SESSION_PLUGIN)
+    if session is None:
         from respkv.testing.session import Session
 
         given = getattr(config.known_args_namespace, "respkv_option", [])
         settings = {name: _setting(config, name) for name in SETTINGS}
-        config.stash[_SESSION] = Session(settings, [*config.getini("respkv_options"), *given])
-        config.add_cleanup(config.stash[_SESSION].close)
-    return config.stash[_SESSION]
+        session = Session(settings, [*config.getini("respkv_options"), *given])
+        config.pluginmanager.register(session, SESSION_PLUGIN)
+        config.add_cleanup(session.close)
+    return session
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -76,14 +86,6 @@ def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(ForAsyncio(), "respkv-asyncio")
 
 
-@pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
-    """Add the nodes' last log lines to the report of a failed test."""
-    report = (yield).get_result()
-    if report.failed and _SESSION in item.config.stash:
-        report.sections += item.config.stash[_SESSION].logs()
-
-
 @pytest.fixture
 def respkv_server(pytestconfig: pytest.Config) -> Iterator[Any]:
     """An empty respkv.Server. Function-scoped; the process is reused between tests."""
@@ -104,8 +106,7 @@ def respkv_replicated(pytestconfig: pytest.Config) -> Iterator[Any]:
 
 @pytest.fixture
 def _respkv_chosen(request: pytest.FixtureRequest) -> Any:
-    kind = _session(request.config).kind_for(request.fixturenames)
-    return request.getfixturevalue(f"respkv_{kind}")
+    return request.getfixturevalue(_session(request.config).fixture_for(request.fixturenames))
 
 
 @pytest.fixture
@@ -124,4 +125,34 @@ def respkv_server_factory(pytestconfig: pytest.Config) -> Iterator[Callable[...,
 @pytest.fixture
 def respkv_cluster_factory(pytestconfig: pytest.Config) -> Iterator[Callable[..., Any]]:
     """A factory with the arguments of respkv.Cluster. Its clusters stop when the test ends."""
+    yield from _session(pytestconfig).factory("cluster")
+
+
+@pytest.fixture(scope="session")
+def respkv_session_server(pytestconfig: pytest.Config) -> Iterator[Any]:
+    """A respkv.Server for the whole session. It is not emptied between tests."""
+    yield from _session(pytestconfig).keep("server")
+
+
+@pytest.fixture(scope="session")
+def respkv_session_cluster(pytestconfig: pytest.Config) -> Iterator[Any]:
+    """A respkv.Cluster in cluster mode for the whole session. Its data and faults stay."""
+    yield from _session(pytestconfig).keep("cluster")
+
+
+@pytest.fixture(scope="session")
+def respkv_session_replicated(pytestconfig: pytest.Config) -> Iterator[Any]:
+    """A respkv.Cluster in replicated mode for the whole session. Its data and faults stay."""
+    yield from _session(pytestconfig).keep("replicated")
+
+
+@pytest.fixture(scope="session")
+def respkv_session_server_factory(pytestconfig: pytest.Config) -> Iterator[Callable[..., Any]]:
+    """Like respkv_server_factory, but its servers stop when the session ends."""
+    yield from _session(pytestconfig).factory("server")
+
+
+@pytest.fixture(scope="session")
+def respkv_session_cluster_factory(pytestconfig: pytest.Config) -> Iterator[Callable[..., Any]]:
+    """Like respkv_cluster_factory, but its clusters stop when the session ends."""
     yield from _session(pytestconfig).factory("cluster")

@@ -1,7 +1,7 @@
 """The servers and clusters of one pytest process: started on first use, then shared by tests."""
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from typing import Any, Final
 
 import pytest
@@ -58,10 +58,11 @@ class Session:
             service = self._shared[kind] = self._new(kind)
         return service
 
-    def kind_for(self, fixtures: Sequence[str]) -> str:
-        """Return the kind of service that the client fixtures of a test connect to."""
-        named = [kind for kind in KINDS if f"respkv_{kind}" in fixtures]
-        return named[0] if len(named) == 1 else self._kind
+    def fixture_for(self, fixtures: Sequence[str]) -> str:
+        """Return the fixture that the client fixtures connect to, given all those of a test."""
+        own = [name for kind in KINDS if (name := f"respkv_{kind}") in fixtures]
+        named = own or [name for kind in KINDS if (name := f"respkv_session_{kind}") in fixtures]
+        return named[0] if len(named) == 1 else f"respkv_{self._kind}"
 
     def url_for_all(self) -> str:
         """Start the service for `--respkv-env`, which any test may use, and return its URL."""
@@ -81,8 +82,13 @@ class Session:
         if service in self._in_use and service.is_started:
             service.heal()
 
-    def factory(self, kind: str) -> Iterator[Callable[..., Service]]:
-        """Implement a factory fixture, whose services stop when the test ends."""
+    def keep(self, kind: str) -> Iterator[Service]:
+        """Implement a session fixture. Its service is not the shared one, which tests reset."""
+        with contextmanager(self.factory)(kind) as make:
+            yield make()
+
+    def factory(self, kind: str) -> Generator[Callable[..., Service], None, None]:
+        """Implement a factory fixture, whose services stop when its scope ends."""
 
         def make(*nodes: int, **options: Any) -> Service:
             service = self._new(kind, *nodes, **options)
@@ -94,8 +100,14 @@ class Session:
         with ExitStack() as cleanup:
             yield make
 
-    def logs(self) -> list[tuple[str, str]]:
-        """Return the log sections for the report of the current test."""
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_makereport(self) -> Generator[None, Any, None]:
+        """Add the nodes' last log lines to the report of a failed test."""
+        outcome = yield
+        if outcome.excinfo is None and outcome.get_result().failed:
+            outcome.get_result().sections += self._logs()
+
+    def _logs(self) -> list[tuple[str, str]]:
         shown = [
             each for each in dict.fromkeys(self._in_use) if each.is_started and self._log_lines
         ]

@@ -1,11 +1,16 @@
 """The pytest plugin, tested in separate pytest runs."""
 
+import shutil
 import signal
 import subprocess
 import sys
+from importlib.machinery import EXTENSION_SUFFIXES
+from pathlib import Path
 
 import pytest
 
+import respkv
+from respkv.compiled import LIBRARY
 from tests.harness.wait import wait_until
 from tests.manual.pages import examples
 
@@ -32,7 +37,7 @@ def test_as_new(respkv_cluster, respkv_client, again):
     assert [node.state for node in respkv_cluster.nodes] == ["running"] * 3
     assert [respkv_client.incr(f"order:{number}") for number in range(30)] == [1] * 30
 """
-    run(examples("pytest.md") + afterwards).assert_outcomes(passed=4)
+    run(examples("pytest.md") + afterwards).assert_outcomes(passed=5)
 
 
 def test_run_that_does_not_use_the_plugin_imports_almost_nothing(run):
@@ -43,6 +48,45 @@ def test_run_that_does_not_use_the_plugin_imports_almost_nothing(run):
             assert loaded == {"respkv", "respkv.compiled", "respkv.testing", "respkv.testing.plugin"}
     """
     run(tests).assert_outcomes(passed=1)
+
+
+def test_session_fixtures_keep_their_data_also_without_what_pytest_7_added(run, pytester):
+    pytester.makepyfile(
+        older="""
+        import pytest
+        del pytest.Config, pytest.Parser, pytest.Stash, pytest.StashKey
+        """
+    )
+    tests = """
+        import pytest
+        @pytest.fixture(scope="module")
+        def seeded(respkv_session_server):
+            respkv_session_server.client().set("count", 10)
+        def test_first(seeded, respkv_client):
+            assert respkv_client.incr("count") == 11
+        def test_own_server(seeded, respkv_server, respkv_client):
+            assert respkv_client.incr("count") == 1
+        def test_last(respkv_session_server):
+            assert respkv_session_server.client().get("count") == b"11"
+    """
+    pytester.makepyfile(tests)
+    arguments = ("-p", "older", "-p", "respkv", "-W", "error", "--strict-config")
+    pytester.runpytest_subprocess(*arguments).assert_outcomes(passed=3)
+
+
+def test_run_passes_although_the_compiled_library_and_the_dependencies_are_broken(
+    run, pytester, monkeypatch
+):
+    package = pytester.path / "site" / "respkv"
+    shutil.copytree(Path(respkv.__file__).with_name("testing"), package / "testing")
+    for name in ("__init__.py", "compiled.py"):
+        shutil.copy(Path(respkv.__file__).with_name(name), package)
+    (package / (LIBRARY + EXTENSION_SUFFIXES[0])).write_text("for another machine")
+    (package.parent / "redis.py").write_text("raise ImportError")
+    monkeypatch.setenv("PYTHONPATH", str(package.parent))
+    monkeypatch.delenv("RESPKV_COMPILED", raising=False)
+    tests = "import respkv\ndef test(): assert respkv.is_compiled"
+    run(tests, "-W", "error").assert_outcomes(passed=1)
 
 
 def test_no_state_leaks_from_one_test_to_the_next(run):
