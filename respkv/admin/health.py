@@ -23,7 +23,8 @@ _NOT_READY: Final = {
 def not_ready_reason(fields: Fields) -> str:
     """Return why a node is not ready, as a lower-case clause; empty if the node is ready."""
     code = fields.get("not_ready", "loading" if fields.get("loading") == "1" else "")
-    return fields.get(ALARM_PREFIX + code) or _NOT_READY.get(code, code)
+    detail = fields.get("not_ready_detail") or fields.get(ALARM_PREFIX + code)
+    return detail or _NOT_READY.get(code, code)
 
 
 def alarms_of(fields: Fields) -> dict[str, str]:

@@ -11,11 +11,13 @@ from respkv.admin.check import joining_advice
 from respkv.admin.client import Refused, RespClient, TlsFailure, Unreachable
 from respkv.admin.cluster_health import collect_health
 from respkv.admin.health import tolerance_text
+from respkv.admin.owner import confirmed_owner
 from respkv.admin.quorum import quorum_problems
 from respkv.admin.replace import OperationTimeout, replace_node
 from respkv.admin.target import Target
 from respkv.admin.upgrade import COMMAND, finalize_upgrade
 from respkv.cli import members
+from respkv.cli.confirmation import Declined, add_yes_option, confirm_change
 from respkv.cli.connection_options import add_options, tls_context, with_next_step
 from respkv.cli.environment import drop_service_variables
 from respkv.cli.suggestions import parse_options
@@ -48,22 +50,6 @@ def fetch_leaders(client: RespClient) -> list[dict[str, Any]]:
             if not (node["up"] and node["term"]):
                 node.update(slots=0, ranges=[])
     return nodes
-
-
-def fetch_owner(client: RespClient, key: str) -> dict[str, Any]:
-    """Return a key's slot and its leader; the leader is None while unknown.
-
-    Raises:
-        Refused, Unreachable: the query failed.
-    """
-    slot = client.cluster("KEYSLOT", key)
-    if not isinstance(slot, int):
-        raise Unreachable(f"unexpected reply to CLUSTER KEYSLOT from {client.address}")
-    for node in fetch_nodes(client):
-        if any(first <= slot <= last for first, last in node["ranges"]):
-            owner = {name: node[name] for name in ("id", "host", "port", "up", "term")}
-            return {"key": key, "slot": slot, "owner": owner}
-    return {"key": key, "slot": slot, "owner": None}
 
 
 def fetch_status(client: RespClient) -> dict[str, Any]:
@@ -232,7 +218,7 @@ def format_table(rows: list[list[str]]) -> str:
 def _format_owner(report: dict[str, Any]) -> str:
     owner = report["owner"]
     if owner is None:
-        return f"slot {report['slot']}: no leader is known (an election may be in progress)"
+        return f"slot {report['slot']}: no leader is known (an election is in progress, or the queried node has no quorum)"
     address = f"{owner['host']}:{owner['port']}"
     down = "" if owner["up"] else ", which is down"
     return f"slot {report['slot']}: led by {address}{down}, term {owner['term']}, id {owner['id']}"
@@ -266,6 +252,7 @@ def cluster(arguments: list[str]) -> int:
         help="id of the replacement (default: the node waiting at the old address)",
     )
     members.add_timeout_option(replace, 600)
+    add_yes_option(replace)
     upgrade = subcommands.add_parser(
         "upgrade", parents=[shared], help="enable the new features of this release (irreversible)"
     )
@@ -297,7 +284,7 @@ def cluster(arguments: list[str]) -> int:
                 result = fetch_leaders(client)
                 output, is_ok = _format_nodes(result) + _format_joining(client), True
             else:
-                result = fetch_owner(client, options.key)
+                result = confirmed_owner(target, options.key)
                 output, is_ok = (
                     _format_owner(result),
                     bool(result["owner"] and result["owner"]["up"]),
@@ -324,8 +311,10 @@ def _run_operation(options: argparse.Namespace, target: Target) -> int:
         elif options.subcommand in members.SUBCOMMANDS:
             result = members.run_subcommand(options, target, show)
         else:
+            warnings = confirm_change(target, [["REPLACE", options.old, options.new]], options.yes)
             result = replace_node(target, options.old, options.new, options.timeout, show)
-    except (Refused, Unreachable, OperationTimeout) as error:
+            result["warnings"] = warnings
+    except (Refused, Unreachable, OperationTimeout, Declined) as error:
         print(f"respkv cluster {options.subcommand}: {with_next_step(str(error))}", file=sys.stderr)
         return 1
     if options.json:

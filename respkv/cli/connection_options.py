@@ -43,8 +43,8 @@ def with_next_step(error: str) -> str:
     """Append advice to a server's error reply, if the reply alone does not suggest a next step."""
     if error.startswith("NOAUTH "):
         advice = "set RESPKV_REQUIREPASS_FILE or pass --password"
-    elif error.startswith("LOADING "):
-        advice = "the node is loading, bootstrapping or waiting to join; see its log"
+    elif error.startswith("LOADING Redis "):  # releases before 0.3.0 also say it while they wait
+        advice = "see its log for the progress"
     elif "cluster support disabled" in error:
         advice = (
             "the server is standalone; check it with respkv healthcheck --ready, or convert it to "

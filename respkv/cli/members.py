@@ -14,6 +14,7 @@ from respkv.admin.formatting import megabytes, plural
 from respkv.admin.health import tolerance_text
 from respkv.admin.members import fetch_membership, submit_change, wait_for_moves
 from respkv.admin.target import Target
+from respkv.cli.confirmation import add_yes_option, confirm_change
 
 SUBCOMMANDS = (
     "grow", "add", "remove", "drain", "replication-factor", "copies", "move", "rebalance", "cancel",
@@ -41,7 +42,9 @@ def add_subcommands(subcommands: Any, shared: argparse.ArgumentParser) -> None:
     waiting.add_argument(
         "--no-wait", action="store_true", help="return as soon as the change is committed"
     )
-    parents = [shared, waiting]
+    confirming = argparse.ArgumentParser(add_help=False)
+    add_yes_option(confirming)
+    parents = [shared, waiting, confirming]
     node = "node id, or address as listed by respkv cluster nodes"
     subcommands.add_parser(
         "grow", parents=[shared], help="convert a standalone server to replicated mode"
@@ -67,7 +70,9 @@ def add_subcommands(subcommands: Any, shared: argparse.ArgumentParser) -> None:
         "rebalance", parents=parents, help="move replicas to their positions on the hash ring"
     )
     rebalance.add_argument("--dry-run", action="store_true", help="only print the planned moves")
-    subcommands.add_parser("cancel", parents=[shared], help="cancel pending replica moves")
+    subcommands.add_parser(
+        "cancel", parents=[shared, confirming], help="cancel pending replica moves"
+    )
     subcommands.add_parser("check", parents=[shared], help="diagnose problems and suggest remedies")
 
 
@@ -78,6 +83,7 @@ def run_subcommand(
 
     Raises:
         Refused, Unreachable, NotDone: the operation failed or timed out.
+        Declined: the change lowers fault tolerance, and the operator did not confirm it.
     """
     subcommand = options.subcommand
     if subcommand == "grow":
@@ -88,13 +94,15 @@ def run_subcommand(
         plan = target.call_json("RESPKV.MEMBERS", "PLAN")
         _show_plan(plan, fetch_membership(target), show)
         return plan
+    requests = _requests(options)
+    resolved = _with_node_ids(requests, target)
+    warnings = confirm_change(target, resolved, options.yes)
     deadline = time.monotonic() + getattr(options, "timeout", 10.0)
     if subcommand == "remove" and len(options.nodes) > 1:  # the target may be the first to exit
         target = _remaining_node(target, options.nodes)
-    requests = _requests(options)
     added: list[str] = []
-    for request in requests:
-        plan = _submit(target, deadline, request, added, show)
+    for request, with_ids in zip(requests, resolved, strict=True):
+        plan = {**_submit(target, deadline, with_ids, added, show), "warnings": warnings}
         membership = fetch_membership(target)
         if subcommand == "add":
             added.append(plan["new"])
@@ -138,7 +146,13 @@ def _grow(target: Target, show: Callable[[str], None]) -> dict[str, Any]:
     show(f"start two more nodes, each with its own --dir and --port: {join}")
     show("give them this server's requirepass and cluster-secret, or they cannot join")
     show("then add each of them: respkv cluster add HOST:PORT")
-    if not target.call_json("RESPKV.MEMBERS").get("has_secret", True):
+    membership = target.call_json("RESPKV.MEMBERS")
+    if membership.get("is_loopback"):
+        show(
+            "this server listens only on loopback: for nodes on other hosts, restart it with this "
+            "host's address in --bind"
+        )
+    if not membership.get("has_secret", True):
         show(
             "warning: cluster-secret is empty, so anyone who can reach this server's ports can pose "
             "as a node without a password. Restart it with --cluster-secret before you add nodes"
@@ -169,6 +183,22 @@ def _requests(options: argparse.Namespace) -> list[list[str]]:
     if "nodes" in options:
         return [[options.subcommand.upper(), node] for node in dict.fromkeys(options.nodes)]
     return [[options.subcommand.upper()]]
+
+
+def _with_node_ids(requests: list[list[str]], target: Target) -> list[list[str]]:
+    """Replace each address that `respkv cluster nodes` shows for one member with its id.
+
+    The topology lacks the address of a node that began alone, and of one that announces a new one.
+    """
+    if requests[0][0] not in ("REMOVE", "DRAIN", "MOVE"):
+        return requests
+    try:
+        members = target.call_json("RESPKV.MEMBERS")["members"]
+    except Refused:
+        return requests  # the change itself is refused with the reason
+    addresses = [each["address"] for each in members]
+    ids = {each["address"]: each["id"] for each in members if addresses.count(each["address"]) == 1}
+    return [[*request[:-1], ids.get(request[-1], request[-1])] for request in requests]
 
 
 def _remaining_node(target: Target, leaving: list[str]) -> Target:

@@ -5,17 +5,18 @@ answers them in any state, so recovery from a crash is a retry. `initial_cluster
 safety rule. If the peers already belong to a cluster, this node asks to join it (`join.py`).
 """
 
-import hmac
 import json
 from collections.abc import Callable, Generator
 from hashlib import blake2b
 from typing import Final
 
+from respkv.cluster.addresses import bind_advice, bound_hosts, is_loopback_host
 from respkv.cluster.authentication import OPEN, bootstrap_refusal, join_refusal
 from respkv.cluster.initial_cluster import InitialCluster, Member, peers_digest
 from respkv.cluster.join import FIELDS as JOINED_FIELDS
 from respkv.cluster.join import Answer, JoinClient, JoiningNodes
 from respkv.cluster.ring import partitions_for
+from respkv.cluster.signing import Signer
 from respkv.cluster.storage import MembershipStore
 from respkv.cluster.view import announced_node, has_tls_links
 from respkv.config import Config
@@ -52,15 +53,17 @@ class Bootstrapper:
         """`authentication` returns one of the constants in `authentication.py` for this node."""
         self._authentication = authentication
         self.store = store
-        self.is_joining = False  # the peers already belong to a cluster
+        self.is_joining = bool(config["cluster-join"])  # the peers already belong to a cluster
         self.missing: list[str] = []  # addresses that did not answer in the last round
+        self.misses_itself = False  # one of those must be this node's own
+        self.sources: set[str] = set()  # local addresses of the caller's connections to the peers
         self.peers: list[tuple[str, int]] = sorted(set(config["cluster-peers"]))
         self._joins: list[tuple[str, int]] = list(config["cluster-join"])
         self._config = config
-        self._secret: bytes = config["cluster-secret"].encode()
+        self._signer = Signer(config)
         self._digest = peers_digest(self.peers).encode()
-        self.joining_nodes = JoiningNodes(store, self._sign)
-        self._join_client = JoinClient(store, self._sign, databases_of(config))
+        self.joining_nodes = JoiningNodes(store)
+        self._join_client = JoinClient(store, self._signer.sign, databases_of(config))
         if self._joins:
             self.peers = list(self._joins)
 
@@ -70,7 +73,7 @@ class Bootstrapper:
         """Return the RESPKV.FORM command for a request, signed with the cluster secret."""
         kind, data = request
         digest = b"%d" % SEMANTICS if kind == JOIN else self._digest
-        return [b"RESPKV.FORM", kind, digest, data, self._sign(kind, digest, data)]
+        return self._signer.command(kind, digest, data)
 
     def bootstrap_alone(self) -> None:
         """Bootstrap a single-node cluster."""
@@ -85,10 +88,12 @@ class Bootstrapper:
         problems that a retry will not solve. If `store` is still unconfirmed, the caller starts
         another round.
         """
+        self._signer.begin_round()
         if self._joins and self.store.initial_cluster is None:
             return (yield from self._join())
         answers = yield STATUS, b"%d" % SEMANTICS
-        self._note_missing(answers)
+        self._note_answers(answers)
+        self.misses_itself = bool(self.missing) and not any(map(self._may_be_own, answers))
         if self.store.initial_cluster is None:
             own = self._own_description(answers)
             if own is not None:
@@ -146,6 +151,11 @@ class Bootstrapper:
                 break
         return problems
 
+    def _may_be_own(self, status: Answer) -> bool:
+        if isinstance(status, list):
+            return status[:1] == [self.store.node_id.encode()]
+        return status is not None  # protected mode may refuse a node's own request
+
     def _reply_errors(self, kind: bytes, answers: list[Answer]) -> list[str]:
         problems = []
         for peer, answer in zip(self.peers, answers, strict=True):
@@ -166,7 +176,7 @@ class Bootstrapper:
         self.is_joining = True
         if refusal:
             return [refusal]
-        self._note_missing(answers)
+        self._note_answers(answers)
         problems = self._reply_errors(JOIN, answers)
         instructions = self._join_client.handle_replies(member, self.peers, answers)
         self.peers = list(dict.fromkeys([*self._joins, *self._join_client.members]))
@@ -181,11 +191,29 @@ class Bootstrapper:
         """
         replies = yield AUTHENTICATION, b""
         refusal = join_refusal(self._authentication(), self._by_address(replies))
+        refusal = refusal or self._choose_host(own)
         if refusal or all(reply is None for reply in replies):
             return refusal, replies
         answers = yield _join_request(own)
         pairs = zip(replies, answers, strict=True)
         return "", [None if reply is None else answer for reply, answer in pairs]
+
+    def _choose_host(self, own: Member) -> str:
+        """Name a host in `own` unless the source address works; return the problem if none does.
+
+        The members record the source address otherwise, which also works behind NAT.
+        """
+        bound = bound_hosts(self._config)
+        if own.peer_host or not bound or self.sources.issubset(bound):
+            return ""
+        if not is_loopback_host(bound[0]) or all(map(is_loopback_host, self.sources)):
+            own.peer_host = bound[0]
+        elif own.host:  # a proxy may lead from the announced address to loopback
+            own.peer_host = own.host
+        else:
+            return f"this node does not ask to join: {bind_advice(self._config)}"
+        own.host = own.host or own.peer_host
+        return ""
 
     def _by_address(self, replies: list[Answer]) -> dict[str, bytes]:
         pairs = zip(self.peers, replies, strict=True)
@@ -193,7 +221,8 @@ class Bootstrapper:
             _shown(peer): reply[0] for peer, reply in pairs if reply and isinstance(reply, list)
         }
 
-    def _note_missing(self, answers: list[Answer]) -> None:
+    def _note_answers(self, answers: list[Answer]) -> None:
+        self._signer.note_answers(answers)
         self.missing = [
             _shown(peer) for peer, answer in zip(self.peers, answers, strict=True) if answer is None
         ]
@@ -264,12 +293,7 @@ class Bootstrapper:
         return f"the nodes have different options: {', '.join(shown)}. Give all of them the same"
 
     def _propose(self, statuses: list[list[bytes]]) -> InitialCluster:
-        members = []
-        for (host, port), status in zip(self.peers, statuses, strict=True):
-            node_id, announced, own_port, bus, zone = [field.decode() for field in status[:5]]
-            members.append(
-                Member(node_id, announced or host, int(own_port) or port, int(bus), zone, host)
-            )
+        members = list(map(member_at, self.peers, statuses))
         known = [int(status[7]) if len(status) > 7 else DEFAULT_SEMANTICS for status in statuses]
         return self._initial_cluster(members, min(known))
 
@@ -289,10 +313,6 @@ class Bootstrapper:
         partitions = self._config["cluster-partitions"] or partitions_for(len(members))
         return InitialCluster(cluster_id, partitions, replication_factor, members, semantics)
 
-    def _sign(self, kind: bytes, digest: bytes, data: bytes) -> bytes:
-        signed = b"\n".join((b"respkv forming", kind, digest, data))
-        return hmac.new(self._secret, signed, "sha256").hexdigest().encode()
-
     # --- replies -----------------------------------------------------------------------------
 
     def answer(self, argv: list[bytes], now_ms: int, host: str = "") -> list[bytes]:
@@ -304,10 +324,9 @@ class Bootstrapper:
             CommandError: the peer's secret, peer list or initial cluster differs from ours.
         """
         _, kind, digest, data, signature = argv
-        if not hmac.compare_digest(signature, self._sign(kind, digest, data)):
-            raise CommandError(b"ERR cluster-secret does not match")
+        sign = self._signer.verify(kind, digest, data, signature)
         if kind == JOIN:
-            return self.joining_nodes.answer(data, digest, now_ms, host)
+            return self.joining_nodes.answer(data, digest, now_ms, host, sign)
         if kind == AUTHENTICATION:
             return [self._authentication()]
         if digest != self._digest:
@@ -354,6 +373,17 @@ class Bootstrapper:
             b"" if store.initial_cluster is None else store.initial_cluster.encode(),
             b"%d" % store.is_confirmed,
         ]
+
+
+def member_at(address: tuple[str, int], status: list[bytes]) -> Member:
+    """Return the node that has answered STATUS at an address.
+
+    Raises:
+        ValueError: the answer is malformed.
+    """
+    host, port = address
+    node_id, announced, own_port, bus, zone = [field.decode() for field in status[:5]]
+    return Member(node_id, announced or host, int(own_port) or port, int(bus), zone, host)
 
 
 def databases_of(config: Config) -> int:

@@ -7,11 +7,11 @@ by itself. It waits until an operator adds it, or replaces a lost node with it.
 
 import hmac
 import json
-from collections.abc import Callable
 from typing import Final
 
 from respkv.cluster.initial_cluster import InitialCluster, Member
 from respkv.cluster.replacements import MemberList, decode_replacements, encode_replacements
+from respkv.cluster.signing import Sign
 from respkv.cluster.storage import MembershipStore
 from respkv.cluster.topology import Topology, first_topology
 from respkv.entry import DEFAULT_SEMANTICS
@@ -26,19 +26,20 @@ NO_CLUSTER: Final = b"ERR the cluster is not bootstrapped yet"  # also a wiped n
 
 # A peer's reply: its fields, a status or error line, or None after a timeout.
 Answer = list[bytes] | bytes | None
-Sign = Callable[[bytes, bytes, bytes], bytes]
 
 
 class JoiningNodes:
     """The member's side of JOIN: tracks the nodes that have recently asked to join."""
 
-    def __init__(self, store: MembershipStore, sign: Sign) -> None:
+    def __init__(self, store: MembershipStore) -> None:
+        self.is_open = True  # False while the members' stored addresses must not be called
         self._store = store
-        self._sign = sign
         # With the time of the last JOIN
         self._requests: dict[tuple[str, int], tuple[Member, int]] = {}
 
-    def answer(self, data: bytes, supported: bytes, now_ms: int, host: str) -> list[bytes]:
+    def answer(
+        self, data: bytes, supported: bytes, now_ms: int, host: str, sign: Sign
+    ) -> list[bytes]:
         """Record a JOIN request from `host`, and return the signed member list.
 
         Raises:
@@ -47,6 +48,8 @@ class JoiningNodes:
         store = self._store
         if store.initial_cluster is None or not store.is_confirmed:
             raise CommandError(NO_CLUSTER)
+        if not self.is_open:
+            raise CommandError(b"ERR that node has not found its cluster at the listed addresses")
         try:
             member = Member(**json.loads(data))
             semantics = int(supported) if len(supported) < DIGEST_DIGITS else DEFAULT_SEMANTICS
@@ -63,8 +66,8 @@ class JoiningNodes:
         if len(self._requests) < JOINING_NODES_MAX or address in self._requests:
             self._requests[address] = (member, now_ms)
         initial_cluster = store.initial_cluster.encode()
-        members = (store.topology or encode_replacements(store.replacements)).encode()
-        return [initial_cluster, members, self._sign(JOINED, initial_cluster, members)]
+        members = (store.current_topology() or encode_replacements(store.replacements)).encode()
+        return [initial_cluster, members, sign(JOINED, initial_cluster, members)]
 
     def waiting(self, now_ms: int) -> list[Member]:
         """Return the nodes that sent JOIN within the last `JOINING_NODE_TTL_MS`."""
@@ -139,7 +142,8 @@ class JoinClient:
             self._store.join(initial_cluster, replacements, members)
             return ""
         known = [each.member for each in topology.members.values()]
-        self.members = [(member.peer_host or member.host, member.port) for member in known]
+        addresses = [(member.peer_host or member.host, member.port) for member in known]
+        self.members = [(host, port) for host, port in addresses if host]
         return _join_instruction(initial_cluster, topology, own, empty)
 
 

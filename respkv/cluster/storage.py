@@ -16,6 +16,9 @@ class MembershipStore(Protocol):
     topology: str  # the newest known version, encoded; empty without a metadata group
     semantics: int  # the version in use
 
+    def current_topology(self) -> str:
+        """Return `topology` with the addresses that members have moved to since it was decided."""
+
     def accept(self, initial_cluster: InitialCluster) -> bool:
         """Persist the first initial cluster offered; return whether the stored one equals this."""
 

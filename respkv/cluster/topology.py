@@ -6,7 +6,7 @@ and reports the resulting Raft configuration.
 """
 
 import json
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from typing import Any, Final
 
 from respkv.cluster.initial_cluster import InitialCluster, Member
@@ -347,6 +347,11 @@ class Topology:
             targets = self._ring_targets()
             for partition in self._crowded():
                 self.placements[partition].set_target(targets[partition])
+
+    def update_addresses(self, at_current_address: Callable[[Member], Member]) -> None:
+        """Record the addresses that members have moved to."""
+        for each in self.members.values():
+            each.member = at_current_address(each.member)
 
     def remove(self, number: int, is_lost: bool) -> None:
         """Remove a node permanently: at once if it is lost, else after its replicas have moved.

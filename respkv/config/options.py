@@ -370,6 +370,27 @@ _OPTIONS: Final = (
         "cluster-secret-file", "", parsers.plain, False, "file from which to read cluster-secret"
     ),
     Option(
+        "cluster-secret-previous",
+        "",
+        str,
+        False,
+        "the old cluster-secret, which this node also accepts while the secret is rotated",
+    ),
+    Option(
+        "cluster-secret-previous-file",
+        "",
+        parsers.plain,
+        False,
+        "file from which to read cluster-secret-previous",
+    ),
+    Option(
+        "cluster-secret-optional",
+        "no",
+        parsers.yes_no,
+        False,
+        "also accept nodes that have no secret, while a running cluster gets its first one",
+    ),
+    Option(
         "cluster-replication-factor",
         "3",
         parsers.number(1, 9),

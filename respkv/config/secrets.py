@@ -10,7 +10,7 @@ from respkv.config.file import file_text
 from respkv.config.option import ConfigError
 from respkv.config.tokenizer import to_text
 
-SECRETS: Final = ("requirepass", "cluster-secret")
+SECRETS: Final = ("requirepass", "cluster-secret", "cluster-secret-previous")
 # Options that CONFIG GET also hides when they come from the environment.
 HIDDEN: Final = (*SECRETS, "masterauth", "tls-key-file-pass", "tls-client-key-file-pass")
 

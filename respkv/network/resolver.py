@@ -18,11 +18,16 @@ Resolve = Callable[..., list[Any]]  # has the signature of socket.getaddrinfo; r
 
 
 class NameResolver:
-    """Resolves without a cache, as a node may return at another address."""
+    """Resolves without a cache, as a node may return at another address.
+
+    A lookup outlives a caller that gives up, and the next caller for that host gets its answer. So
+    a name that hangs occupies one thread, and a slow name server still gets through.
+    """
 
     def __init__(self, resolve: Resolve = socket.getaddrinfo) -> None:
         self._resolve = resolve
         self._free = asyncio.Semaphore(CONCURRENT_LOOKUPS_MAX)
+        self._unclaimed: dict[str, asyncio.Future[list[str] | Exception]] = {}  # by host
 
     async def addresses(self, host: str, port: int) -> list[str]:
         """Return the IP addresses of a host.
@@ -37,29 +42,33 @@ class NameResolver:
         return [host]
 
     async def _lookup(self, host: str, port: int) -> list[str]:
-        await self._free.acquire()
-        loop = asyncio.get_running_loop()
-        answer: asyncio.Future[list[str]] = loop.create_future()
+        lookup = self._unclaimed.get(host)
+        if lookup is None:
+            await self._free.acquire()
+            lookup = self._unclaimed[host] = self._start(host, port)
+        outcome = await asyncio.shield(lookup)
+        self._unclaimed.pop(host, None)
+        if isinstance(outcome, Exception):
+            raise outcome
+        return outcome
 
-        def complete(addresses: list[str], error: Exception | None) -> None:
+    def _start(self, host: str, port: int) -> "asyncio.Future[list[str] | Exception]":
+        loop = asyncio.get_running_loop()
+        lookup: asyncio.Future[list[str] | Exception] = loop.create_future()
+
+        def complete(outcome: list[str] | Exception) -> None:
             self._free.release()
-            if answer.done():  # the caller was cancelled
-                return
-            if error is None:
-                answer.set_result(addresses)
-            else:
-                answer.set_exception(error)
+            lookup.set_result(outcome)
 
         def run() -> None:
-            addresses: list[str] = []
-            failure: Exception | None = None
+            outcome: list[str] | Exception
             try:
                 found = self._resolve(host, port, 0, socket.SOCK_STREAM)
-                addresses = [str(address[0]) for *_, address in found]
+                outcome = [str(address[0]) for *_, address in found]
             except Exception as error:
-                failure = error
+                outcome = error
             with contextlib.suppress(RuntimeError):  # the loop is closed
-                loop.call_soon_threadsafe(complete, addresses, failure)
+                loop.call_soon_threadsafe(complete, outcome)
 
         threading.Thread(target=run, name="resolve", daemon=True).start()
-        return await answer
+        return lookup

@@ -79,7 +79,6 @@ UNKILLABLE: Final = (
     b"either wait the script termination or kill the server in a hard way using the SHUTDOWN "
     b"NOSAVE command."
 )
-LOADING_ERROR: Final = b"LOADING Redis is loading the dataset in memory"
 
 
 class Node:
@@ -286,7 +285,7 @@ class Node:
             CommandError: the node is still loading, and the command needs the data.
         """
         if self.loading and not command.flags & LOADING:
-            raise CommandError(LOADING_ERROR)
+            raise CommandError(self.readiness.loading_error)
         return self.pause.hold_if_paused(client, command, writes)
 
     def _keys_changed(self, client: Client | None, changes: list[Change]) -> None:

@@ -357,13 +357,14 @@ class Process:
             self._cluster.membership.refuse_foreign_log(bool(self._wal.recovered))
         self._log_open = self._runtime.seals = True
         if self._cluster is not None:
-            if not self._cluster.membership.is_confirmed:  # peers may start only after READY
+            if self._cluster.needs_peers:  # peers may start only after READY
                 self._supervisor.ready()
             await self._cluster.bootstrap()
             self.node.snapshots.consistency_check = self._cluster.consistency_check
             await self._run_steps(self._cluster.recover())
             self._cluster.join()
             router = self._cluster.start()
+            self.spawn(self._cluster.locate_members())
             self.node.router = router
             if isinstance(router, Replica):
                 self.node.replica = router

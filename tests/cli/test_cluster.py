@@ -8,6 +8,8 @@ from unittest.mock import Mock
 import pytest
 from redis.cluster import RedisCluster
 
+from respkv.admin.client import RespClient
+from respkv.admin.owner import fetch_owner
 from respkv.cli.cluster import _format_semantics, fetch_semantics
 from tests.conftest import ServerProcess
 from tests.harness.dev_cluster import DevCluster, respkv
@@ -92,6 +94,12 @@ def test_status_fails_without_a_quorum_and_lists_the_down_nodes() -> None:
 
         wait_until(has_failed)
         assert report["down"] == [f"127.0.0.1:{port}" for port in cluster.ports[1:]]
+        # The survivor still shows clients its former leaders, itself among them.
+        with RespClient("127.0.0.1", cluster.port) as client:
+            shown = (fetch_owner(client, f"key:{number}") for number in range(1000))
+            key = next(each["key"] for each in shown if each["owner"]["port"] == cluster.port)
+        result = respkv("cluster", "owner", key, "--json", "--port", str(cluster.port))
+        assert (result.returncode, json.loads(result.stdout)["owner"]) == (1, None)
 
 
 @pytest.mark.parametrize("subcommand", ["status", "check"])

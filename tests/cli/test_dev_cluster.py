@@ -15,7 +15,7 @@ from redis.cluster import ClusterNode, RedisCluster
 from redis.retry import Retry
 
 from respkv.admin.client import RespClient
-from respkv.cli.cluster import fetch_owner
+from respkv.admin.owner import fetch_owner
 from tests.harness.dev_cluster import DevCluster, free_ports, is_alive, respkv
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 

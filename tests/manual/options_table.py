@@ -29,6 +29,7 @@ KINDS: Final = {  # the unit of a number, or the format of a string; sizes are b
     "cluster-join": "host:port of one or more nodes",
     "cluster-peers": "host:port of each node",
     "cluster-secret": "string",
+    "cluster-secret-previous": "string",
     "cluster-zone": "string",
     "latency-monitor-threshold": "ms",
     "latency-tracking-info-percentiles": "percentiles, 0 to 100",

@@ -119,9 +119,7 @@ class Operator:
         peers = re.search(r'--cluster-peers "(.*?)"', command)
         names = re.findall(HOST, peers[1]) if peers else [bind[1]]
         for name in names:
-            # A joining node is listed under its source address, which on loopback is 127.0.0.1.
-            address = "127.0.0.1" if "--cluster-join" in command else f"127.0.0.1{name[-1]}"
-            self._hosts[name] = Host(address, listening_port(PEER_PORT_OFFSET))
+            self._hosts[name] = Host(f"127.0.0.1{name[-1]}", listening_port(PEER_PORT_OFFSET))
         for name in names:
             home = shutil.copytree(self._terminal, self._directory / name)  # with the secrets
             script = self._localize(command.replace(bind[0], f"--bind {name}"))

@@ -1,6 +1,7 @@
 """Peer addresses: names are resolved on every dial, and an announced host is also tried."""
 
 import socket
+import threading
 from typing import Any
 
 import pytest
@@ -24,9 +25,12 @@ class FakeResolver:
     def __init__(self) -> None:
         self.addresses: dict[str, str] = {}
         self.asked = 0
+        self.responds = threading.Event()
+        self.responds.set()
 
     def __call__(self, host: str, port: int, *_: Any) -> list[Any]:
         self.asked += 1
+        self.responds.wait()
         if host not in self.addresses:
             raise socket.gaierror(socket.EAI_NONAME, "not known")
         return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (self.addresses[host], port))]
@@ -61,6 +65,35 @@ async def test_peer_is_found_again_after_its_name_resolves_to_a_new_address() ->
         names.addresses["b.example"] = HOST
         await until(lambda: states[-1] == (2, True))
     finally:
+        await a.close()
+        await b.close()
+
+
+async def test_peer_is_found_after_its_name_did_not_resolve_for_a_while() -> None:
+    names, states = FakeResolver(), [(0, False)]
+    a, b = network(1, names, states), network(2, names, [])
+    try:
+        b.set_peer(1, "node-1", HOST, a.listen(HOST, 0))
+        a.set_peer(2, "node-2", "b.example", b.listen("127.0.0.2", 0))
+        await until(lambda: names.asked > 2 and states[-1] == (2, False))
+        names.addresses["b.example"] = "127.0.0.2"
+        await until(lambda: states[-1] == (2, True))
+    finally:
+        await a.close()
+        await b.close()
+
+
+async def test_hung_name_server_does_not_hide_the_address_that_a_peer_connected_from() -> None:
+    names, states = FakeResolver(), [(0, False)]
+    names.responds.clear()
+    a, b = network(1, names, states), network(2, names, [])
+    try:
+        b.set_peer(1, "node-1", HOST, a.listen(HOST, 0))
+        a.set_peer(2, "node-2", "b.example", b.listen("127.0.0.2", 0), "127.0.0.2")
+        await until(lambda: states[-1] == (2, True))
+        assert names.asked == 1
+    finally:
+        names.responds.set()
         await a.close()
         await b.close()
 

@@ -16,6 +16,8 @@ from respkv.log.filesystem import RealFileSystem
 from respkv.network.peer.tls import PeerTls
 from respkv.node.cluster.bootstrap import run_bootstrap
 from respkv.node.multiraft.cluster_file import Membership
+from respkv.node.runtime.alarms import Alarms
+from respkv.node.stats.readiness import Readiness
 from tests.conftest import ServerProcess
 from tests.harness.http_server import HttpServer
 from tests.harness.local_cluster import reset
@@ -102,7 +104,9 @@ def test_bootstrap_retries_when_a_peer_resets_the_connection(tmp_path: Path, tur
         config = Config()
         config.set("cluster-peers", f"127.0.0.1:{listener.getsockname()[1]}", "the test")
         node = Bootstrapper(Membership(RealFileSystem(), str(tmp_path)), config)
-        bootstrapping = asyncio.create_task(run_bootstrap(node, PeerTls()))
+        bootstrapping = asyncio.create_task(
+            run_bootstrap(node, config, PeerTls(), Readiness(Alarms()))
+        )
         dying = asyncio.create_task(die_twice(listener))
         ended, _ = await asyncio.wait(
             (bootstrapping, dying),

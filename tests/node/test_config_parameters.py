@@ -11,6 +11,7 @@ import redis
 from respkv.config import Config, ConfigError, read_config
 from respkv.config.options import ALIASES, OPTIONS
 from respkv.config.rewrite import rewritten
+from respkv.config.secrets import SECRETS
 from respkv.config.tokenizer import to_text
 from respkv.wire.reply import encode
 from tests.commands.reference import RawConnection, Reference
@@ -262,7 +263,7 @@ def test_every_accepted_value_can_be_read_back_from_a_rewritten_file(tmp_path: P
     for text in (*VALUES, *SPECIAL_VALUES, b"normal 1mb 1kb 5", b"10.0.0.1:1 [::1]:2"):
         config = Config()
         # These options open the named file
-        for name in OPTIONS.keys() - {"requirepass-file", "cluster-secret-file"}:
+        for name in OPTIONS.keys() - {f"{secret}-file" for secret in SECRETS}:
             with contextlib.suppress(ConfigError):
                 config.set(name, to_text(text), "here")
         # CONFIG SET refuses more replicas than exist

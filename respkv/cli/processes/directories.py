@@ -13,6 +13,7 @@ from respkv.log.damage import ForeignDirectory
 from respkv.log.filesystem import RealFileSystem
 from respkv.log.segment import segment_names
 from respkv.log.snapshot import SNAPSHOT_PREFIX
+from respkv.node.cluster.rollback_guard import is_marked_removed
 from respkv.node.multiraft.cluster_file import FILE as MEMBERSHIP_FILE
 from respkv.node.multiraft.cluster_file import stored_membership
 
@@ -60,6 +61,7 @@ class NodeDirectories:
             number
             for number, (node_id, _) in self._stored.items()
             if any([node_id in topology.removed for topology in self._topologies])
+            or is_marked_removed(RealFileSystem(), directory_of(top, number))
         }
         self.zone = ""
         for node_id, topology in self._stored.values():

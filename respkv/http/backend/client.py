@@ -267,8 +267,8 @@ class Nodes:
                     continue
             except (ClusterDownError, TryAgainError):
                 reason = "The key's partition has no leader"
-            except BusyLoadingError:
-                reason = "The node is still loading its data"
+            except BusyLoadingError as error:
+                reason = loading_reason(error)
             except (ConnectionError, TimeoutError, OSError):
                 self._avoid(address)
                 reason = "No node is reachable"
@@ -361,3 +361,9 @@ class Nodes:
 
 def _words(argv: tuple[bytes | str | int, ...]) -> list[bytes]:
     return [word if isinstance(word, bytes) else str(word).encode() for word in argv]
+
+
+def loading_reason(error: BusyLoadingError) -> str:
+    """Return why a node replies with LOADING: it reads its data, or waits for other nodes."""
+    _, waits, what = str(error).partition("this node waits ")
+    return f"The node waits {what}" if waits else "The node is still loading its data"

@@ -7,7 +7,7 @@ it; replicas then move in the background.
 import asyncio
 import json
 import time
-from typing import Annotated, Any, Final, Literal
+from typing import Annotated, Any, Final, Literal, NotRequired
 
 from fastapi import APIRouter, Body, Request, Response
 from pydantic import BaseModel, Field
@@ -73,7 +73,7 @@ class Members(TypedDict):
     """The members, joining nodes and replica moves of the cluster.
 
     `copies` is the replication factor. `is_settled` is true if no replica is moving and no node
-    is leaving.
+    is leaving. The response to a change that lowers fault tolerance has `warnings`.
     """
 
     is_settled: bool
@@ -82,6 +82,7 @@ class Members(TypedDict):
     members: list[MemberRow]
     waiting: list[WaitingRow]
     moves: list[MoveRow]  # only partitions whose leader is reachable
+    warnings: NotRequired[list[str]]
 
 
 class PlannedRow(TypedDict):
@@ -376,7 +377,7 @@ async def _submit(request: Request, response: Response, *argv: str) -> Members:
     """Submit an admin request, wait for its commit, and return the member list."""
     target = await _target(request)
     try:
-        await run_in_threadpool(
+        plan = await run_in_threadpool(
             submit_change, target, time.monotonic() + COMMIT_TIMEOUT_SECONDS, *argv
         )
     except Refused as error:
@@ -388,6 +389,8 @@ async def _submit(request: Request, response: Response, *argv: str) -> Members:
             504, f"{error}. Check GET /cluster/nodes, and try again if the change is not there"
         ) from None
     seen = await list_nodes(request)
+    if "warnings" in plan:
+        seen["warnings"] = plan["warnings"]
     _accept_if_pending(response, seen["is_settled"])
     return seen
 

@@ -9,7 +9,7 @@ from redis.exceptions import AuthenticationError, BusyLoadingError
 from respkv.admin.health import not_ready_reason
 from respkv.cluster.info_parser import parse_info
 from respkv.cluster.ring import RingNode, point_of, tokens_of
-from respkv.http.backend.client import NODE_ERRORS, Nodes
+from respkv.http.backend.client import NODE_ERRORS, Nodes, loading_reason
 from respkv.http.backend.collector import Collector
 from respkv.http.backend.overview import NodeRow, Overview
 from respkv.http.problems import Problem
@@ -52,8 +52,8 @@ async def ready(request: Request) -> dict[str, str]:
                     raise _not_ready("No slot has a leader: a majority of the nodes is unreachable")
     except AuthenticationError:
         raise _not_ready("The node rejected the password that `respkv http` uses") from None
-    except BusyLoadingError:
-        raise _not_ready("The node is still loading its data") from None
+    except BusyLoadingError as error:
+        raise _not_ready(loading_reason(error)) from None
     except NODE_ERRORS:
         raise _not_ready("The node is unreachable") from None
     return {"status": "ready"}

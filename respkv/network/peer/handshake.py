@@ -16,12 +16,15 @@ Both HMACs (SHA-256, keyed with `cluster-secret`) cover the role, the semantics,
 both node ids, both nonces and the dialer's introduction. So the nonces prevent replay, the role
 prevents reflection, and the ids prevent relaying to another node. The acceptor authenticates last,
 so an unauthenticated dialer gets no HMAC from it. With an empty secret the ids are still checked.
+
+While the secret is rotated a node has several. An acceptor answers with the one that the dialer
+used, and a dialer that is refused connects again with the next, so the messages stay the same.
 """
 
 import hashlib
 import hmac
 import struct
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import ClassVar, Final
 
 from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
@@ -40,6 +43,7 @@ class Refused(Exception):
 
     def __init__(self, detail: str = "") -> None:
         super().__init__(f"{self.reason}: {detail}" if detail else self.reason)
+        self.signature = b""  # sent after the code; releases before 0.3.0 ignore it
 
 
 class WrongVersion(Refused):
@@ -78,7 +82,10 @@ class Malformed(Refused):
 
 
 class ReplacedNode(Refused):
-    """The node was permanently replaced with `respkv cluster replace`."""
+    """The node was permanently replaced or removed.
+
+    The node stops when it learns this, so this refusal alone is signed.
+    """
 
     code = 6
     reason = "replaced node id (another node has replaced this one: start with an empty directory)"
@@ -112,7 +119,7 @@ class Identity:
     """This node's ids and the cluster secret, which is never sent or logged.
 
     `semantics` is the version in use, and `newest` the highest that this node supports.
-    `introduction` describes this node to the peers that it dials.
+    `introduction` describes this node to the peers that it dials. `older_secrets` are accepted too.
     """
 
     def __init__(
@@ -123,16 +130,23 @@ class Identity:
         semantics: int = SEMANTICS,
         introduction: bytes = b"",
         newest: int = SEMANTICS,
+        older_secrets: Sequence[bytes] = (),
     ) -> None:
         self.node_id = node_id
         self.cluster_id = cluster_id
         self.semantics = semantics
         self.introduction = introduction
         self.newest = newest
-        self._secret = secret
+        self._secrets = [secret, *older_secrets]
+
+    @property
+    def secret_count(self) -> int:
+        """The number of secrets; they are numbered from 0, the current one."""
+        return len(self._secrets)
 
     def prove(
         self,
+        secret_number: int,
         semantics: int,
         role: bytes,
         dialer_id: str,
@@ -145,18 +159,22 @@ class Identity:
         ids = (role, self.cluster_id.encode(), dialer_id.encode(), acceptor_id.encode())
         signed = _SEMANTICS.pack(semantics) + b"".join(map(_packed, ids)) + dialer_nonce + nonce
         signed += introduction
-        return hmac.new(self._secret, signed, hashlib.sha256).digest()
+        return hmac.new(self._secrets[secret_number], signed, hashlib.sha256).digest()
 
 
 DIALER: Final = b"respkv dialer"
 ACCEPTOR: Final = b"respkv acceptor"
+REMOVER: Final = b"respkv remover"  # an acceptor that knows that the dialer is no longer a member
 
 
 class Dialer:
     """The connecting side of a handshake with `peer_id`; `nonce` must be fresh each time."""
 
-    def __init__(self, identity: Identity, peer_id: str, nonce: bytes) -> None:
+    def __init__(
+        self, identity: Identity, peer_id: str, nonce: bytes, secret_number: int = 0
+    ) -> None:
         self._identity = identity
+        self._secret_number = secret_number
         self._peer_id = peer_id
         self._nonce = nonce
         self._peer_nonce = b""
@@ -202,9 +220,15 @@ class Dialer:
         if not self._peer_nonce or not hmac.compare_digest(welcome, self._prove(ACCEPTOR)):
             raise WrongSecret
 
+    def proves_removal(self, refusal: bytes) -> bool:
+        """Return whether a REFUSAL is a member's signed statement that this node was removed."""
+        expected = bytes([ReplacedNode.code]) + self._prove(REMOVER)
+        return bool(self._peer_nonce) and hmac.compare_digest(refusal, expected)
+
     def _prove(self, role: bytes) -> bytes:
         me = self._identity
         return me.prove(
+            self._secret_number,
             self._semantics,
             role,
             me.node_id,
@@ -218,7 +242,7 @@ class Dialer:
 class Acceptor:
     """The accepting side of a handshake; `is_peer` checks that a node id is a member's.
 
-    `is_peer` may raise a more specific `Refused`.
+    `is_peer` may raise `ReplacedNode`, which is sent once the dialer has proved the secret.
     """
 
     def __init__(self, identity: Identity, is_peer: Callable[[str], bool], nonce: bytes) -> None:
@@ -229,6 +253,7 @@ class Acceptor:
         self._nonce = nonce
         self._peer_nonce = b""
         self._semantics = 0
+        self._removal: ReplacedNode | None = None
 
     def challenge(self, hello: bytes) -> bytes:
         """Return the CHALLENGE message for a dialer's HELLO.
@@ -247,8 +272,11 @@ class Acceptor:
             raise ForeignNode(
                 f"the peer expects {_shown(wanted_id)}, but this node is {me.node_id}"
             )
-        if dialer_id == me.node_id or not self._is_peer(dialer_id):
-            raise ForeignNode(_shown(dialer_id))
+        try:
+            if dialer_id == me.node_id or not self._is_peer(dialer_id):
+                raise ForeignNode(_shown(dialer_id))
+        except ReplacedNode as removal:
+            self._removal = removal
         self.peer_id = dialer_id
         return b"".join(
             (
@@ -264,17 +292,25 @@ class Acceptor:
 
         Raises:
             WrongSecret: the HMAC does not match.
+            ReplacedNode: the dialer is no longer a member.
         """
         self.introduction = proof[_HMAC_BYTES:]
-        if not self._peer_nonce or not hmac.compare_digest(
-            proof[:_HMAC_BYTES], self._prove(DIALER)
-        ):
+        matching = [
+            number
+            for number in range(self._identity.secret_count)
+            if hmac.compare_digest(proof[:_HMAC_BYTES], self._prove(DIALER, number))
+        ]
+        if not (self._peer_nonce and matching):
             raise WrongSecret
-        return self._prove(ACCEPTOR)
+        if self._removal is not None:
+            self._removal.signature = self._prove(REMOVER, matching[0])
+            raise self._removal
+        return self._prove(ACCEPTOR, matching[0])
 
-    def _prove(self, role: bytes) -> bytes:
+    def _prove(self, role: bytes, secret_number: int) -> bytes:
         me = self._identity
         return me.prove(
+            secret_number,
             self._semantics,
             role,
             self.peer_id,

@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable
 from typing import Final
 
-from respkv.network.peer.handshake import NONCE_BYTES, Dialer, Identity, Malformed
+from respkv.network.peer.handshake import NONCE_BYTES, Dialer, Identity, Malformed, WrongSecret
 from respkv.network.peer.protocol import (
     ANNOUNCEMENT,
     CHALLENGE,
@@ -29,6 +29,7 @@ from respkv.replica.protocol.codec import PeerMessage
 RECONNECT_SECONDS_MIN: Final = 0.01
 RECONNECT_SECONDS_MAX: Final = 0.5
 CONNECT_SECONDS: Final = 1.0
+LOOKUP_SECONDS: Final = 1.0  # then the next host is tried; a later attempt gets the answer
 WRITE_BYTES_MAX: Final = 512 << 10  # per write
 # The queue is short while the link is down: most messages would be stale by the time it is up.
 DOWN_QUEUE_BYTES_MAX: Final = 256 << 10
@@ -42,14 +43,16 @@ def link_grace_ms(election_timeout_ms: int) -> int:
 class DialingProtocol(PeerProtocol):
     """An outbound peer connection. After the handshake it only sends."""
 
-    def __init__(self, link: "PeerLink", address: str, peer_id: str) -> None:
+    def __init__(self, link: "PeerLink", address: str, peer_id: str, secret_number: int) -> None:
         super().__init__(link.identity, link.refusals, link.counters)
         self.address = address
         self.peer_id = peer_id
         self.paused = False
+        self.needs_next_secret = False  # the peer has refused this one, and there is another
+        self._is_last_secret = secret_number + 1 == link.identity.secret_count
         self._writer: SocketWriter | None = None
         self._link = link
-        self._dialer = Dialer(link.identity, peer_id, os.urandom(NONCE_BYTES))
+        self._dialer = Dialer(link.identity, peer_id, os.urandom(NONCE_BYTES), secret_number)
         self._expected = CHALLENGE
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -70,6 +73,16 @@ class DialingProtocol(PeerProtocol):
             self._expected = 0
             self.mark_authenticated()
             self._link.opened(self)
+
+    def handle_refusal(self, body: bytes) -> None:
+        """Abort; log the refusal, unless another secret remains to be tried."""
+        if body == bytes([WrongSecret.code]) and not self._is_last_secret:
+            self.needs_next_secret = True
+            self.transport.abort()
+            return
+        super().handle_refusal(body)
+        if self._dialer.proves_removal(body):
+            self._link.on_removal(self.peer_id)
 
     def send(self, parts: list[bytes]) -> None:
         """Write to the socket immediately."""
@@ -113,8 +126,10 @@ class PeerLink:
         announcement: Callable[[], bytes],
         tls: PeerTls,
         grace_seconds: Callable[[], float],
+        on_removal: Callable[[str], None],
     ) -> None:
         self.identity = identity
+        self.on_removal = on_removal
         self.refusals = refusals
         self.counters = counters
         self.up: bool | None = None
@@ -297,25 +312,39 @@ class PeerLink:
         _, hosts, port, _ = target
         for host in hosts:
             try:
-                addresses = await self._names.addresses(host, port)
-            except (OSError, UnicodeError):
+                async with asyncio.timeout(LOOKUP_SECONDS):
+                    addresses = await self._names.addresses(host, port)
+            except (OSError, UnicodeError):  # TimeoutError is an OSError
                 continue
             for address in addresses:
-                connection = await self._connect(host, address)
-                if connection is not None:
-                    if self._closing or self._target != target:
-                        connection.transport.abort()  # the link was closed or retargeted meanwhile
-                    await connection.closed
-                    if connection.authenticated or self._target != target:
-                        return connection.authenticated
+                if self._target != target:
+                    return False
+                if await self._run_at(host, address):
+                    return True
         return False
 
-    async def _connect(self, host: str, address: str) -> DialingProtocol | None:
+    async def _run_at(self, host: str, address: str) -> bool:
+        """Do what `_run_connection` does at one address, with each secret in turn."""
+        target = self._target
+        for secret_number in range(self.identity.secret_count):
+            connection = await self._connect(host, address, secret_number)
+            if connection is None:
+                return False
+            if self._closing or self._target != target:
+                connection.transport.abort()  # the link was closed or retargeted meanwhile
+            await connection.closed
+            if not connection.needs_next_secret or self._target != target:
+                return connection.authenticated
+        return False
+
+    async def _connect(self, host: str, address: str, secret_number: int) -> DialingProtocol | None:
         node_id, _, port, wants_tls = self._target
         with contextlib.suppress(OSError, TimeoutError):
             async with asyncio.timeout(max(CONNECT_SECONDS, self._grace_seconds())):
                 _, made = await self._loop.create_connection(
-                    lambda: self._tls.dialed(self._new_protocol(host, port, node_id), wants_tls),
+                    lambda: self._tls.dialed(
+                        self._new_protocol(host, port, node_id, secret_number), wants_tls
+                    ),
                     address,
                     port,
                 )
@@ -326,8 +355,10 @@ class PeerLink:
                 return connection
         return None
 
-    def _new_protocol(self, host: str, port: int, node_id: str) -> DialingProtocol:
-        self._dialed = DialingProtocol(self, f"{host}:{port}", node_id)
+    def _new_protocol(
+        self, host: str, port: int, node_id: str, secret_number: int
+    ) -> DialingProtocol:
+        self._dialed = DialingProtocol(self, f"{host}:{port}", node_id, secret_number)
         return self._dialed
 
 

@@ -138,7 +138,7 @@ class PeerProtocol:
         for kind, flags, body in frames:
             try:
                 if kind == REFUSAL and not self.authenticated:
-                    self._handle_refusal(body)
+                    self.handle_refusal(body)
                 else:
                     self.handle_frame(kind, flags, body)
             except Refused as refusal:
@@ -184,10 +184,10 @@ class PeerProtocol:
     def refuse(self, refusal: Refused) -> None:
         """Send the refusal code and close the connection."""
         self.refusals.refused(self.address, refusal.reason, str(refusal))
-        self.send_frame(REFUSAL, bytes([refusal.code]))
+        self.send_frame(REFUSAL, bytes([refusal.code]) + refusal.signature)
         self.transport.close()
 
-    def _handle_refusal(self, body: bytes) -> None:
+    def handle_refusal(self, body: bytes) -> None:
         """Log a REFUSAL frame from the other side, and abort."""
         code = body[0] if body else 0
         reason = REASONS.get(code, "unknown reason")

@@ -10,7 +10,7 @@ import asyncio
 import os
 import socket
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
@@ -136,7 +136,8 @@ class PeerNetwork:
     `on_message(partition, message)`, `on_state(number, up)`, `on_announcement(body)` and
     `on_publication(channel, message)` are called from the event loop and must not raise. `secret`
     is never logged. `resolve` resolves host names. `grace_seconds` returns how long a lost link may
-    take to reopen before `on_state` reports it down.
+    take to reopen before `on_state` reports it down. `older_secrets` are accepted besides `secret`.
+    `on_removal(node_id)` is called when that peer proves that this node is no longer a member.
     """
 
     def __init__(
@@ -152,9 +153,14 @@ class PeerNetwork:
         introduction: bytes = b"",
         resolve: Resolve = socket.getaddrinfo,
         tls: PeerTls | None = None,
+        older_secrets: Sequence[bytes] = (),
+        on_removal: Callable[[str], None] | None = None,
     ) -> None:
         self.node_number = node_number
-        self.identity = Identity(node_id, cluster_id, secret, introduction=introduction)
+        self.identity = Identity(
+            node_id, cluster_id, secret, introduction=introduction, older_secrets=older_secrets
+        )
+        self._on_removal = on_removal
         self.on_announcement: Callable[[bytes], None] = lambda _: None
         self.on_publication: Callable[[bytes, bytes], object] = lambda *_: None
         # Called with a node id, its introduction, the introduction of a process with the same id that
@@ -183,13 +189,13 @@ class PeerNetwork:
         ] = {}  # time of each peer's last frame, monotonic seconds
         self._unauthenticated: set[AcceptedProtocol] = set()
 
-    def listen(self, host: str, port: int) -> int:
-        """Listen for peers and return the bound port; port 0 picks a free one.
+    def listen(self, bind: str, port: int) -> int:
+        """Listen for peers on the addresses in `bind`, and return the port; 0 picks a free one.
 
         Raises:
             OSError: the address cannot be used.
         """
-        self._ports.listen([host.removeprefix("-")], port)
+        self._ports.listen(bind.split(), port)
         return self._ports.port
 
     def set_peer(
@@ -217,10 +223,15 @@ class PeerNetwork:
                 lambda: self.announcement,
                 self._tls,
                 self._grace_seconds,
+                self._removed,
             )
             self.links[number] = link
         hosts = dict.fromkeys([known for known in (host, *others) if known])
         link.set_target(node_id, tuple(hosts), port, wants_tls)
+
+    def _removed(self, witness_id: str) -> None:
+        if self._on_removal is not None:
+            self._on_removal(witness_id)
 
     def introduce(self, introduction: bytes) -> None:
         """Set this node's introduction; a change reopens every link."""

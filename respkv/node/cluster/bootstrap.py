@@ -8,86 +8,146 @@ from typing import Any, Final
 
 from hiredis import ReplyError
 
+from respkv.cluster.addresses import bind_advice, bound_hosts
 from respkv.cluster.bootstrap import Bootstrapper
 from respkv.cluster.join import Answer
+from respkv.config import Config
+from respkv.network.addresses import UNKNOWN, local_address
 from respkv.network.peer.tls import PeerTls
 from respkv.network.reply_reader import ReplyReader, read_reply, send_request
 from respkv.network.resolver import NameResolver
+from respkv.node.stats.readiness import WAITING_FOR_PEERS, WAITING_TO_JOIN, Readiness
 from respkv.wire.run import encode_command
 
 logger = logging.getLogger("respkv")
 
 RETRY_SECONDS: Final = 0.05
 WAITING_SECONDS: Final = 1.0  # before the log names the nodes that have not answered
-JOIN_RETRY_SECONDS: Final = 0.5
+SLOW_RETRY_SECONDS: Final = 0.5  # of a joining node, and of any node after `FAST_SECONDS`
+FAST_SECONDS: Final = 10.0
 REPLY_TIMEOUT_SECONDS: Final = 2.0
 REPLY_BYTES_MAX: Final = 1 << 20
 
 
-async def run_bootstrap(bootstrapper: Bootstrapper, tls: PeerTls) -> None:
+class PeerCaller:
+    """Sends one request to several client ports. `sources` has the local addresses used so far."""
+
+    def __init__(self, tls: PeerTls) -> None:
+        self.sources: set[str] = set()
+        self._tls = tls
+        self._names = NameResolver()
+
+    async def ask(self, peers: list[tuple[str, int]], command: list[bytes]) -> list[Answer]:
+        """Return each peer's answer, in the same order."""
+        encoded = encode_command(command)
+        return await asyncio.gather(*(self._call(peer, encoded) for peer in peers))
+
+    async def _call(self, peer: tuple[str, int], encoded: bytes) -> Answer:
+        try:
+            async with asyncio.timeout(REPLY_TIMEOUT_SECONDS):
+                reader, writer = await self._connect(*peer)
+            try:
+                if (source := local_address(writer)) != UNKNOWN:
+                    self.sources.add(source[0])
+                send_request(writer, encoded)
+                async with asyncio.timeout(REPLY_TIMEOUT_SECONDS):
+                    return _parse_reply(await read_reply(reader, ReplyReader(REPLY_BYTES_MAX)))
+            finally:
+                writer.close()
+        except (OSError, UnicodeError, TimeoutError, EOFError):
+            return None  # the peer is not up yet
+        except ValueError:
+            return b""  # the peer is not a respkv node
+
+    async def _connect(
+        self, host: str, port: int
+    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        context = self._tls.dialing if self._tls.is_required else None
+        *others, last = await self._names.addresses(host, port)
+        for address in others:
+            with contextlib.suppress(OSError):
+                return await asyncio.open_connection(address, port, ssl=context)
+        return await asyncio.open_connection(last, port, ssl=context)
+
+
+class WaitReport:
+    """Reports what a starting node waits for: each reason once in the log, and all to clients."""
+
+    def __init__(self, readiness: Readiness) -> None:
+        self._readiness = readiness
+        self._logged: set[str] = set()
+        self._began = time.monotonic()
+
+    @property
+    def retry_seconds(self) -> float:
+        """The pause before the next round: short while the peers are probably starting too."""
+        is_early = time.monotonic() - self._began < FAST_SECONDS
+        return RETRY_SECONDS if is_early else SLOW_RETRY_SECONDS
+
+    def update(
+        self, code: str, headline: str, problems: list[str], missing: list[str], prefix: str = ""
+    ) -> None:
+        """Report the outcome of a round. `code` is for INFO, and `prefix` for the log."""
+        silence = [f"no answer yet from {', '.join(missing)}"] if missing else []
+        reasons = "; ".join([*problems, *silence])
+        self._readiness.wait(code, f"{headline}: {reasons}" if reasons else headline)
+        if time.monotonic() - self._began > WAITING_SECONDS:
+            problems = [*problems, *[f"{headline}: {each}" for each in silence]]
+        for problem in problems:
+            if problem not in self._logged:
+                self._logged.add(problem)
+                logger.warning("%s%s", prefix, problem)
+
+
+def unreachable_self(config: Config) -> list[str]:
+    """Return the problem of a node that no address in `cluster-peers` leads to, if `bind` is it."""
+    if not bound_hosts(config):  # its name may not resolve yet
+        return []
+    return [f"this node does not answer at any address in cluster-peers: {bind_advice(config)}"]
+
+
+async def run_bootstrap(
+    bootstrapper: Bootstrapper, config: Config, tls: PeerTls, readiness: Readiness
+) -> None:
     """Poll the peers until this node is a confirmed member; without peers, bootstrap alone."""
-    logged: set[str] = set()
-    names = NameResolver()
-    warn_at = time.monotonic() + WAITING_SECONDS
     if not bootstrapper.peers and not bootstrapper.store.is_confirmed:
         bootstrapper.bootstrap_alone()
+    caller, report = PeerCaller(tls), WaitReport(readiness)
+    bootstrapper.sources = caller.sources
+    _report(bootstrapper, config, [], report)
     while not bootstrapper.store.is_confirmed:
-        problems = await _round(bootstrapper, names, tls)
-        if bootstrapper.store.is_confirmed:
-            return
-        prefix = "" if bootstrapper.is_joining else "cluster bootstrap is blocked: "
-        if bootstrapper.missing and not bootstrapper.is_joining and time.monotonic() > warn_at:
-            missing = ", ".join(bootstrapper.missing)
-            problems.append(f"waiting for {missing}: no answer yet")
-        for problem in problems:
-            if problem not in logged:
-                logged.add(problem)
-                logger.warning("%s%s", prefix, problem)
-        await asyncio.sleep(JOIN_RETRY_SECONDS if bootstrapper.is_joining else RETRY_SECONDS)
+        problems = await _round(bootstrapper, caller)
+        if not bootstrapper.store.is_confirmed:
+            _report(bootstrapper, config, problems, report)
+            is_joining = bootstrapper.is_joining
+            await asyncio.sleep(SLOW_RETRY_SECONDS if is_joining else report.retry_seconds)
+    readiness.end_wait()
 
 
-async def _round(bootstrapper: Bootstrapper, names: NameResolver, tls: PeerTls) -> list[str]:
+def _report(
+    bootstrapper: Bootstrapper, config: Config, problems: list[str], report: WaitReport
+) -> None:
+    missing = bootstrapper.missing
+    if bootstrapper.is_joining:
+        headline = "this node waits to join a cluster"
+        report.update(WAITING_TO_JOIN, headline, problems, [] if problems else missing)
+        return
+    if bootstrapper.misses_itself:
+        problems = [*unreachable_self(config), *problems]
+    headline, prefix = "this node waits for its peers", "cluster bootstrap is blocked: "
+    report.update(WAITING_FOR_PEERS, headline, problems, missing, prefix)
+
+
+async def _round(bootstrapper: Bootstrapper, caller: PeerCaller) -> list[str]:
     requests = bootstrapper.round()
     request = next(requests)
     while True:
-        encoded = encode_command(bootstrapper.command(request))
-        answers = await asyncio.gather(
-            *(_call_peer(peer, names, encoded, tls) for peer in bootstrapper.peers)
-        )
+        answers = await caller.ask(bootstrapper.peers, bootstrapper.command(request))
         try:
             request = requests.send(answers)
         except StopIteration as end:
             problems: list[str] = end.value
             return problems
-
-
-async def _call_peer(
-    peer: tuple[str, int], names: NameResolver, encoded: bytes, tls: PeerTls
-) -> Answer:
-    try:
-        reader, writer = await asyncio.wait_for(_connect(peer, names, tls), REPLY_TIMEOUT_SECONDS)
-        try:
-            send_request(writer, encoded)
-            reply = read_reply(reader, ReplyReader(REPLY_BYTES_MAX))
-            return _parse_reply(await asyncio.wait_for(reply, REPLY_TIMEOUT_SECONDS))
-        finally:
-            writer.close()
-    except (OSError, UnicodeError, TimeoutError, EOFError):
-        return None  # the peer is not up yet
-    except ValueError:
-        return b""  # the peer is not a respkv node
-
-
-async def _connect(
-    peer: tuple[str, int], names: NameResolver, tls: PeerTls
-) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    host, port = peer
-    context = tls.dialing if tls.is_required else None
-    *others, last = await names.addresses(host, port)
-    for address in others:
-        with contextlib.suppress(OSError):
-            return await asyncio.open_connection(address, port, ssl=context)
-    return await asyncio.open_connection(last, port, ssl=context)
 
 
 def _parse_reply(reply: Any) -> Answer:

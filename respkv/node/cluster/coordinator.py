@@ -8,10 +8,11 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from respkv.cluster.addresses import node_info, set_addresses
+from respkv.cluster.addresses import bound_hosts, listening_host, node_info, set_addresses
 from respkv.cluster.bootstrap import Bootstrapper
 from respkv.cluster.client_ids import client_ids
 from respkv.cluster.initial_cluster import InitialCluster, Member
+from respkv.cluster.locator import MOVED
 from respkv.cluster.redirect import listener_warning
 from respkv.cluster.replacements import (
     MemberList,
@@ -19,6 +20,7 @@ from respkv.cluster.replacements import (
     decode_replacements,
     encode_replacements,
 )
+from respkv.cluster.signing import accepted_secrets
 from respkv.cluster.topology import METADATA, Topology, first_topology
 from respkv.cluster.view import (
     PORT_MAX,
@@ -45,7 +47,8 @@ from respkv.node.cluster.health_monitor import HealthMonitor
 from respkv.node.cluster.member_options import check_options, check_password, warn_of_critical_zone
 from respkv.node.cluster.metadata_group import MetadataGroup
 from respkv.node.cluster.rebalancer import Rebalancer
-from respkv.node.cluster.rollback_guard import REPORT, RollbackGuard
+from respkv.node.cluster.relocation import Relocation
+from respkv.node.cluster.rollback_guard import REMOVED, REPORT, RollbackGuard
 from respkv.node.cluster.version_gate import VERSION_INFO, VersionGate
 from respkv.node.cluster_service import Follower, Link, PublishCounters
 from respkv.node.multiraft.cluster_file import Membership
@@ -98,7 +101,14 @@ class ClusterCoordinator:
         self._first_voters: dict[int, list[int]] = {}  # each partition's initial voters
         # The replica report last announced to peers; its keys are part of the peer protocol.
         self._replica_report: dict[str, Any] = {"places": {}, "deleted": {}}
-        self._seen_at: dict[str, str] = {}  # by node id: the host that the peer last connected from
+        # By node id: the host on which a peer listens, and the one that it last connected from.
+        # They are not stored, so that a copy of this directory cannot dial them.
+        self._seen_at: dict[str, tuple[str, str]] = {}
+        self._is_removed = False
+        self._relocation: Relocation | None = None  # None unless the node starts as a member
+        if self.membership.is_confirmed and (initial_cluster := self.membership.initial_cluster):
+            self._relocation = Relocation(node, self.membership, initial_cluster, directory)
+            self.bootstrapper.joining_nodes.is_open = not self._relocation.refusal
         self._disconnect_tasks: set[asyncio.Task[None]] = set()
         self._has_network = False
         self._acl_sync: AclSync | None = None  # None until `start`
@@ -118,9 +128,21 @@ class ClusterCoordinator:
 
     # --- starting ----------------------------------------------------------------------------
 
+    @property
+    def needs_peers(self) -> bool:
+        """Whether `bootstrap` waits for other nodes."""
+        return self._relocation is None or self._relocation.may_have_moved
+
     async def bootstrap(self) -> None:
-        """Wait until every member has persisted the initial cluster, then load the topology."""
-        await run_bootstrap(self.bootstrapper, self.node.certificates.links)
+        """Wait until this node is a member and knows where the others are; load the topology."""
+        node = self.node
+        if self._relocation is None:
+            await run_bootstrap(
+                self.bootstrapper, node.config, node.certificates.links, node.readiness
+            )
+        elif self._relocation.may_have_moved:
+            await self._relocation.wait_for_members()
+            self.bootstrapper.joining_nodes.is_open = True
         initial_cluster = self.load_topology()
         logger.info(
             "cluster %s: node %s of %d, partition count %d, replication factor %d",
@@ -138,16 +160,10 @@ class ClusterCoordinator:
         if initial_cluster is None:
             raise InvariantViolation("a confirmed membership without an initial cluster")
         self.member_list = MemberList(initial_cluster, self.membership.replacements)
-        if self.membership.topology:
-            topology = Topology.decode(self.membership.topology)
-        else:
-            topology = first_topology(initial_cluster, self.member_list, [])
+        topology = self.membership.stored_topology()
         own_number = topology.number_of(node_id)
         if not own_number:
-            raise ForeignDirectory(
-                f"{self._directory} belongs to node {node_id}, which was replaced or removed: "
-                "start this node with an empty directory to join the cluster again"
-            )
+            raise ForeignDirectory(REMOVED.format(directory=self._directory, node_id=node_id))
         self.topology = topology
         check_options(self.node, self.membership, topology, self._directory)
         if initial_cluster.databases:
@@ -155,8 +171,8 @@ class ClusterCoordinator:
         view = ClusterView(
             own_number, initial_cluster.partitions, initial_cluster.replication_factor
         )
-        for number, each in topology.members.items():
-            view.nodes[number] = node_info(each.member)
+        for number, member in self.members().items():
+            view.nodes[number] = node_info(member)
         self._first_voters = dict(enumerate(map(list, initial_cluster.placement()[0])))
         self._first_voters[METADATA] = topology.founders
         view.voters, view.preferred = topology.placement()
@@ -191,8 +207,11 @@ class ClusterCoordinator:
         return initial_cluster
 
     def members(self) -> dict[int, Member]:
-        """Return the current members by node number."""
-        return {number: each.member for number, each in self.topology.members.items()}
+        """Return the current members by node number, at their current addresses."""
+        return {number: self._member(number) for number in self.topology.members}
+
+    def _member(self, number: int) -> Member:
+        return self.membership.at_current_address(self.topology.members[number].member)
 
     def _publish(self, channel: bytes, message: bytes) -> None:
         """Send a pub/sub message to all reachable peers."""
@@ -207,6 +226,8 @@ class ClusterCoordinator:
             "port": own.port,
             "bus_port": own.bus_port,
             "hostname": own.hostname,
+            "bound": bound_hosts(self.node.config),
+            MOVED: self.membership.own_address,
             "sentinel_port": self.node.config["sentinel-port"],
             "listeners": own.listeners,
             "tls_port": own.tls_port,
@@ -217,7 +238,7 @@ class ClusterCoordinator:
             "requirepass": bool(self.node.config["requirepass"]),
             **VERSION_INFO,
         }
-        set_addresses(self.view.own, self.members()[self.view.own_number], peer_info)
+        set_addresses(self.view.own, self._member(self.view.own_number), peer_info)
         return json.dumps(peer_info).encode()
 
     def announce_changes(self) -> None:
@@ -228,22 +249,34 @@ class ClusterCoordinator:
                 self.membership.persist_requirepass(bool(self.node.config["requirepass"]))
 
     def _new_network(self, initial_cluster: InitialCluster, introduction: bytes) -> PeerNetwork:
+        secret, *older_secrets = accepted_secrets(self.node.config)
         return PeerNetwork(
             self.view.own_number,
             self.membership.node_id,
             initial_cluster.cluster_id,
-            self.node.config["cluster-secret"].encode(),
+            secret,
             self.partitions.handle_message,
             self.partitions.peer_state,
             self.node.config["cluster-peer-queue-bytes"],
             lambda: link_grace_ms(self.node.config["cluster-election-timeout-ms"]) / 1000,
             introduction,
             tls=self.node.certificates.links,
+            older_secrets=older_secrets,
+            on_removal=self._handle_removal,
         )
 
     def join(self) -> None:
         """Listen for peers and dial them."""
         self.listen()
+        self._follow_topology()
+
+    async def locate_members(self) -> None:
+        """Look for members that have moved since this node last ran; call it after `start`."""
+        if self._relocation is not None:
+            await self._relocation.search(self._seen_at, self._addresses_changed)
+
+    def _addresses_changed(self) -> None:
+        self.announce_changes()
         self._follow_topology()
 
     def listen(self) -> None:
@@ -259,7 +292,7 @@ class ClusterCoordinator:
             port = bus_port(config)
             if port > PORT_MAX:
                 raise OSError(f"cluster bus port {port} is out of range: choose a lower port")
-            self.network.listen(config["bind"].split()[0], port)
+            self.network.listen(config["bind"], port)
 
     def _follow_topology(self) -> None:
         """Make the view, the peer links and the accepted node ids match the current members."""
@@ -312,15 +345,15 @@ class ClusterCoordinator:
 
     def _dial(self, number: int) -> None:
         """Maintain a link to a peer at its announced address, and update the view."""
-        member = self.topology.members[number].member
+        member = self._member(number)
         peer_info = self.membership.peers.get(member.node_id, {})
-        set_addresses(
-            self.view.nodes[number], member, peer_info, self._seen_at.get(member.node_id, "")
-        )
+        seen_at = self._seen_at.get(member.node_id, ("", ""))
+        set_addresses(self.view.nodes[number], member, peer_info, seen_at[0])
         # The host as cluster-peers names it: the announced one may be for clients only.
         host = member.peer_host or member.host
         bus_port = peer_info.get("bus_port") or member.bus_port
-        others = peer_info.get("host", ""), self._seen_at.get(member.node_id, "")
+        # Options that were copied with a directory may still announce the host of the original.
+        others = "" if peer_info.get(MOVED) else peer_info.get("host", ""), *seen_at
         wants_tls = peer_info.get("tls_links", False)
         self.network.set_peer(number, member.node_id, host, bus_port, *others, wants_tls=wants_tls)
 
@@ -356,6 +389,7 @@ class ClusterCoordinator:
                 return False
         if not topology.number_of(self.membership.node_id):
             logger.warning("this node was removed from its cluster; shutting down")
+            self._is_removed = True
             self.node.process.stop()
             return True
         for old_id in topology.removed.keys() - self.topology.removed.keys():
@@ -399,7 +433,13 @@ class ClusterCoordinator:
         self._clocks = ClockMonitor(node, self.view, calls)
         self.health = HealthMonitor(node, partitions, calls)
         self.metadata = MetadataGroup(
-            self.topology, partitions, calls, node.config, self.learn_topology, self.joining_nodes
+            self.topology,
+            partitions,
+            calls,
+            node.config,
+            self.learn_topology,
+            self.joining_nodes,
+            self.membership,
         )
         self.early_replacement = EarlyReplacement(
             partitions,
@@ -460,8 +500,15 @@ class ClusterCoordinator:
     ) -> None:
         """Handle a peer's introduction; refuse a peer that runs on a copied data directory."""
         peer_info = self._guard.admit(node_id, introduction, connected)
-        self._seen_at[node_id] = host
+        self._seen_at[node_id] = listening_host(host, peer_info.pop("bound", [])), host
         self._update_peer(node_id, peer_info)
+
+    def _handle_removal(self, witness_id: str) -> None:
+        """Stop, because a peer has proved that this node is no longer a member."""
+        if not self._is_removed:  # otherwise it is shutting down already
+            self._is_removed = True
+            logger.warning("node %s reports that this node is no longer a member", witness_id)
+            self._guard.stop_as_removed()
 
     def _update_peer(self, node_id: str, peer_info: dict[str, Any]) -> None:
         """Store and dial a peer's announced address; gossip it to the others if it is new."""

@@ -4,6 +4,7 @@ import logging
 from typing import Final
 
 from respkv.acl.user import DEFAULT
+from respkv.cluster.addresses import bind_advice, bound_hosts, is_loopback_host
 from respkv.cluster.topology import Topology
 from respkv.config import Config
 from respkv.log.damage import ForeignDirectory
@@ -33,22 +34,39 @@ def check_options(node: Node, membership: Membership, topology: Topology, direct
         ForeignDirectory: the options name another cluster's nodes, or lack the password.
     """
     config = node.config
-    configured: list[Address] = sorted({*config["cluster-peers"], *config["cluster-join"]})
+    if refusal := address_refusal(config, membership, topology, directory):
+        raise ForeignDirectory(refusal)
     if len(topology.members) > 1:
-        stored = _stored_addresses(membership, topology)
-        if configured and not _overlaps(configured, stored, membership, config):
-            raise ForeignDirectory(
-                f"{directory} belongs to node {membership.node_id} of a cluster at "
-                f"{_format_addresses(stored)}, but the options name only "
-                f"{_format_addresses(configured)}. This node stops before it connects to that "
-                "cluster. If the directory is a copy, start with an empty --dir. If this is the "
-                "original node and addresses have changed, keep one of the old addresses in "
-                "cluster-peers or cluster-join for one start"
-            )
+        _warn_of_loopback(config, membership, topology)
         stricter = _stricter_peers(node, membership, topology)
         if stricter and (membership.has_requirepass or len(stricter) == len(topology.members) - 1):
             raise ForeignDirectory(NO_PASSWORD)
-    membership.persist_options(configured or membership.configured, bool(config["requirepass"]))
+    configured = configured_addresses(config) or membership.configured
+    membership.persist_options(configured, bool(config["requirepass"]))
+
+
+def configured_addresses(config: Config) -> list[Address]:
+    """Return the addresses in `cluster-peers` and `cluster-join`."""
+    return sorted({*config["cluster-peers"], *config["cluster-join"]})
+
+
+def address_refusal(
+    config: Config, membership: Membership, topology: Topology, directory: str
+) -> str:
+    """Return why a member must not dial the addresses that it has stored; empty if it may."""
+    count = len(topology.members)
+    configured, stored = configured_addresses(config), _stored_addresses(membership, topology)
+    if configured and not _overlaps(configured, stored, membership, config) and count > 1:
+        return (
+            f"{directory} belongs to node {membership.node_id} of a cluster at "
+            f"{_format_addresses(stored)}, but the options name only "
+            f"{_format_addresses(configured)}. This node does not connect to the old addresses. If "
+            "the directory is a copy, start with an empty --dir. If all nodes have moved, start "
+            "each on its own directory, with the same cluster-peers: the new addresses of all "
+            f"{count} members. If the other nodes have not moved, keep one of the old addresses in "
+            "cluster-peers or cluster-join for one start"
+        )
+    return ""
 
 
 def check_password(node: Node, membership: Membership, topology: Topology) -> None:
@@ -74,6 +92,21 @@ def warn_of_critical_zone(topology: Topology, own_number: int) -> None:
         )
 
 
+def _warn_of_loopback(config: Config, membership: Membership, topology: Topology) -> None:
+    """Warn if a member listens only on loopback, although its peers call it elsewhere."""
+    bound = bound_hosts(config)
+    if not (bound and is_loopback_host(bound[0])):
+        return
+    members = [membership.at_current_address(each.member) for each in topology.members.values()]
+    hosts = {each.node_id: _canonical((each.peer_host or each.host, 0))[0] for each in members}
+    if own := hosts[membership.node_id]:
+        is_elsewhere = own not in bound
+    else:  # it bootstrapped alone, and has no address on record
+        is_elsewhere = not all(map(is_loopback_host, filter(None, hosts.values())))
+    if is_elsewhere:
+        logger.warning("the other nodes may not reach this node: %s", bind_advice(config))
+
+
 def _stricter_peers(node: Node, membership: Membership, topology: Topology) -> list[str]:
     """Return the members that last had `requirepass`, if this node lacks it and needs it."""
     if node.config["requirepass"] or DEFAULT in node.users.rules:
@@ -89,7 +122,7 @@ def _stored_addresses(membership: Membership, topology: Topology) -> list[Addres
     """Return every client address by which the directory knows a node of its cluster."""
     addresses = set(membership.configured)
     for each in topology.members.values():
-        member = each.member
+        member = membership.at_current_address(each.member)
         peer_info = membership.peers.get(member.node_id, {})
         hosts = member.peer_host, member.host, peer_info.get("host"), peer_info.get("hostname")
         ports = member.port, peer_info.get("port"), peer_info.get("tls_port")

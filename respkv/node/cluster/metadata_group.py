@@ -10,6 +10,7 @@ import logging
 from collections.abc import Callable
 from typing import Any, Final
 
+from respkv.cluster.fault_tolerance import tolerance_warnings
 from respkv.cluster.initial_cluster import Member
 from respkv.cluster.topology import METADATA, Topology, refusal
 from respkv.cluster.view import ClusterView
@@ -17,6 +18,7 @@ from respkv.commands.internal import serialized_topology, topology_version
 from respkv.config import Config
 from respkv.config.tokenizer import to_bytes, to_text
 from respkv.errors import LOST_QUORUM_ADVICE, CommandError
+from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.multiraft.node_rpc import Answered, NodeRpc
 from respkv.node.multiraft.partitions import Partitions
 from respkv.replica.replica import Replica
@@ -71,6 +73,7 @@ class MetadataGroup:
         config: Config,
         learn: Callable[[Topology], None],
         joining_nodes: Callable[[], list[Member]],
+        membership: Membership,
     ) -> None:
         """`learn` applies a newer topology; `joining_nodes` returns the nodes waiting to join."""
         self.topology = topology
@@ -80,6 +83,7 @@ class MetadataGroup:
         self._config = config
         self._learn = learn
         self._joining_nodes = joining_nodes
+        self._membership = membership
         self._reports: dict[int, dict[str, Any]] = {}  # each node's latest replica report
         self._checked_version = -1  # a topology version that the reports do not change
         self._requests: list[_AdminRequest] = []
@@ -135,6 +139,35 @@ class MetadataGroup:
             ADMIN_REQUEST_TIMEOUT_SECONDS,
         )
 
+    def preview(self, argv: Argv) -> list[str]:
+        """Return how requests would lower fault tolerance, as this node sees the cluster.
+
+        `argv` is a subcommand, followed by the arguments of one or more requests. Those from the
+        first that would be refused are left out.
+
+        Raises:
+            CommandError: the subcommand or the number of arguments is wrong.
+        """
+        subcommand, *args = argv
+        count = ARGUMENT_COUNTS.get(to_text(subcommand))
+        if count is None or (len(args) % count if count else args):
+            raise refusal("unknown subcommand or wrong number of arguments for PREVIEW")
+        requests = [args[at : at + count] for at in range(0, len(args), count)] if count else [[]]
+        after = self.topology
+        for request in requests:
+            changed = Topology.decode(after.encode())
+            try:
+                self._execute(changed, _AdminRequest([subcommand, *request], [], lambda _: None))
+                self._refuse_without_majority(changed)
+            except CommandError:
+                break
+            after = changed
+        return self._warnings(self.topology, after)
+
+    def _warnings(self, before: Topology, after: Topology) -> list[str]:
+        down = [number for number in self._view.nodes if not self._is_up(number)]
+        return tolerance_warnings(before, after, down)
+
     def _handle_request(self, argv: Argv, answered: Answered) -> None:
         replica = self._partitions.groups.get(METADATA)
         if replica is None or not replica.leads:
@@ -145,6 +178,8 @@ class MetadataGroup:
     def _answer_proposed(self, is_decided: bool) -> None:
         proposed, self._proposed = self._proposed, []
         for request in proposed:
+            for warning in request.result.get("warnings", []) if is_decided else []:
+                logger.warning("%s: %s", " ".join([request.subcommand, *request.args]), warning)
             result = json.dumps(request.result).encode()
             request.answered(result if is_decided else CommandError(OUTCOME_UNKNOWN))
 
@@ -155,7 +190,15 @@ class MetadataGroup:
             self._requests
             or self._checked_version != self.topology.version
             or (self._config["cluster-auto-join"] and self._waiting([]))
+            or self._has_outdated_address()
         )
+
+    def _has_outdated_address(self) -> bool:
+        for each in self.topology.members.values():
+            current = self._membership.at_current_address(each.member)
+            if current is not each.member and current.fields() != each.member.fields():
+                return True
+        return False
 
     def _propose_changes(self, replica: Replica) -> None:
         before = self.topology.encode()
@@ -163,6 +206,7 @@ class MetadataGroup:
         for number, report in self._reports.items():
             _apply_report(proposal, number, report)
         proposal.finish_removals()
+        proposal.update_addresses(self._membership.at_current_address)
         if self._config["cluster-auto-join"]:
             for member in self._waiting([]):
                 proposal.add(member)
@@ -172,6 +216,8 @@ class MetadataGroup:
                 checkpoint = proposal.encode()
                 request.result = self._execute(proposal, request)
                 self._refuse_without_majority(proposal)
+                if warnings := self._warnings(Topology.decode(checkpoint), proposal):
+                    request.result["warnings"] = warnings
             except CommandError as error:
                 proposal = Topology.decode(checkpoint)
                 request.attempts_left -= 1
@@ -230,6 +276,7 @@ class MetadataGroup:
         chosen = [
             each for each in [*waiting, *known] if id_or_address in (each.node_id, _address(each))
         ]
+        chosen = chosen or [each for each in waiting if id_or_address == f"{each.host}:{each.port}"]
         if not chosen:
             shown = ", ".join(f"{each.node_id} at {_address(each)}" for each in waiting)
             message = f"ERR no node {id_or_address} is waiting to join (waiting: {shown or 'none'})"
@@ -282,7 +329,8 @@ class MetadataGroup:
         raise refusal(f"no node of this cluster has the id or address {id_or_address}")
 
     def _is_up(self, number: int) -> bool:
-        return number == self._view.own_number or self._view.nodes[number].up
+        node = self._view.nodes.get(number)  # None: the same proposal has added the node
+        return number == self._view.own_number or node is None or node.up
 
     def _refuse_without_majority(self, topology: Topology) -> None:
         """Refuse a topology that moves a partition to nodes of which half or more are down."""

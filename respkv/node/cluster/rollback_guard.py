@@ -11,6 +11,8 @@ backup or a disk snapshot has forgotten some. There are two defences:
 Both are stored in the file `rollback-guard`, which is rewritten once a second and not synced. An
 older version of it is still true, so a power loss only weakens the guard. An operator who accepts
 the loss of writes deletes the file.
+
+The file also records that a peer has proved this node to be replaced or removed.
 """
 
 import contextlib
@@ -46,6 +48,10 @@ ROLLED_BACK: Final = (
     "give the directories that hold them to 'respkv restore --from-dir'; see "
     "docs/backup.md#damaged-or-copied-directory"
 )
+REMOVED: Final = (
+    "{directory} belongs to node {node_id}, which was replaced or removed: start this node with an "
+    "empty directory to join the cluster again"
+)
 
 
 class RollbackGuard:
@@ -54,7 +60,7 @@ class RollbackGuard:
     `announce` has the node send its peers a new announcement, which includes `report()`.
 
     Raises:
-        ForeignDirectory: a peer has found this directory rolled back before.
+        ForeignDirectory: a peer has found this directory rolled back or removed before.
     """
 
     def __init__(
@@ -76,6 +82,7 @@ class RollbackGuard:
         self._refused: dict[str, str] = {}  # by node id: the run that was refused last
         self._committed: dict[int, tuple[int, int]] = {}  # term and index, by partition
         self._witness = ""  # the node that found this directory rolled back
+        self._is_removed = False
         self._sent_lsn: dict[int, int] = {}  # by the number of each peer that understands reports
         self._stored = b""
         self._ticks = 0
@@ -85,6 +92,8 @@ class RollbackGuard:
             replace_file(fs, directory, FILE, self._encode())
         else:
             self._read()
+        if self._is_removed:
+            raise self._removed()
         if self._witness:
             raise self._rolled_back()
         membership.begin_run(node.runtime.wal.durable_lsn)
@@ -220,6 +229,17 @@ class RollbackGuard:
             replace_file(self._fs, self._directory, FILE, self._encode())
         self._node.runtime.fail(self._rolled_back())
 
+    def stop_as_removed(self) -> None:
+        """Stop, and record that this node was replaced or removed while it could not be reached."""
+        self._is_removed = True
+        with contextlib.suppress(OSError):
+            replace_file(self._fs, self._directory, FILE, self._encode())
+        self._node.runtime.fail(self._removed())
+
+    def _removed(self) -> ForeignDirectory:
+        node_id = self._membership.node_id
+        return ForeignDirectory(REMOVED.format(directory=self._directory, node_id=node_id))
+
     def _rolled_back(self) -> ForeignDirectory:
         node_id, directory = self._membership.node_id, self._directory
         return ForeignDirectory(
@@ -236,6 +256,7 @@ class RollbackGuard:
             "refused": self._refused,
             "committed": self._committed,
             "witness": self._witness,
+            "removed": self._is_removed,
         }
         payload = json.dumps(fields).encode()
         return b"%08x %b\n" % (zlib.crc32(payload), payload)
@@ -258,13 +279,21 @@ class RollbackGuard:
         self._refused = fields["refused"]
         self._committed = {int(key): (at[0], at[1]) for key, at in fields["committed"].items()}
         self._witness = fields["witness"]
+        self._is_removed = fields.get("removed", False)
 
 
 def is_marked_rolled_back(fs: FileSystem, directory: str) -> bool:
     """Return whether a peer has found that a directory is an older copy; no node starts on one."""
-    if FILE not in fs.names(directory):
-        return False
-    return bool(_read_fields(fs, join(directory, FILE)).get("witness"))
+    return _is_marked(fs, directory, "witness")
+
+
+def is_marked_removed(fs: FileSystem, directory: str) -> bool:
+    """Return whether a peer has proved that a directory's node is no longer a member."""
+    return _is_marked(fs, directory, "removed")
+
+
+def _is_marked(fs: FileSystem, directory: str, field: str) -> bool:
+    return FILE in fs.names(directory) and bool(_read_fields(fs, join(directory, FILE)).get(field))
 
 
 def _read_fields(fs: FileSystem, path: str) -> dict[str, Any]:

@@ -33,7 +33,6 @@ from respkv.node.clients.internal_client import InternalClient
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
 from respkv.node.host.config_file import write_atomically
-from respkv.node.node import LOADING_ERROR
 from respkv.wire.reply import OK, Reply, SetReply
 from respkv.wire.run import Argv
 
@@ -80,7 +79,7 @@ def _change(session: Connection, argv: Argv, finish: Callable[[], Reply]) -> Rep
     """Commit an ACL change; reply with the result of `finish` once reachable nodes enforce it."""
     node = session.node
     if node.loading:
-        raise CommandError(LOADING_ERROR)
+        raise CommandError(node.readiness.loading_error)
     is_load = argv[0] == b"RESPKV.LOADUSERS"
 
     def refresh_all(then: Callable[[], None]) -> None:

@@ -4,6 +4,7 @@ import json
 from collections.abc import Callable
 from typing import Any, Final
 
+from respkv.cluster.signing import accepted_secrets
 from respkv.cluster.view import PORT_MAX, bus_port
 from respkv.commands.table import (
     ADMIN,
@@ -28,7 +29,7 @@ from respkv.node.commands import cluster_replies as replies
 from respkv.node.commands.cluster import cluster_of
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
-from respkv.node.host.option_warnings import warn_of_empty_secret
+from respkv.node.host.option_warnings import is_loopback, warn_of_empty_secret
 from respkv.wire.reply import OK, Reply, Verbatim
 
 _CHANGES: Final = CONNECTION | STALE | ADMIN | NO_ASYNC_LOADING
@@ -112,16 +113,20 @@ def orders(session: Connection, argv: Argv) -> Any:
     """Report members, joining nodes and moves as JSON, or run a subcommand that changes them.
 
     Subcommands: ADD node, REMOVE node, DRAIN node, COPIES number, MOVE partition node, REBALANCE,
-    CANCEL. PLAN shows what REBALANCE would do.
+    CANCEL. PLAN shows what REBALANCE would do, and PREVIEW subcommand arguments... how a change
+    would lower fault tolerance.
     """
     if [word.upper() for word in argv[1:]] == [b"PLAN"]:
         return json.dumps(rebalance_plan(_bootstrapped_cluster(session).topology)).encode()
+    if len(argv) > 2 and argv[1].upper() == b"PREVIEW":
+        warnings = _bootstrapped_cluster(session).metadata.preview([argv[2].upper(), *argv[3:]])
+        return json.dumps({"warnings": warnings}).encode()
     if len(argv) > 1:
         return _submit_admin_request(session, [argv[1].upper(), *argv[2:]])
     status = members_status(_bootstrapped_cluster(session), session.endpoint)
-    return json.dumps(
-        {**status, "has_secret": bool(session.node.config["cluster-secret"])}
-    ).encode()
+    config = session.node.config
+    own = {"has_secret": all(accepted_secrets(config)), "is_loopback": is_loopback(config)}
+    return json.dumps({**status, **own}).encode()
 
 
 @command(
@@ -196,7 +201,8 @@ def grow(session: Connection, argv: Argv) -> str:
     if port > PORT_MAX or not node.config["bind"]:
         raise CommandError(b"ERR no cluster bus port is available: restart with --cluster-port")
     try:
-        check_can_listen(node.config["bind"].split()[0], port, "--cluster-port or --bind")
+        for address in node.config["bind"].split():
+            check_can_listen(address, port, "--cluster-port or --bind")
     except OSError as error:
         raise CommandError(to_bytes(f"ERR {error}")) from None
     node.process.grow()

@@ -28,7 +28,7 @@ from respkv.commands.table import (
 from respkv.errors import CommandError, Discarded, HugeCommand, NotForSubscribers
 from respkv.node.clients.session import CURRENT, UNKNOWN, ClientTracking, Session
 from respkv.node.frontend.multi import Multi, runs_alone
-from respkv.node.node import LOADING_ERROR, Node
+from respkv.node.node import Node
 from respkv.node.pubsub.broker import Subscriptions
 from respkv.node.runtime.loop import Timer
 from respkv.replica.apply.transaction import execute
@@ -234,7 +234,7 @@ class Dispatcher(Session):
         if may_have_changed and not (
             command.flags & NO_AUTH or allowed_without_quorum(command, argv)
         ):
-            raise CommandError(LOADING_ERROR)
+            raise CommandError(self.node.readiness.loading_error)
 
     def _run_monitored(self, command: Command, argv: Argv) -> None:
         """Run one command and report it to MONITOR clients. EXEC reports the queued commands."""

@@ -16,6 +16,13 @@ NO_SECRET: Final = (
     "read and change all data without a password; set the same secret on all nodes with "
     "--cluster-secret or RESPKV_CLUSTER_SECRET"
 )
+OPTIONAL_SECRET: Final = (
+    "cluster-secret-optional is on: anyone who can reach this node's ports can still impersonate a "
+    "node; remove the option once all nodes have the secret"
+)
+PREVIOUS_SECRET: Final = (
+    "this node also accepts cluster-secret-previous; remove it once all nodes have the new secret"
+)
 
 
 def warn_of_appendfsync(config: Config) -> None:
@@ -31,9 +38,16 @@ def warn_of_appendfsync(config: Config) -> None:
 
 
 def warn_of_empty_secret(config: Config, asks_password: bool) -> None:
-    """Warn that peers are not authenticated, except on loopback without a client password."""
+    """Warn that peers are not authenticated, or that a change of the secret is unfinished.
+
+    An empty secret needs no warning on loopback without a client password.
+    """
     if not config["cluster-secret"] and (asks_password or not is_loopback(config)):
         logger.warning(NO_SECRET)
+    if config["cluster-secret"] and config["cluster-secret-optional"]:
+        logger.warning(OPTIONAL_SECRET)
+    if config["cluster-secret-previous"] not in ("", config["cluster-secret"]):
+        logger.warning(PREVIOUS_SECRET)
 
 
 def is_loopback(config: Config) -> bool:

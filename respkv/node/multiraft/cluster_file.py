@@ -6,7 +6,8 @@ The JSON keys, such as "genesis", "register" and "left", are part of the on-disk
 import json
 from typing import Any, Final
 
-from respkv.cluster.initial_cluster import InitialCluster
+from respkv.cluster.initial_cluster import InitialCluster, Member
+from respkv.cluster.locator import MOVED, address_fields, at_address, introduction_at
 from respkv.cluster.replacements import (
     MemberList,
     Replacement,
@@ -18,6 +19,7 @@ from respkv.cluster.topology import Topology, first_topology
 from respkv.cluster.view import is_multi_node
 from respkv.config import Config
 from respkv.entry import DEFAULT_SEMANTICS, SEMANTICS
+from respkv.errors import InvariantViolation
 from respkv.log.damage import ForeignDirectory, LogDamaged, UnknownFormat
 from respkv.log.files import FileSystem, join, replace_file
 
@@ -59,6 +61,7 @@ class Membership:
         self.deleted_replicas: dict[int, DeletedReplicaState] = {}  # by partition
         self.runs: list[Position] = []  # the latest, oldest first; see cluster/runs.py
         self.configured: list[tuple[str, int]] = []  # cluster-peers and cluster-join, as last given
+        self.own_address: dict[str, Any] = {}  # once it has moved; see cluster/locator.py
         self.has_requirepass = False  # when the node last ran
         self._fs = fs
         self._directory = directory
@@ -75,6 +78,39 @@ class Membership:
     def is_shared(self) -> bool:
         """Whether other nodes hold replicas of this node's data."""
         return _has_others(self.initial_cluster, self.topology)
+
+    def stored_topology(self) -> Topology:
+        """Return the newest topology that this member knows."""
+        if self.topology:
+            return Topology.decode(self.topology)
+        if self.initial_cluster is None:
+            raise InvariantViolation("a confirmed membership without an initial cluster")
+        member_list = MemberList(self.initial_cluster, self.replacements)
+        return first_topology(self.initial_cluster, member_list, [])
+
+    def current_topology(self) -> str:
+        """Return `topology` with the addresses that members have moved to since it was decided."""
+        if not self.topology:
+            return ""
+        topology = Topology.decode(self.topology)
+        topology.update_addresses(self.at_current_address)
+        return topology.encode()
+
+    def at_current_address(self, member: Member) -> Member:
+        """Return a member with the address that it has moved to, as far as this node knows."""
+        if member.node_id == self.node_id:
+            return at_address(member, self.own_address)
+        return at_address(member, self.peers.get(member.node_id, {}).get(MOVED))
+
+    def persist_addresses(self, moved: list[Member], configured: list[tuple[str, int]]) -> None:
+        """Persist the new addresses of members, together with the options that led to them."""
+        for member in moved:
+            if member.node_id == self.node_id:
+                self.own_address = address_fields(member)
+            else:
+                known = self.peers.get(member.node_id, {})
+                self.peers[member.node_id] = introduction_at(member, known)
+        self._persist("configured", configured)
 
     def accept(self, initial_cluster: InitialCluster) -> bool:
         """Persist the first initial cluster offered. Return whether this one matches it."""
@@ -204,6 +240,7 @@ class Membership:
             }
             self.runs = decode_positions(fields.get("runs", []))
             self.configured = [(host, port) for host, port in fields.get("configured", [])]
+            self.own_address = fields.get("address", {})
             self.has_requirepass = fields.get("requirepass", False)
             if self.semantics > SEMANTICS:
                 path = join(self._directory, FILE)
@@ -224,6 +261,7 @@ class Membership:
             "register": self.topology,
             "runs": self.runs,
             "configured": self.configured,
+            "address": self.own_address,
             "requirepass": self.has_requirepass,
             "left": {
                 partition: [state.term, state.vote, state.last_term, state.last_index]

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from respkv.cli.probe import probe
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
@@ -225,14 +226,23 @@ def test_nodes_restarted_at_once_are_the_same_cluster(tmp_path: Path) -> None:
             assert local_cluster.at_leader(b"GET", key) == b"kept by " + key
 
 
-def test_a_lone_node_logs_the_missing_peers_and_stops_at_once(tmp_path: Path) -> None:
+def test_a_lone_node_logs_the_missing_peers_and_stops_at_once(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     local_cluster = LocalCluster(tmp_path)
     node, *others = local_cluster.nodes
     try:
         node.launch()
         wait_until(lambda: node.ask(b"GET key").startswith(b"-LOADING "))
         missing = ", ".join(sorted(f"127.0.0.1:{other.port}" for other in others))
-        wait_for_log(node, f"cluster bootstrap is blocked: waiting for {missing}: no answer yet")
+        reason = f"this node waits for its peers: no answer yet from {missing}"
+        wait_for_log(node, f"cluster bootstrap is blocked: {reason}")
+        assert str(node.call("GET", "key")) == f"LOADING {reason}"
+        fields = node.info("respkv")
+        assert (fields["not_ready"], fields["not_ready_detail"]) == ("waiting_for_peers", reason)
+        assert probe("wait-ready", ["--port", str(node.port), "--timeout", "0.5"]) == 1
+        assert capsys.readouterr().err == f"respkv wait-ready: LOADING {reason}\n"
+        assert "bind" not in node.log_text()
         assert node.stop() == 0
     finally:
         local_cluster.__exit__()

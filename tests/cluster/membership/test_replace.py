@@ -14,7 +14,7 @@ from respkv.cluster.view import BUS_PORT_OFFSET
 from tests.cluster.membership.test_bootstrap import is_loading, wait_for_log
 from tests.harness.local_cluster import LocalCluster, LocalNode
 from tests.harness.ports import listening_port
-from tests.harness.wait import wait_until
+from tests.harness.wait import WAIT_TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.system
 
@@ -132,7 +132,7 @@ def test_a_damaged_log_is_refused_with_recovery_instructions(tmp_path: Path) -> 
         assert local_cluster.errors_logged() == []
 
 
-def test_a_replaced_node_that_comes_back_is_refused_for_ever(tmp_path: Path) -> None:
+def test_a_replaced_node_that_comes_back_stops_and_says_why(tmp_path: Path) -> None:
     with LocalCluster(tmp_path) as local_cluster:
         keys = write_keys(local_cluster, "before")
         lost, second, third = local_cluster.nodes
@@ -145,9 +145,12 @@ def test_a_replaced_node_that_comes_back_is_refused_for_ever(tmp_path: Path) -> 
         lost.kill()
         lost.directory.rename(tmp_path / "new")
         (tmp_path / "old").rename(lost.directory)
-        lost.launch()
-        wait_for_log(second, "replaced node id")
-        wait_for_log(lost, "the peer replied 'replaced node id")
+        for _ in range(2):  # the second start needs no peer
+            lost.launch()
+            assert lost.process.wait(WAIT_TIMEOUT_SECONDS) == 1
+            assert f"{old_id}, which was replaced or removed" in lost.log_text().splitlines()[-1]
+        assert lost.log_text().count("reports that this node is no longer a member") == 1
+        assert "replaced node id" in second.log_text() + third.log_text()
         local_cluster.nodes = [second, third]
         local_cluster.wait_ready()
         assert_keys_exist(local_cluster, keys)

@@ -1,0 +1,46 @@
+"""Warns of a membership change that lowers fault tolerance, and asks at a terminal."""
+
+import argparse
+import sys
+
+from respkv.admin.client import Refused
+from respkv.admin.target import Target
+
+
+class Declined(Exception):
+    """The operator did not confirm a change."""
+
+
+def add_yes_option(parser: argparse.ArgumentParser) -> None:
+    """Add --yes to a subcommand that may lower fault tolerance."""
+    parser.add_argument(
+        "--yes", "-y", action="store_true", help="do not ask before lowering fault tolerance"
+    )
+
+
+def confirm_change(target: Target, requests: list[list[str]], is_confirmed: bool) -> list[str]:
+    """Print and return the warnings about requests of one kind, before they are submitted.
+
+    Without a terminal the change goes ahead, as it did in earlier releases.
+
+    Raises:
+        Declined: the operator was asked, and did not answer yes.
+        Unreachable: `target` does not respond.
+    """
+    arguments = [word for request in requests for word in request[1:]]
+    try:
+        reply = target.call_json("RESPKV.MEMBERS", "PREVIEW", requests[0][0], *arguments)
+    except Refused:  # an older release, or a server that will refuse the change too
+        return []
+    warnings: list[str] = reply["warnings"]
+    for warning in warnings:
+        print(f"warning: {warning}", file=sys.stderr)
+    if warnings and not is_confirmed and _has_terminal():
+        print("Continue? [y/N] ", end="", file=sys.stderr, flush=True)
+        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+            raise Declined("nothing was changed; --yes skips the question")
+    return warnings
+
+
+def _has_terminal() -> bool:
+    return all(stream is not None and stream.isatty() for stream in (sys.stdin, sys.stderr))
