@@ -93,9 +93,9 @@ def warn_of_critical_zone(topology: Topology, own_number: int) -> None:
 
 
 def _warn_of_loopback(config: Config, membership: Membership, topology: Topology) -> None:
-    """Warn if a member listens only on loopback, although its peers call it elsewhere."""
+    """Warn if a member listens only on localhost, although its peers call it elsewhere."""
     bound = bound_hosts(config)
-    if not (bound and is_loopback_host(bound[0])):
+    if not bound or not {"127.0.0.1", "::1"}.issuperset(bound):
         return
     members = [membership.at_current_address(each.member) for each in topology.members.values()]
     hosts = {each.node_id: _canonical((each.peer_host or each.host, 0))[0] for each in members}
