@@ -36,7 +36,7 @@ OTHERS = {
         *("progress", "raft", "read_rounds", "ready"),
     ),
     "keyspace/": ("blocked", "packing", "slots", "snapshot_format"),
-    "keyspace/cluster_wide/": ("functions", "users", "versioned"),
+    "keyspace/cluster_wide/": ("functions", "settings", "users", "versioned"),
     "keyspace/packed/": ("forms",),
     "keyspace/rdb/": ("listpack", "primitives", "stream_entries"),
     "keyspace/strings/": ("integers",),

@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import json
 import os
 import signal
 import socket
@@ -11,6 +12,7 @@ import threading
 from respkv.cli.connection_options import add_tls_options, password_from_environment
 from respkv.cli.http_certificates import HttpCertificates
 from respkv.cli.suggestions import parse_options
+from respkv.http.credentials import Credentials
 from respkv.system import system
 
 OPEN_FILES_LIMIT = 1 << 20  # each connection uses a file descriptor
@@ -44,8 +46,10 @@ def http(arguments: list[str]) -> int:
     parser.add_argument("--dev-control", default="", metavar="PATH", help=argparse.SUPPRESS)
     parser.add_argument("--ends-with-input", action="store_true", help=argparse.SUPPRESS)
     options = parse_options(parser, arguments)
+    hashes = os.environ.get("RESPKV_HTTP_PASSWORD_HASHES", "")  # set by a node for its process
+    credentials = Credentials(options.password, hashes.split())
     if options.ends_with_input:
-        threading.Thread(target=_exit_on_stdin_eof, daemon=True).start()
+        threading.Thread(target=_follow_input, args=(credentials,), daemon=True).start()
     host, colon, port = options.node.rpartition(":")
     if not colon or not port.isdigit():
         parser.error(f"invalid --node '{options.node}'; expected HOST:PORT")
@@ -65,7 +69,7 @@ def http(arguments: list[str]) -> int:
     app = create_app(
         host,
         int(port),
-        options.password,
+        credentials,
         is_protected,
         options.dev_control,
         certificates.node_context,
@@ -107,8 +111,11 @@ def http(arguments: list[str]) -> int:
     return 0 if server.started else NOT_STARTED
 
 
-def _exit_on_stdin_eof() -> None:
-    """Shut down when standard input closes, which means that the parent process has exited."""
-    while os.read(0, 4096):
-        pass
+def _follow_input(credentials: Credentials) -> None:
+    """Take new credentials from each line of input; shut down when the parent process has exited."""
+    rest = b""
+    while data := os.read(0, 4096):
+        *lines, rest = (rest + data).split(b"\n")
+        for line in lines:
+            credentials.replace(*json.loads(line))
     os.kill(os.getpid(), signal.SIGTERM)

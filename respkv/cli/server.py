@@ -45,7 +45,7 @@ def parse_arguments(arguments: list[str]) -> Config:
         _, defaults = read_command_line(os.environ.get("RESPKV_DEFAULTS", "").split())
     except ConfigError as error:
         raise ConfigError(f"RESPKV_DEFAULTS: {error}") from None
-    config = read_config(*read_command_line(arguments), defaults)
+    config = read_config(*read_command_line(arguments), defaults, MEMBERSHIP_FILE)
     if is_multi_node(config) and bus_port(config) > PORT_MAX:
         raise ConfigError(
             f"the cluster bus port {bus_port(config)} (port + {BUS_PORT_OFFSET}) is out of range; "

@@ -3,6 +3,8 @@
 from typing import Final
 
 from respkv.commands.table import INTERNAL, WRITE, Argv, command
+from respkv.keyspace.cluster_wide.settings import EDIT, RESET, setting_item
+from respkv.keyspace.cluster_wide.versioned import PUT
 from respkv.keyspace.keyspace import Keyspace
 from respkv.wire.reply import OK
 
@@ -81,6 +83,38 @@ def users(keyspace: Keyspace, argv: Argv) -> str:
     """
     keyspace.users.change(int(argv[1]), argv[2], argv[3:])
     keyspace.command_stats.users_changed()
+    return OK
+
+
+@command(name="RESPKV.CONFIGURE", arity=-4, flags=WRITE | INTERNAL, group="internal")
+def configure(keyspace: Keyspace, argv: Argv) -> str:
+    """Change shared options. Arguments: the version that the sender knew, action, its operands.
+
+    RESET takes names; SET and EDIT take names and values. EDIT skips the options that have changed
+    since that version, so a retry cannot undo a later SET. The new version exceeds the sender's
+    even if a log that was not synced has lost that change, which the nodes still remember.
+    """
+    state, known, action = keyspace.settings, int(argv[1]), argv[2]
+    version = max(state.version, known) + 1
+    if action == RESET:
+        items = [setting_item(name, version, None) for name in argv[3:]]
+    else:
+        items = [
+            setting_item(name, version, value)
+            for name, value in zip(argv[3::2], argv[4::2], strict=True)
+            if action != EDIT or state.changed_at.get(name, 0) <= known
+        ]
+    state.change(version, PUT, items)
+    return OK
+
+
+@command(name="RESPKV.SETTINGS", arity=-3, flags=WRITE | INTERNAL, group="internal")
+def settings(keyspace: Keyspace, argv: Argv) -> str:
+    """Adopt the shared options of partition 0. Arguments: version, operation, its operands.
+
+    See `respkv.keyspace.cluster_wide`.
+    """
+    keyspace.settings.change(int(argv[1]), argv[2], argv[3:])
     return OK
 
 

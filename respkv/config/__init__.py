@@ -8,6 +8,7 @@ here. A value comes from the default, RESPKV_DEFAULTS, the file, the environment
 import os
 import re
 from collections.abc import Callable, Sequence
+from hashlib import sha256
 from typing import Any, Final
 
 from respkv.config.default_user import default_password
@@ -17,7 +18,7 @@ from respkv.config.option import ConfigError, InvalidArgument, Option
 from respkv.config.options import ALIASES, OPTIONS
 from respkv.config.parsers import BufferLimit, shown_address
 from respkv.config.secrets import HIDDEN, SECRETS, read_secret, secret_file
-from respkv.config.tokenizer import quoted_word
+from respkv.config.tokenizer import quoted_word, to_bytes
 from respkv.config.unsupported_directives import REFUSED, module_setting
 
 __all__ = [
@@ -28,6 +29,7 @@ __all__ = [
     "is_directive",
     "option_of",
     "read_config",
+    "text_of",
 ]
 
 
@@ -43,6 +45,19 @@ def is_directive(name: str) -> bool:
     if option_of(name) is not None or name == "user" or name in IGNORED:
         return True
     return (REFUSED.get(name) or module_setting(name)) is not None
+
+
+def text_of(value: Any) -> str:
+    """Return an option's parsed value in CONFIG SET syntax."""
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    if isinstance(value, tuple):
+        return ",".join([shown_address(host, port) for host, port in value])
+    if isinstance(value, dict):
+        return " ".join(
+            f"{class_} {limit.hard} {limit.soft} {limit.seconds}" for class_, limit in value.items()
+        )
+    return str(value)
 
 
 # Characters that are probably a mistake. Redis accepts them as they are, and so does this server.
@@ -67,6 +82,11 @@ class Config:
         self.user_lines: list[Line] = []  # `is_included`: anywhere but in the main file
         self.declares_users = False  # False if the only `user` line just sets a password
         self.given: set[str] = set()  # options that some source has set, even to the default
+        self.given_after_file: set[str] = set()  # those that the environment or a flag has set
+        self.configured: dict[str, str] = {}  # the shared options among them, with their values
+        # The hash of the requirepass that the log holds, or b"" for none, while that is in effect.
+        # The option itself is then empty, unless this node knows the password.
+        self.shared_password: bytes | None = None
         self._warnings: list[str] = []
         self._ignored: dict[str, None] = {}  # ordered set of ignored options to log
         self._reported: set[str] = set()
@@ -108,8 +128,35 @@ class Config:
             value = option.value_of(arguments)
         except ValueError as error:
             raise ConfigError(f"{where}: '{name}': {error}") from None
-        self._store({option: value}, {option: " ".join(arguments)})
+        self._store({option: self._completed(option, value)}, {option: " ".join(arguments)})
         self.given.add(option.name)
+        self.note_configured(option.name)
+
+    def note_configured(self, name: str) -> None:
+        """Record that the next start will read an option's current value from its sources."""
+        if OPTIONS[name].is_shared:
+            self.configured[name] = self.unredacted_text(name)
+
+    @property
+    def password_hash(self) -> bytes:
+        """The SHA-256 of the requirepass in effect, in hexadecimal; empty if there is none."""
+        if self.shared_password is not None:
+            return self.shared_password
+        password = to_bytes(self["requirepass"])
+        return sha256(password).hexdigest().encode() if password else b""
+
+    @property
+    def has_own_password(self) -> bool:
+        """Whether this node has a requirepass of its own, even if a shared one replaces it."""
+        if self.shared_password is None:
+            return bool(self["requirepass"])
+        return bool(self.configured.get("requirepass"))
+
+    @property
+    def not_rewritten(self) -> list[str]:
+        """The options that CONFIG REWRITE leaves alone: hidden secrets, and an unknown password."""
+        is_unknown = bool(self.shared_password) and not self["requirepass"]
+        return [*self.hidden, *["requirepass"] * is_unknown]
 
     @property
     def acl_path(self) -> str:
@@ -175,6 +222,7 @@ class Config:
                 except ConfigError as error:
                     raise ConfigError(f"{name}-file {error}") from None
                 self.hide(name)
+                self.note_configured(name)
 
     def hide(self, name: str) -> None:
         """Keep an option's value out of CONFIG GET, and the option out of CONFIG REWRITE."""
@@ -203,8 +251,8 @@ class Config:
                 why = "a space must separate a directive from its value"
         raise ConfigError(f"{where}: {name!a}: {why}")
 
-    def apply(self, changes: list[tuple[Option, str]]) -> None:
-        """Apply all of these changes or none, with the rules of CONFIG SET.
+    def parse(self, changes: list[tuple[Option, str]]) -> dict[Option, Any]:
+        """Return the values that these changes would set, with the rules of CONFIG SET.
 
         Raises:
             InvalidArgument: an option rejects its value.
@@ -213,42 +261,49 @@ class Config:
         for option, text in changes:
             words = text.split(" ") if option.many and text else [text] * (not option.many)
             try:
-                values[option] = option.value_of(words)
+                values[option] = self._completed(option, option.value_of(words))
             except ValueError as error:
                 raise InvalidArgument(option.name, str(error)) from None
-        self.check_replicas({option.name: value for option, value in values.items()})
-        self._store(values, dict(changes))
+        return values
 
-    def check_replicas(self, changes: dict[str, Any]) -> None:
-        """Check that `min-replicas-to-write` can be satisfied after these changes.
+    def apply(self, changes: list[tuple[Option, str]]) -> None:
+        """Apply all of these changes or none, with the rules of CONFIG SET.
+
+        Raises:
+            InvalidArgument: an option rejects its value.
+        """
+        self._store(self.parse(changes), dict(changes))
+
+    def check_replicas(self, changes: dict[str, Any], voters: int = 0) -> None:
+        """Check that every quorum satisfies `min-replicas-to-write` after these changes.
+
+        `voters` is the number of nodes in replicated mode, and 0 in the other modes.
 
         Raises:
             InvalidArgument: a quorum has fewer replicas than that.
         """
-        values = {**self._values, **changes}
-        others = values["cluster-replication-factor"] // 2 if values["cluster-enabled"] else 0
+        values = {**self._values, **changes} if changes else self._values
+        others = (values["cluster-replication-factor"] if self["cluster-enabled"] else voters) // 2
         if values["min-replicas-max-lag"] and values["min-replicas-to-write"] > others:
-            replicated = (
-                "in replicated mode: every write is already stored on a majority of the nodes"
-            )
-            if values["cluster-enabled"]:
+            reason = "must be 0 in standalone mode, which has no replicas"
+            if voters or self["cluster-enabled"]:
                 reason = (
                     f"must be at most {others}, the number of other nodes that hold a write when "
                     "it is acknowledged"
                 )
-            elif values["cluster-peers"] or values["cluster-join"]:
-                reason = f"must be 0 {replicated}"
-            else:  # only its directory shows whether the server has grown into replicated mode
-                reason = f"must be 0 in standalone mode, which has no replicas, and {replicated}"
             raise InvalidArgument("min-replicas-to-write", reason)
+
+    def _completed(self, option: Option, value: Any) -> Any:
+        """Add the current limits of the client classes that a value does not name."""
+        return {**self._values[option.name], **value} if isinstance(value, dict) else value
 
     def _store(self, values: dict[Option, Any], texts: dict[Option, str]) -> None:
         for option, value in values.items():
             name = option.name
-            if isinstance(value, dict):  # classes that are not named keep their limits
-                value = {**self._values[name], **value}
             self._values[name] = value
             self._texts[name] = texts[option]
+            if name == "requirepass":
+                self.shared_password = None
             if option.is_inert:
                 self._ignored[name] = None
 
@@ -296,17 +351,7 @@ class Config:
 
     def unredacted_text(self, name: str) -> str:
         """Return a directive's value in CONFIG SET syntax, even if it is a hidden secret."""
-        value = self._values[name]
-        if isinstance(value, bool):
-            return "yes" if value else "no"
-        if isinstance(value, tuple):
-            return ",".join([shown_address(host, port) for host, port in value])
-        if isinstance(value, dict):
-            return " ".join(
-                f"{class_} {limit.hard} {limit.soft} {limit.seconds}"
-                for class_, limit in value.items()
-            )
-        return str(value)
+        return text_of(self._values[name])
 
     def line(self, name: str) -> str:
         """Return the configuration file's line that sets an option to its current value."""
@@ -318,11 +363,15 @@ class Config:
 
 
 def read_config(
-    path: str | None, flags: Sequence[Sequence[str]], defaults: Sequence[Sequence[str]] = ()
+    path: str | None,
+    flags: Sequence[Sequence[str]],
+    defaults: Sequence[Sequence[str]] = (),
+    membership_file: str = "",
 ) -> Config:
     """Return the options set by `defaults`, the file, the environment and the command line.
 
     Later ones win. `flags` holds the words of each option on the command line.
+    `membership_file` is the name of the file that a member of a cluster has in its `dir`.
 
     Raises:
         ConfigError: a file cannot be read, or a line or a value is wrong.
@@ -341,6 +390,7 @@ def read_config(
             config.read(line.words, line.where)
             if line.is_included:
                 config.included.add(ALIASES.get(name, name))
+    given_earlier, config.given = config.given, set()
     for option in OPTIONS:
         variable = "RESPKV_" + option.upper().replace("-", "_")
         if variable in os.environ:
@@ -349,10 +399,14 @@ def read_config(
                 config.hide(option)
     for words in flags:
         config.read(list(words), f"option --{words[0]}")
+    config.given_after_file, config.given = config.given, config.given | given_earlier
     config.read_users()
     config.read_secrets()
+    is_member = bool(membership_file) and os.path.exists(f"{config['dir']}/{membership_file}")
     try:
-        config.check_replicas({})
+        # In replicated mode, the options give the number of nodes only until bootstrap.
+        if config["cluster-enabled"] or not (is_member or config["cluster-join"]):
+            config.check_replicas({}, len(config["cluster-peers"]))
     except InvalidArgument as error:
         raise ConfigError(f"{error.name}: {error}") from None
     return config

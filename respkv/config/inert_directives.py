@@ -11,16 +11,35 @@ from typing import Any, Final
 from respkv.config import parsers, unsupported_directives
 from respkv.config.option import Option
 
+# Mutable, and in Redis they describe the data or the clients: see `Option.is_shared`.
+_SHARED: Final = """
+    acl-pubsub-default one-of allchannels|resetchannels = resetchannels
+    active-expire-effort number 1 10 = 1
+    hll-sparse-max-bytes size 0 max = 3000
+    lazyfree-lazy-eviction yes-no = no
+    lazyfree-lazy-expire yes-no = no
+    lazyfree-lazy-server-del yes-no = no
+    lazyfree-lazy-user-del yes-no = no
+    lazyfree-lazy-user-flush yes-no = no
+    list-compress-depth number 0 int32 = 0
+    list-max-listpack-size number int32-min int32 = -2
+    maxmemory-clients size-or-percent = 0
+    maxmemory-eviction-tenacity number 0 100 = 10
+    min-replicas-max-lag number 0 int32 = 10
+    min-replicas-to-write number 0 int32 = 0
+    sanitize-dump-payload one-of no|yes|clients = no
+    stream-node-max-bytes size 0 max = 4096
+    stream-node-max-entries number 0 max = 100
+"""
+
 _MUTABLE: Final = """
     dbfilename dump-file = dump.rdb
-    acl-pubsub-default one-of allchannels|resetchannels = resetchannels
     active-defrag-cycle-max number 1 99 = 25
     active-defrag-cycle-min number 1 99 = 1
     active-defrag-ignore-bytes size 1 max = 104857600
     active-defrag-max-scan-fields number 1 max = 1000
     active-defrag-threshold-lower number 0 1000 = 10
     active-defrag-threshold-upper number 0 1000 = 100
-    active-expire-effort number 1 10 = 1
     activedefrag yes-no = no
     activerehashing yes-no = yes
     aof-disable-auto-gc yes-no = no
@@ -43,23 +62,11 @@ _MUTABLE: Final = """
     crash-log-enabled yes-no = yes
     crash-memcheck-enabled yes-no = yes
     dynamic-hz yes-no = yes
-    hll-sparse-max-bytes size 0 max = 3000
     hz frequency = 10
     ignore-warnings text = ""
     jemalloc-bg-thread yes-no = yes
-    lazyfree-lazy-eviction yes-no = no
-    lazyfree-lazy-expire yes-no = no
-    lazyfree-lazy-server-del yes-no = no
-    lazyfree-lazy-user-del yes-no = no
-    lazyfree-lazy-user-flush yes-no = no
-    list-compress-depth number 0 int32 = 0
-    list-max-listpack-size number int32-min int32 = -2
     masterauth bytes = ""
     masteruser text = ""
-    maxmemory-clients size-or-percent = 0
-    maxmemory-eviction-tenacity number 0 100 = 10
-    min-replicas-max-lag number 0 int32 = 10
-    min-replicas-to-write number 0 int32 = 0
     no-appendfsync-on-rewrite yes-no = no
     oom-score-adj one-of no|yes|relative|absolute = no
     oom-score-adj-values scores = "0 200 800"
@@ -86,13 +93,10 @@ _MUTABLE: Final = """
     replica-priority number 0 int32 = 100
     replica-read-only yes-no = yes
     replica-serve-stale-data yes-no = yes
-    sanitize-dump-payload one-of no|yes|clients = no
     shutdown-on-sigint shutdown = default
     shutdown-on-sigterm shutdown = default
     shutdown-timeout number 0 int32 = 10
     stop-writes-on-bgsave-error yes-no = yes
-    stream-node-max-bytes size 0 max = 4096
-    stream-node-max-entries number 0 max = 100
     tls-session-cache-size number 0 int32 = 20480
     tls-session-cache-timeout number 0 int32 = 300
     tls-session-caching yes-no = yes
@@ -157,12 +161,21 @@ def _kind(words: list[str]) -> Callable[[str], Any]:
 def inert_options() -> list[Option]:
     """Return the parameters as options, without a description for --help."""
     options = []
-    for lines, mutable in ((_MUTABLE, True), (_IMMUTABLE, False)):
+    for lines in (_SHARED, _MUTABLE, _IMMUTABLE):
         for line in lines.strip().splitlines():
             words, default = line.split(" = ")
             name, *kind = words.split()
             many = kind[0] in _MULTI_WORD_KINDS
             options.append(
-                Option(name, default.strip('"'), _kind(kind), mutable, "", is_inert=True, many=many)
+                Option(
+                    name,
+                    default.strip('"'),
+                    _kind(kind),
+                    lines is not _IMMUTABLE,
+                    "",
+                    is_inert=True,
+                    many=many,
+                    is_shared=lines is _SHARED,
+                )
             )
     return options

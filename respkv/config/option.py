@@ -14,6 +14,8 @@ class Option:
     """One configuration option. A ValueError from `parse` becomes the error message.
 
     - `mutable`: CONFIG SET may change the option.
+    - `is_shared`: on a node with peers, CONFIG SET changes it on all nodes, through the log. The
+      value must then be valid on any machine, and it is stored in snapshots and backups.
     - `is_inert`: the value is stored but has no effect.
     - `many`: the option takes any number of words, each passed to `parse` as an argument.
     - `adds`: a repeated line appends to the earlier ones, unless it is empty. For other options the
@@ -30,6 +32,7 @@ class Option:
         is_inert: bool = False,
         many: bool = False,
         adds: bool = False,
+        is_shared: bool = False,
     ) -> None:
         self.name = name
         self.default = default
@@ -39,6 +42,7 @@ class Option:
         self.is_inert = is_inert
         self.many = many
         self.adds = adds
+        self.is_shared = is_shared
 
     def value_of(self, words: list[str]) -> Any:
         """Parse a directive's arguments.

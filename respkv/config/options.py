@@ -55,7 +55,7 @@ _OPTIONS: Final = (
         True,
         "accept only local connections while no password is set",
     ),
-    Option("requirepass", "", str, True, "password of the default user"),
+    Option("requirepass", "", str, True, "password of the default user", is_shared=True),
     Option("requirepass-file", "", parsers.plain, False, "file from which to read requirepass"),
     Option(
         "aclfile",
@@ -70,6 +70,7 @@ _OPTIONS: Final = (
         parsers.number(0, parsers.INT64_MAX),
         True,
         "maximum number of entries in ACL LOG",
+        is_shared=True,
     ),
     Option(
         "dir",
@@ -99,6 +100,7 @@ _OPTIONS: Final = (
         parsers.number(0, parsers.INT32_MAX),
         True,
         "disconnect clients that are idle for this many seconds; 0 disables it",
+        is_shared=True,
     ),
     Option(
         "busy-reply-threshold",
@@ -106,6 +108,7 @@ _OPTIONS: Final = (
         parsers.number(0, parsers.INT64_MAX),
         True,
         "milliseconds a script may run before other clients get BUSY; 0 disables it",
+        is_shared=True,
     ),
     Option(
         "refuse-huge-commands",
@@ -113,6 +116,7 @@ _OPTIONS: Final = (
         parsers.yes_no,
         True,
         "refuse commands that would process more than 20,000 elements without yielding",
+        is_shared=True,
     ),
     Option(
         "tcp-keepalive",
@@ -120,6 +124,7 @@ _OPTIONS: Final = (
         parsers.number(0, parsers.INT32_MAX),
         True,
         "idle seconds before TCP keepalive probes are sent; 0 disables them",
+        is_shared=True,
     ),
     Option(
         "tcp-backlog",
@@ -134,6 +139,7 @@ _OPTIONS: Final = (
         parsers.size(1 << 20, parsers.INT64_MAX),
         True,
         "maximum size of one command argument, in bytes",
+        is_shared=True,
     ),
     Option(
         "client-query-buffer-limit",
@@ -141,6 +147,7 @@ _OPTIONS: Final = (
         parsers.size(1 << 20, parsers.INT64_MAX),
         True,
         "maximum size of a client's query buffer, in bytes",
+        is_shared=True,
     ),
     Option(
         "client-output-buffer-limit",
@@ -150,6 +157,7 @@ _OPTIONS: Final = (
         "disconnect clients whose output buffer exceeds the limit: class, hard limit, soft limit, "
         "seconds",
         many=True,
+        is_shared=True,
     ),
     Option(
         "notify-keyspace-events",
@@ -157,6 +165,7 @@ _OPTIONS: Final = (
         parsers.event_classes,
         True,
         "keyspace notifications to publish, as Redis event flags; empty disables them",
+        is_shared=True,
     ),
     Option(
         "slowlog-log-slower-than",
@@ -165,6 +174,7 @@ _OPTIONS: Final = (
         True,
         "record commands in SLOWLOG that take at least this many microseconds; 0 records all, -1 "
         "none",
+        is_shared=True,
     ),
     Option(
         "slowlog-max-len",
@@ -172,6 +182,7 @@ _OPTIONS: Final = (
         parsers.number(0, parsers.INT64_MAX),
         True,
         "maximum number of entries in SLOWLOG",
+        is_shared=True,
     ),
     Option(
         "latency-monitor-threshold",
@@ -179,6 +190,7 @@ _OPTIONS: Final = (
         parsers.number(0, parsers.INT64_MAX),
         True,
         "record LATENCY events that take at least this many milliseconds; 0 disables it",
+        is_shared=True,
     ),
     Option(
         "latency-tracking",
@@ -186,6 +198,7 @@ _OPTIONS: Final = (
         parsers.yes_no,
         True,
         "track per-command latency for LATENCY HISTOGRAM and INFO latencystats",
+        is_shared=True,
     ),
     Option(
         "latency-tracking-info-percentiles",
@@ -194,6 +207,7 @@ _OPTIONS: Final = (
         True,
         "percentiles to report in INFO latencystats",
         many=True,
+        is_shared=True,
     ),
     Option(
         "snapshot-log-bytes",
@@ -225,6 +239,7 @@ _OPTIONS: Final = (
         parsers.number(0, 1 << 40),
         True,
         "maximum number of keys tracked for CLIENT TRACKING; 0 means no limit",
+        is_shared=True,
     ),
     Option(
         "loglevel",
@@ -272,6 +287,7 @@ _OPTIONS: Final = (
         parsers.size(),
         True,
         "memory limit for the dataset, in bytes; 0 means no limit",
+        is_shared=True,
     ),
     Option(
         "maxmemory-policy",
@@ -279,6 +295,7 @@ _OPTIONS: Final = (
         parsers.one_of(*_POLICIES),
         True,
         "eviction policy that applies when maxmemory is reached",
+        is_shared=True,
     ),
     Option(
         "maxmemory-samples",
@@ -286,6 +303,7 @@ _OPTIONS: Final = (
         parsers.number(1, parsers.INT32_MAX),
         True,
         "number of keys sampled for each eviction",
+        is_shared=True,
     ),
     Option(
         "lfu-log-factor",
@@ -293,6 +311,7 @@ _OPTIONS: Final = (
         parsers.number(0, parsers.INT32_MAX),
         True,
         "logarithmic factor of the LFU counter; higher values make it grow more slowly",
+        is_shared=True,
     ),
     Option(
         "lfu-decay-time",
@@ -300,6 +319,7 @@ _OPTIONS: Final = (
         parsers.number(0, parsers.INT32_MAX),
         True,
         "idle minutes after which a key's LFU counter decreases by one",
+        is_shared=True,
     ),
     Option(
         "enable-debug-command",
@@ -309,14 +329,45 @@ _OPTIONS: Final = (
         "allow the DEBUG command; local allows it for local connections only",
     ),
     Option(
-        "hash-max-listpack-entries", "512", parsers.number(0, parsers.INT64_MAX), True, _ENCODING
+        "hash-max-listpack-entries",
+        "512",
+        parsers.number(0, parsers.INT64_MAX),
+        True,
+        _ENCODING,
+        is_shared=True,
     ),
-    Option("hash-max-listpack-value", "64", parsers.size(0, parsers.INT64_MAX), True, _ENCODING),
-    Option("set-max-intset-entries", "512", parsers.number(0, parsers.INT64_MAX), True, _ENCODING),
     Option(
-        "zset-max-listpack-entries", "128", parsers.number(0, parsers.INT64_MAX), True, _ENCODING
+        "hash-max-listpack-value",
+        "64",
+        parsers.size(0, parsers.INT64_MAX),
+        True,
+        _ENCODING,
+        is_shared=True,
     ),
-    Option("zset-max-listpack-value", "64", parsers.size(0, parsers.INT64_MAX), True, _ENCODING),
+    Option(
+        "set-max-intset-entries",
+        "512",
+        parsers.number(0, parsers.INT64_MAX),
+        True,
+        _ENCODING,
+        is_shared=True,
+    ),
+    Option(
+        "zset-max-listpack-entries",
+        "128",
+        parsers.number(0, parsers.INT64_MAX),
+        True,
+        _ENCODING,
+        is_shared=True,
+    ),
+    Option(
+        "zset-max-listpack-value",
+        "64",
+        parsers.size(0, parsers.INT64_MAX),
+        True,
+        _ENCODING,
+        is_shared=True,
+    ),
     Option(
         "cluster-enabled",
         "no",
@@ -355,6 +406,7 @@ _OPTIONS: Final = (
         parsers.yes_no,
         True,
         "add joining nodes that know cluster-secret automatically, without respkv cluster add",
+        is_shared=True,
     ),
     Option(
         "cluster-move-bytes-per-second",
@@ -489,6 +541,7 @@ _OPTIONS: Final = (
 )
 
 OPTIONS: Final = {option.name: option for option in (*_OPTIONS, *TLS_OPTIONS, *inert_options())}
+SHARED: Final = [name for name, option in OPTIONS.items() if option.is_shared]
 
 # Legacy names that Redis 7.0 accepts → the current name.
 ALIASES: Final = {

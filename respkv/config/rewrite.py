@@ -18,7 +18,8 @@ def rewritten(config: Config, content: bytes, users: list[bytes] | None = None) 
     earlier line. `users`, in ACL LIST format, replace the `user` lines.
     """
     written: list[bytes] = []
-    seen = set(config.hidden)
+    kept = config.not_rewritten
+    seen = set(kept)
     user_lines = [
         to_bytes(" ".join([quoted_word(to_text(word)) for word in user.split()]))
         for user in users or []
@@ -31,7 +32,7 @@ def rewritten(config: Config, content: bytes, users: list[bytes] | None = None) 
         if name == "user" and users is not None:
             written += user_lines
             user_lines = []
-        elif name not in OPTIONS or name in config.hidden:
+        elif name not in OPTIONS or name in kept:
             written.append(line)
         elif name not in seen and name not in config.included:
             seen.add(name)
@@ -50,3 +51,10 @@ def rewritten(config: Config, content: bytes, users: list[bytes] | None = None) 
     if changed and _GENERATED not in written:
         written.append(_GENERATED)
     return b"\n".join([*written, *changed, b""])
+
+
+def note_rewritten(config: Config, content: bytes) -> None:
+    """Record which values the next start will read, now that the file has this content."""
+    names = {words[0].lower() for words in map(line_words, content.split(b"\n")) if words}
+    for name in (names & OPTIONS.keys()) - config.given_after_file - set(config.not_rewritten):
+        config.note_configured(name)

@@ -129,7 +129,7 @@ class ControlHandler:
             "serving": [replica.partition for replica in node.replicas() if replica.serving],
             "reached": reached,
             "refuses_writes": bool(node.write_refusal),
-            "password": node.config["requirepass"],
+            "password": node.users.credentials(follows_acl=False).login,
         }
 
     async def empty(self) -> list[int] | None:
@@ -155,7 +155,7 @@ class ControlHandler:
 
     def _settings(self) -> object:
         node = self._node
-        options = [node.config[name] for name in OPTIONS]
+        options = [*[node.config[name] for name in OPTIONS], node.config.password_hash]
         return options, dict(node.users.rules), node.libraries().pack(), node.sweeps
 
 

@@ -17,6 +17,7 @@ from respkv.http.backend import overview
 from respkv.http.backend.client import Nodes
 from respkv.http.backend.collector import Collector
 from respkv.http.backend.dev_writer import DevWriter
+from respkv.http.credentials import Credentials
 from respkv.http.middleware.kv_fast_path import KvFastPath
 from respkv.http.middleware.limits import Limits
 from respkv.http.middleware.security import AccessGuard
@@ -38,7 +39,7 @@ from respkv.http.routes import (
 def create_app(
     host: str,
     port: int,
-    password: str = "",
+    credentials: Credentials | None = None,
     protected: bool = True,
     dev_control: str = "",
     tls: ssl.SSLContext | None = None,
@@ -48,10 +49,11 @@ def create_app(
     With `tls`, connections to the nodes use TLS. `dev_control` is the control socket of a
     dev-cluster, and enables the `/dev` routes.
     """
+    credentials = credentials or Credentials()
 
     @asynccontextmanager
     async def lifespan(app: FastAPI) -> AsyncIterator[None]:
-        app.state.nodes = Nodes(host, port, password, tls)
+        app.state.nodes = Nodes(host, port, credentials, tls)
         app.state.collector = Collector(app.state.nodes, is_dev=bool(dev_control))
         app.state.dev_control = dev_control
         app.state.dev_writer = DevWriter(app.state.nodes)
@@ -75,7 +77,7 @@ def create_app(
         app.include_router(dev.router)
     app.add_middleware(KvFastPath)
     app.add_middleware(Limits)
-    app.add_middleware(AccessGuard, password=password, protected=protected)
+    app.add_middleware(AccessGuard, credentials=credentials, protected=protected)
     return app
 
 

@@ -16,6 +16,7 @@ from respkv.errors import InvariantViolation, LogTimeBehind
 from respkv.keyspace import packing, snapshot_format
 from respkv.keyspace.blocked import BlockedCall, BlockedCallId, BlockedCalls
 from respkv.keyspace.cluster_wide.functions import Libraries
+from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.keyspace.command_stats import CommandStats
 from respkv.keyspace.database import Database
@@ -110,6 +111,7 @@ class Keyspace:
         self.blocked: BlockedCalls = BlockedCalls()
         self.libraries: Libraries = Libraries()  # function libraries
         self.users: Users = Users()
+        self.settings: Settings = Settings()
         self.user: bytes = b""  # ACL user that a script runs as; empty: unrestricted
         self._blocked_keys: dict[tuple[int, bytes], dict[BlockedCallId, BlockedCall]] = (
             self.blocked.by_key
@@ -738,7 +740,7 @@ class Keyspace:
             yield snapshot_format.clock_offset(self.clock_offset_ms)
         if self.blocked.by_id:
             yield self.blocked.dump()
-        for state in (self.libraries, self.users):
+        for state in (self.libraries, self.users, self.settings):
             if state.version:
                 yield from snapshot_format.in_parts(state.dump(), snapshot_format.PART_BYTES)
 
@@ -772,6 +774,8 @@ class Keyspace:
                     keyspace.libraries.load(joined)
                 elif joined[:1] == b"U":
                     keyspace.users.load(joined)
+                elif joined[:1] == b"G":
+                    keyspace.settings.load(joined)
                 else:
                     reader.read(joined)
             yield len(chunk)

@@ -5,7 +5,7 @@ and is None in standalone mode.
 """
 
 from collections.abc import Callable
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from respkv.cluster.view import ClusterView
 from respkv.commands.table import Command
@@ -13,6 +13,7 @@ from respkv.keyspace.keyspace import Keyspace
 from respkv.node.clients.session import Session
 from respkv.replica.replica import Replica
 from respkv.replica.snapshots.manager import SnapshotManager
+from respkv.wire.reply import Reply
 from respkv.wire.run import Argv
 
 
@@ -106,6 +107,15 @@ class PublishCounters:
         self.dropped = dropped
 
 
+class SettingsChange(NamedTuple):
+    """A change of shared options that waits to be committed."""
+
+    # Called once a leader is known. Returns the command to log, or [], or raises CommandError.
+    prepare: Callable[[], Argv]
+    done: Callable[[Reply], None]  # receives OK, an error, or None if the outcome is unknown
+    password: str = ""  # the new requirepass, which reachable nodes get outside the log
+
+
 class ClusterService(Protocol):
     """The cluster state and operations of a running node, in replicated or cluster mode."""
 
@@ -122,6 +132,13 @@ class ClusterService(Protocol):
     @property
     def publications(self) -> PublishCounters:
         """The counters of PUBLISH messages exchanged with peers since startup."""
+
+    @property
+    def shares_settings(self) -> bool:
+        """Whether CONFIG SET goes through the log: false only before `respkv cluster upgrade`."""
+
+    def change_settings(self, change: SettingsChange) -> None:
+        """Commit a change of shared options for all nodes. The node must have finished loading."""
 
     def transfer(self, partition: int, to: int, forced: bool) -> None:
         """Start a leadership transfer of a partition to node `to`, and return at once.

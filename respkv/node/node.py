@@ -43,6 +43,7 @@ from respkv.node.runtime.alarms import Alarms
 from respkv.node.runtime.asyncio_runtime import NodeRuntime
 from respkv.node.runtime.loop import Loop, Timer
 from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
+from respkv.node.shared_settings import SharedSettings
 from respkv.node.stats.errorstats import error_name
 from respkv.node.stats.monitor import Monitors
 from respkv.node.stats.readiness import Readiness
@@ -166,7 +167,10 @@ class Node:
             self.change_users,
             process.persist_users,
             self.close_soon,
-            self.update_guard,
+            self._users_changed,
+        )
+        self.settings = SharedSettings(
+            config, self.replicas, process.persist_settings, self._settings_changed
         )
         self._barrier_command = internal_command(b"RESPKV.USERS").with_handler(_read_nothing)
         self.command_stats.on_script_denied = self.users.log_script_denial
@@ -262,6 +266,15 @@ class Node:
         self.guarded = (
             self.loading or self.users.acl_unverified or self.pause.active or len(self.monitors) > 0
         )
+
+    def _users_changed(self) -> None:
+        self.update_guard()
+        self.process.on_users_changed()
+
+    def _settings_changed(self, has_new_password: bool) -> None:
+        self.config_changed()
+        if has_new_password:
+            self.users.close_stale_logins()
 
     def _monitors_changed(self) -> None:
         self.command_stats.on_script_call = (

@@ -20,12 +20,13 @@ from respkv.errors import LogFailed
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.apply_marks import ApplyMarks
 from respkv.log.damage import LogDamaged, MemberDamaged
-from respkv.log.files import FileSystem
+from respkv.log.files import FileSystem, join, replace_file
 from respkv.log.script_mark import IN_SERVER, ScriptMark
 from respkv.log.wal import SEGMENT_BYTES, Wal
 from respkv.network.acceptor import SocketAcceptor
 from respkv.network.listener import listen_at_path
 from respkv.node.acl.files import UsersFile
+from respkv.node.acl.hash_logins import Credentials
 from respkv.node.backup.service import BackupService
 from respkv.node.cluster.coordinator import ClusterCoordinator
 from respkv.node.cluster_service import Standalone
@@ -49,6 +50,7 @@ from respkv.node.runtime.legacy_script_warning import warn_at_start
 from respkv.node.runtime.no_peers import NoPeers
 from respkv.node.runtime.packer import keep_packing
 from respkv.node.runtime.snapshot_scheduler import SnapshotScheduler
+from respkv.node.shared_settings import FILE as SETTINGS_FILE
 from respkv.replica.legacy.script_marks import ScriptMarks
 from respkv.replica.log_writer import LogWriter
 from respkv.replica.recovery import recovering_replica
@@ -102,7 +104,7 @@ class Process:
         self._log_open = False
         self._unix_server: SocketAcceptor | None = None
         self._supervisor = ServiceManager(config)
-        self._http = HttpProcess(config)
+        self._http = HttpProcess(config, self._http_credentials)
         self._stopping = asyncio.Event()
         self._tasks: set[asyncio.Task[None]] = set()
         self._loop = asyncio.get_running_loop()
@@ -123,6 +125,7 @@ class Process:
         self.node = node = Node(
             config, self, self._loop, self._runtime, secrets.token_hex(20), time.perf_counter
         )
+        node.users.hash_logins.use_token(secrets.token_hex(32))
         self._ports = ClientPorts(self._connection, config, node.certificates.tls_server)
         node.backups = BackupService(config, fs, self._directory, self._runtime, node.replicas)
         node.snapshots = SnapshotScheduler(
@@ -191,6 +194,25 @@ class Process:
     def persist_users(self, rules: dict[bytes, bytes]) -> None:
         """Store the users' rules for the next start."""
         self._users_file.write(rules)
+
+    def stored_settings(self) -> bytes:
+        """Return the shared options that the previous run has stored, or b""."""
+        if SETTINGS_FILE not in self._fs.names(self._directory):
+            return b""
+        with contextlib.closing(self._fs.open(join(self._directory, SETTINGS_FILE))) as file:
+            return file.read_at(0, file.size())
+
+    def persist_settings(self, content: bytes) -> None:
+        """Store the shared options for the next start."""
+        replace_file(self._fs, self._directory, SETTINGS_FILE, content)
+
+    def on_users_changed(self) -> None:
+        """Give the HTTP process the current passwords."""
+        self._http.changed()
+
+    def _http_credentials(self) -> Credentials:
+        cluster = self._cluster
+        return self.node.users.credentials(cluster is not None and cluster.shares_settings)
 
     def answer_sentinel(self, argv: Argv, client_endpoint: ClientEndpoint) -> Reply:
         """Answer a SENTINEL command that arrived on a client port."""

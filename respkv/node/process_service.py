@@ -34,6 +34,19 @@ class ProcessService(Protocol):
             OSError: the file cannot be written.
         """
 
+    def stored_settings(self) -> bytes:
+        """Return what `persist_settings` stored last, or b""."""
+
+    def persist_settings(self, content: bytes) -> None:
+        """Store the node's shared options for the next start.
+
+        Raises:
+            OSError: the file cannot be written.
+        """
+
+    def on_users_changed(self) -> None:
+        """Give the HTTP process the current passwords."""
+
     def answer_sentinel(self, argv: Argv, client_endpoint: ClientEndpoint) -> Reply:
         """Answer a SENTINEL command, with the addresses that suit `client_endpoint`."""
 

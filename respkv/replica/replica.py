@@ -21,6 +21,7 @@ from respkv.errors import (
     NotReady,
 )
 from respkv.keyspace.cluster_wide.functions import Libraries
+from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.keyspace.keyspace import Keyspace
 from respkv.log.apply_marks import APPLIED, APPLYING, COMMITTED, DIVERGED
 from respkv.replica.apply.poison_entries import PoisonEntries
@@ -381,6 +382,11 @@ class Replica(WritePath):
     def committed_libraries(self) -> Libraries:
         """The function libraries, without changes that are not committed."""
         return self._executor.libraries_before_run if self.is_ahead else self.keyspace.libraries
+
+    @property
+    def committed_settings(self) -> Settings:
+        """The shared options, without changes that are not committed."""
+        return self._executor.settings_before_run if self.is_ahead else self.keyspace.settings
 
     @property
     def script_has_written(self) -> bool:

@@ -85,6 +85,17 @@ class SimulatedProcess:
     def persist_users(self, rules: dict[bytes, bytes]) -> None:
         """Do nothing: a simulated node accepts no clients until it has loaded its log."""
 
+    def stored_settings(self) -> bytes:
+        """Return what an earlier process of this host has stored."""
+        return self._host.stored_settings
+
+    def persist_settings(self, content: bytes) -> None:
+        """Store the shared options in the host, where they survive a restart."""
+        self._host.stored_settings = content
+
+    def on_users_changed(self) -> None:
+        """Do nothing: there is no HTTP process."""
+
     def answer_sentinel(self, argv: Argv, client_endpoint: ClientEndpoint) -> Reply:
         """Fail: a simulated node has no Sentinel."""
         raise NotImplementedError("Sentinel is not simulated")
@@ -117,6 +128,7 @@ class Host(Runtime):
         self.config = Config()
         for name, value in {**options, "port": f"{PORT_BASE + number}"}.items():
             self.config.set(name, value, "simulation")
+        self.stored_settings = b""
         self.wal: Wal
         self.apply_marks: ApplyMarks
         self.log_writer: LogWriter

@@ -43,8 +43,7 @@ def test_sentinel_clients_find_the_master_and_its_successor(tmp_path: Path) -> N
     for node, port in zip(server.nodes, ports, strict=True):
         node.options += ("--sentinel-port", str(port))
     with server:
-        for client in server.clients:
-            client.config_set("requirepass", "secret")
+        server.clients[0].config_set("requirepass", "secret")
         sentinel = Sentinel([("127.0.0.1", port) for port in ports], socket_timeout=5)
         master = sentinel.master_for("mymaster", password="secret")
 

@@ -93,7 +93,8 @@ def test_lines_that_redis_refuses_are_refused_with_file_and_line_number(
         (b"loadmodule /x.so", "remove this line if nothing needs them"),
         (b"search.timeout 5", "remove this line if nothing needs them"),
         (b"min-replicas-to-write 1", "must be 0 in standalone mode"),
-        (b"min-replicas-to-write 1\ncluster-peers a:1", "must be 0 in replicated mode: every"),
+        (b"min-replicas-to-write 1\ncluster-peers a:1", "must be at most 0"),
+        (b"min-replicas-to-write 2\ncluster-peers a:1 b:1 c:1", "must be at most 1"),
         (
             b"min-replicas-to-write 2\ncluster-enabled yes",
             "must be at most 1, the number of other nodes",
@@ -114,6 +115,12 @@ def test_disabled_safety_directives_are_accepted(tmp_path: Path) -> None:
     )
     assert config["requirepass"] == ""
     assert config.pop_warnings() == []
+
+
+@pytest.mark.parametrize("nodes", [b"cluster-peers a:1 b:1 c:1", b"cluster-join a:1"])
+def test_min_replicas_that_a_quorum_gives_is_accepted(tmp_path: Path, nodes: bytes) -> None:
+    config = read(tmp_path, b"min-replicas-to-write 1\nmin-replicas-max-lag 10\n" + nodes)
+    assert config["min-replicas-to-write"] == 1
 
 
 def test_password_of_the_default_user_is_enforced(tmp_path: Path) -> None:

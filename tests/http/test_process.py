@@ -61,10 +61,10 @@ def test_the_http_process_follows_the_servers_configuration_and_exits_with_it(tm
 def test_the_server_survives_when_its_http_process_cannot_start(tmp_path):
     port = listening_port()
     with (
-        ServerProcess(tmp_path / "data", "--http-port", str(port)) as server,
+        ServerProcess(tmp_path / "data") as server,
         redis.Redis(port=server.port) as client,
     ):
-        client.config_set("requirepass", "no environment takes\0this")
+        client.config_set("requirepass", "no environment takes\0this", "http-port", port)
         wait_until(lambda: "cannot be started" in server.log.read_text(), server.log.read_text)
         client.config_set("requirepass", "secret")
         wait_until(lambda: status_at(port, password="secret") == 200, server.log.read_text)

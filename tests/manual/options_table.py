@@ -57,7 +57,9 @@ PATH_SUFFIXES: Final = ("file", "dir")
 REFUSED_VALUES: Final = {
     "min-replicas-to-write": (
         "a value above the number of followers that hold every acknowledged write anyway: half of "
-        "`cluster-replication-factor`, rounded down, in cluster mode, and 0 in the other modes"
+        "`cluster-replication-factor`, rounded down, in cluster mode; half of the nodes, rounded "
+        "down, in replicated mode; 0 in standalone mode. A member that restarts in replicated mode "
+        "raises the alarm `min_replicas` instead"
     ),
     "replicaof": "any value except `no one`: nodes replicate with Raft (`cluster-peers`)",
 }
@@ -90,8 +92,9 @@ def values_of(option: Option) -> str:
 
 
 def _settings(option: Option) -> str:
-    """Return two cells: the default, and whether CONFIG SET can change the option."""
-    return f"{option.default or 'none'} | {'yes' if option.mutable else 'no'}"
+    """Return two cells: the default, and where CONFIG SET changes the option."""
+    scope = "all nodes" if option.is_shared else "this node"
+    return f"{option.default or 'none'} | {scope if option.mutable else 'no'}"
 
 
 def _names(names: list[str]) -> str:

@@ -17,6 +17,7 @@ from tests.planted_bugs import (
     rollback,
     scripts,
     security,
+    settings,
 )
 
 BUGS = [
@@ -33,4 +34,5 @@ BUGS = [
     *security.BUGS,
     *memory.BUGS,
     *backup.BUGS,
+    *settings.BUGS,
 ]

@@ -30,7 +30,7 @@ BUGS = [
     PlantedBug(
         "node joins without the password",
         "cluster/authentication.py",
-        [("theirs == REQUIREPASS and own in (OPEN, OPEN_BY_FILE)", "False")],
+        [("(theirs, own) in _OPENING", "False")],
         test="tests/cluster/security/test_passwords.py::"
         "test_a_node_cannot_ask_to_join_until_it_has_a_password",
     ),

@@ -10,6 +10,7 @@ from respkv.backup.history.source import PartitionHistory
 from respkv.commands.table import INTERNAL, SCRIPT, WRITE, keys_of, lookup, resolve_logged
 from respkv.entry import COMMANDS, FORWARDED, Entry
 from respkv.errors import CommandError
+from respkv.keyspace.cluster_wide.settings import EDIT, RESET, SET
 from respkv.keyspace.cluster_wide.versioned import ALL, DROP, PUT
 from respkv.replica.principal import PRINCIPAL_COMMAND
 from respkv.replica.protocol.forward import commands_of
@@ -18,10 +19,15 @@ from respkv.wire.run import Argv, encode_command
 
 FLUSHES: Final = (b"FLUSHALL", b"FLUSHDB")
 # The internal commands that are shown, and their names. Their arguments may hold password hashes.
-_SHOWN_AS: Final = {b"RESPKV.USERS": b"ACL", b"RESPKV.LIBRARIES": b"FUNCTION"}
+_SHOWN_AS: Final = {
+    b"RESPKV.USERS": b"ACL",
+    b"RESPKV.LIBRARIES": b"FUNCTION",
+    b"RESPKV.CONFIGURE": b"CONFIG",
+}
 _SUBCOMMANDS: Final = {
     b"ACL": {PUT: b"SETUSER", DROP: b"DELUSER", ALL: b"LOAD"},
     b"FUNCTION": {PUT: b"LOAD", DROP: b"DELETE", ALL: b"FLUSH|RESTORE"},
+    b"CONFIG": {SET: b"SET", EDIT: b"SET", RESET: b"RESET"},
 }
 
 

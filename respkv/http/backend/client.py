@@ -32,6 +32,7 @@ from respkv.cluster.info_parser import parse_cluster_nodes
 from respkv.cluster.view import first_slot
 from respkv.commands.table import keys_of, resolve
 from respkv.errors import CommandError
+from respkv.http.credentials import Credentials
 from respkv.http.problems import Problem, unavailable, unknown_outcome
 from respkv.keyspace.slots import SLOTS, slot_of
 
@@ -62,8 +63,11 @@ class OutcomeAwareConnection(Connection):
 
     _is_connecting = False
 
-    def __init__(self, *, tls: "ssl.SSLContext | None" = None, **options: Any) -> None:
+    def __init__(
+        self, *, credentials: Credentials, tls: "ssl.SSLContext | None" = None, **options: Any
+    ) -> None:
         super().__init__(**options)
+        self._credentials = credentials
         self._tls = tls
 
     def _connection_arguments(self) -> dict[str, Any]:
@@ -72,6 +76,7 @@ class OutcomeAwareConnection(Connection):
 
     async def connect(self) -> None:
         """Connect and perform the handshake."""
+        self.password = self._credentials.login or None
         self._is_connecting = True
         try:
             await super().connect()  # type: ignore[no-untyped-call]
@@ -110,11 +115,11 @@ class Nodes:
     """
 
     def __init__(
-        self, host: str, port: int, password: str, tls: "ssl.SSLContext | None" = None
+        self, host: str, port: int, credentials: Credentials, tls: "ssl.SSLContext | None" = None
     ) -> None:
         self.host = host
         self.port = port
-        self.password = password
+        self.credentials = credentials
         self.tls = tls  # None: plain TCP
         self.is_cluster = False
         self._clients: dict[Address, Redis] = {}
@@ -300,7 +305,7 @@ class Nodes:
                 timeout=RETRY_SECONDS,
                 host=address[0],
                 port=address[1],
-                password=self.password or None,
+                credentials=self.credentials,
                 tls=self.tls,
                 socket_timeout=REPLY_TIMEOUT_SECONDS,
                 socket_connect_timeout=CONNECT_SECONDS,

@@ -1,15 +1,16 @@
 """Access control: password authentication, protected mode, CSRF and DNS rebinding protection."""
 
+import asyncio
 import base64
 import binascii
-import hmac
 import ipaddress
 import re
-from typing import Final
+from typing import Any, Final
 
 from starlette.requests import Request
 from starlette.types import ASGIApp, Receive, Scope, Send
 
+from respkv.http.credentials import Credentials, hash_password
 from respkv.http.problems import Problem, refuse
 
 PUBLIC_PATHS: Final = ("/health/",)  # load balancers and kubelets send no password
@@ -20,25 +21,38 @@ _PORT: Final = re.compile(r":[0-9]*$")
 class AccessGuard:
     """ASGI middleware that applies the access checks to every route except the health probes."""
 
-    def __init__(self, app: ASGIApp, password: str, protected: bool) -> None:
+    def __init__(self, app: ASGIApp, credentials: Credentials, protected: bool) -> None:
         self._app = app
-        self._password = password.encode()
+        self._credentials = credentials
         self._protected = protected
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Pass the request on, or refuse it with 401 or 403."""
-        if scope["type"] == "http" and not scope["path"].startswith(PUBLIC_PATHS):
+        if scope["type"] != "http" or scope["path"].startswith(PUBLIC_PATHS):
+            await self._app(scope, receive, send)
+            return
+        request, credentials = Request(scope), self._credentials
+        password = _password_of(request)
+        hashed = hash_password(password) if password else ""
+        task: Any = asyncio.current_task()
+        credentials.requests[task] = hashed  # before the check, which a change may overtake
+        try:
             try:
-                self._check(Request(scope))
+                self._check(request, hashed)
             except Problem as problem:
                 await refuse(problem, scope, receive, send)
-                return
-        await self._app(scope, receive, send)
+            else:
+                await self._app(scope, receive, send)
+        except asyncio.CancelledError:
+            if credentials.accepts(hashed):  # otherwise `Credentials.replace` has ended it
+                raise
+        finally:
+            del credentials.requests[task]
 
-    def _check(self, request: Request) -> None:
+    def _check(self, request: Request, hashed: str) -> None:
         _refuse_cross_site(request)
-        if self._password:
-            if not hmac.compare_digest(_password_of(request), self._password):
+        if self._credentials.hashes:
+            if not self._credentials.accepts(hashed):
                 raise Problem(
                     401,
                     "Send the node's password with Basic (any user name) or Bearer authentication",

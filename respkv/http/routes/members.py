@@ -420,7 +420,7 @@ async def _target(request: Request) -> Target:
     own = (nodes.host, nodes.port)
     up = [(row["host"], row["port"]) for row in (await collector.latest())["nodes"] if row["up"]]
     host, port = own if own in up or not up else up[0]
-    return Target(host, port, nodes.password, tls=nodes.tls)
+    return Target(host, port, nodes.credentials.login, tls=nodes.tls)
 
 
 def _accept_if_pending(response: Response, is_done: bool) -> None:

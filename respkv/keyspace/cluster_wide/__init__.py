@@ -1,1 +1,1 @@
-"""State that all partitions share: ACL users and function libraries."""
+"""State that all partitions share: ACL users, function libraries and settings."""

@@ -16,7 +16,7 @@ from respkv.acl.file import AclFile
 from respkv.acl.sort_patterns import sort_denial
 from respkv.acl.user import DEFAULT, User, hash_of, user_of
 from respkv.acl.without_quorum import allowed_without_quorum
-from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS
+from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS, SHARED
 from respkv.commands.table import NO_AUTH, SCRIPT, Argv, Command, resolve
 from respkv.config import Config, ConfigError
 from respkv.config.tokenizer import to_bytes
@@ -24,6 +24,7 @@ from respkv.errors import CommandError
 from respkv.keyspace.cluster_wide.users import Users
 from respkv.node.acl.acl_log import PASSWORD, AclLog, AclLogEntry
 from respkv.node.acl.files import declared_users
+from respkv.node.acl.hash_logins import Credentials, HashLogins
 from respkv.node.clients.client_info import describe
 from respkv.node.clients.internal_client import InternalClient
 from respkv.node.clients.session import CURRENT, UNKNOWN, UNSURE, Session
@@ -84,7 +85,7 @@ class AccessControl:
         change: Callable[[Argv, Client], None],
         persist: Callable[[dict[bytes, bytes]], None],
         close: Callable[[Session], None],
-        on_unverified_changed: Callable[[], None],
+        on_changed: Callable[[], None],
     ) -> None:
         """`confirm` calls back once a local replica has applied everything committed so far.
 
@@ -92,8 +93,9 @@ class AccessControl:
         """
         self.rules: dict[bytes, bytes] = {}
         self.log = AclLog()
+        self.hash_logins = HashLogins()
         self.acl_unverified = False  # `rules` not yet checked against the log: even `default` waits
-        # The ACL version that `_synchronize` confirmed last, or -1 if it has had work since. Until
+        # The ACL version that `synchronize` confirmed last, or -1 if it has had work since. Until
         # a replica applies a newer version, a replica that is current confirms it again.
         self.confirmed_version = -1
         self._marker = b""
@@ -116,7 +118,7 @@ class AccessControl:
         self._confirm_acl = confirm
         self._change = change
         self._persist = persist
-        self._on_unverified_changed = on_unverified_changed
+        self._on_changed = on_changed
         self._close = close
 
     # --- users -------------------------------------------------------------------------------
@@ -129,8 +131,8 @@ class AccessControl:
         """Return a user's rules; until changed, `default` has requirepass and all permissions."""
         rules = self.rules.get(name)
         if rules is None and name == DEFAULT:
-            password = to_bytes(self._config["requirepass"])
-            first = b"#" + hash_of(password) if password else b"nopass"
+            hashed = self._config.password_hash
+            first = b"#" + hashed if hashed else b"nopass"
             return b"on %b %b" % (first, ALL_PERMISSIONS)
         return rules
 
@@ -147,14 +149,30 @@ class AccessControl:
     def requires_password(self) -> bool:
         """Whether clients must authenticate before they can run commands."""
         if DEFAULT not in self.rules:
-            return bool(self._config["requirepass"])
+            return bool(self._config["requirepass"] or self._config.shared_password)
         return not user_of(self.rules[DEFAULT]).is_open
 
     def authentication(self) -> bytes:
         """Return how this node authenticates `default`; see `cluster/authentication.py`."""
-        if self.requires_password:
-            return ACL if DEFAULT in self.rules else REQUIREPASS
-        return OPEN if self._file is None else OPEN_BY_FILE
+        if not self.requires_password:
+            return OPEN if self._file is None else OPEN_BY_FILE
+        if DEFAULT in self.rules:
+            return ACL
+        return SHARED if self._config.shared_password else REQUIREPASS
+
+    def credentials(self, follows_acl: bool) -> Credentials:
+        """Return the credentials of the HTTP process: by default, those of requirepass.
+
+        With `follows_acl`, the passwords in the rules of `default` take their place.
+        """
+        password: str = self._config["requirepass"]
+        hashed = self._config.password_hash
+        hashes = [hashed.decode()] if hashed else []
+        if follows_acl and DEFAULT in self.rules:
+            hashes = [each.decode() for each in user_of(self.rules[DEFAULT]).passwords] or hashes
+        if not hashes or (password and hashed.decode() in hashes):
+            return Credentials(password, hashes)
+        return Credentials(self.hash_logins.login_for(hashes[0]), hashes)
 
     def assign_default_user(self, client: Session) -> None:
         """Assign the user `default` to a new or reset client."""
@@ -230,7 +248,7 @@ class AccessControl:
         users = self.newest()
         if users is not None and users.is_known_file(file.digest, is_edited):
             self.record_file(file.digest)
-            self._synchronize(done)
+            self.synchronize(done)
             return
 
         def answered(reply: Reply) -> None:
@@ -251,7 +269,7 @@ class AccessControl:
             )
             self.record_file(file.digest)
             for each in waiting:
-                self._synchronize(each)
+                self.synchronize(each)
 
         def soon(reply: Reply) -> None:
             self._loop.call_soon(lambda: answered(reply))
@@ -305,7 +323,7 @@ class AccessControl:
         self._version, self._loads = users.version, users.loads
         self._is_persisted = self._is_persisted and before == self.rules and not self.acl_unverified
         self.acl_unverified = False
-        self._on_unverified_changed()
+        self._on_changed()
         for client in list(self._clients.values()):
             name = client.user_name
             user = self.find(name)
@@ -324,8 +342,8 @@ class AccessControl:
             self._warn_of_requirepass()
 
     def _warn_of_requirepass(self) -> None:
-        password, default = self._config["requirepass"], self.find(DEFAULT)
-        if password and default and hash_of(to_bytes(password)) not in default.passwords:
+        hashed, default = self._config.password_hash, self.find(DEFAULT)
+        if hashed and default and hashed not in default.passwords:
             logger.warning("requirepass has no effect: the user default has its own ACL rules")
 
     def _has_stale_login(self, client: Session) -> bool:
@@ -344,6 +362,13 @@ class AccessControl:
         """Close HTTP connections whose password CONFIG SET requirepass has invalidated."""
         for client in list(self._clients.values()):
             self.close_outdated_http(client)
+
+    def close_stale_logins(self) -> None:
+        """Close the clients whose login does not survive a change of the shared requirepass."""
+        for client in list(self._clients.values()):
+            if not client.changes_users and self._has_stale_login(client):
+                client.switch_user(self._principal(client.user_name), User())
+                self._close(client)
 
     def close_outdated_http(self, client: Session) -> None:
         """Close a connection of the HTTP server if its credentials are no longer valid.
@@ -369,16 +394,16 @@ class AccessControl:
 
     def refresh(self, then: Callable[[], None]) -> None:
         """Load all committed ACL changes, then call `then`."""
-        self._synchronize(lambda _: then())
+        self.synchronize(lambda _: then())
 
-    def _synchronize(self, done: Callable[[bool], None]) -> None:
+    def synchronize(self, done: Callable[[bool], None]) -> None:
         """Load all ACL changes; `done` gets whether a leader has confirmed that none is missing."""
         file, logins = self._file, self._logins
 
         def confirmed(are_current: bool) -> None:
             if are_current and file is not None:
                 self._loop.call_soon(
-                    lambda: self._load_file(file, done) if self._file else self._synchronize(done)
+                    lambda: self._load_file(file, done) if self._file else self.synchronize(done)
                 )
                 return
             self._awaits_data = self._awaits_data and not are_current
@@ -402,7 +427,7 @@ class AccessControl:
             if waits:
                 self._loop.call_soon(client.resume)
 
-        self._synchronize(confirmed)
+        self.synchronize(confirmed)
         waits = client.acl_state == UNKNOWN
         return waits
 
@@ -410,7 +435,8 @@ class AccessControl:
 
     def authenticate(self, client: Session, name: bytes, password: bytes, command: bytes) -> bool:
         """Log a client in as a user; return False if the credentials are wrong."""
-        user, hashed = self.find(name), hash_of(password)
+        user = self.find(name)
+        hashed = self.hash_logins.password_hash(password) if name == DEFAULT else hash_of(password)
         if user is None or not user.accepts(hashed):
             self.log_denial(client, PASSWORD, b"toplevel", command, name)
             return False

@@ -42,12 +42,18 @@ from respkv.node.cluster.bootstrap import run_bootstrap
 from respkv.node.cluster.clock_monitor import ClockMonitor
 from respkv.node.cluster.early_replacement import EarlyReplacement
 from respkv.node.cluster.health_monitor import HealthMonitor
-from respkv.node.cluster.member_options import check_options, check_password, warn_of_critical_zone
+from respkv.node.cluster.member_options import (
+    check_min_replicas,
+    check_options,
+    check_password,
+    warn_of_critical_zone,
+)
 from respkv.node.cluster.metadata_group import MetadataGroup
 from respkv.node.cluster.rebalancer import Rebalancer
 from respkv.node.cluster.rollback_guard import REPORT, RollbackGuard
+from respkv.node.cluster.settings_sync import SETTINGS_SEMANTICS, SettingsSync
 from respkv.node.cluster.version_gate import VERSION_INFO, VersionGate
-from respkv.node.cluster_service import Follower, Link, PublishCounters
+from respkv.node.cluster_service import Follower, Link, PublishCounters, SettingsChange
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.multiraft.leadership_transfer import LeadershipTransfer
 from respkv.node.multiraft.partitions import Partitions
@@ -82,6 +88,7 @@ class ClusterCoordinator:
     rebalancer: Rebalancer
     metadata: MetadataGroup
     health: HealthMonitor
+    _settings_sync: SettingsSync
 
     def __init__(
         self, node: Node, fs: FileSystem, directory: str, adopt: Callable[[Replica], None]
@@ -109,6 +116,7 @@ class ClusterCoordinator:
         view.nodes[1] = NodeInfo(self.membership.node_id, "", node.config["port"])
         self._set_view(view)
         node.mode = self
+        node.settings.load(node.process.stored_settings() if self.membership.is_confirmed else b"")
 
     def _set_view(self, view: ClusterView) -> None:
         self.view = view
@@ -214,7 +222,7 @@ class ClusterCoordinator:
             "starts": self.membership.starts,
             "run_id": self.membership.run_id,
             "runs": self.membership.runs,
-            "requirepass": bool(self.node.config["requirepass"]),
+            "requirepass": self.node.config.has_own_password,
             **VERSION_INFO,
         }
         set_addresses(self.view.own, self.members()[self.view.own_number], peer_info)
@@ -225,7 +233,7 @@ class ClusterCoordinator:
         if self._has_network:
             self.network.introduce(self._introduction())
             with contextlib.suppress(OSError):  # a full disk
-                self.membership.persist_requirepass(bool(self.node.config["requirepass"]))
+                self.membership.persist_requirepass(self.node.config.has_own_password)
 
     def _new_network(self, initial_cluster: InitialCluster, introduction: bytes) -> PeerNetwork:
         return PeerNetwork(
@@ -270,6 +278,7 @@ class ClusterCoordinator:
             del self.view.nodes[number]
             self.partitions.pairs.forget(number)
             self.partitions.detector.forget(number)
+            self.node.users.hash_logins.set_peer(number, "")
             self._forget_peer(number)
         for number, member in members.items():
             if number not in self.view.nodes:
@@ -301,6 +310,8 @@ class ClusterCoordinator:
             "node": self.view.own_number,
             "snapshots": self.consistency_check.report(),
             "semantics": self.view.semantics,
+            "settings": self.node.settings.report(),
+            "token": self.node.users.hash_logins.own_digest,
             REPORT: self._guard.report(),
         }
         self.network.announce(json.dumps(announcement).encode())
@@ -396,6 +407,7 @@ class ClusterCoordinator:
         calls = partitions.node_calls
         has_joined = self.view.own_number > len(self.member_list.initial_cluster.members)
         self._acl_sync = AclSync(node, self.view, calls, has_joined)
+        self._settings_sync = SettingsSync(node, partitions, self._announce)
         self._clocks = ClockMonitor(node, self.view, calls)
         self.health = HealthMonitor(node, partitions, calls)
         self.metadata = MetadataGroup(
@@ -430,7 +442,9 @@ class ClusterCoordinator:
         check_password(self.node, self.membership, self.topology)
         if self._broadcaster is not None:
             self._broadcaster.tick()
+            check_min_replicas(self.node)
         if self.early_replacement is not None:
+            self._settings_sync.tick()
             self._clocks.tick()
             self.early_replacement.tick()
             self.rebalancer.tick(self.topology)
@@ -480,6 +494,9 @@ class ClusterCoordinator:
         try:
             announcement = json.loads(body)
             self._guard.handle_report(announcement.get("node", 0), announcement.get(REPORT))
+            if "settings" in announcement:
+                self.node.settings.learn(announcement["settings"])
+                self.node.users.hash_logins.set_peer(announcement["node"], announcement["token"])
             if announcement.get("version", 0) > self.topology.version:
                 self.learn_topology(Topology.decode(announcement["register"]))
             else:
@@ -526,7 +543,7 @@ class ClusterCoordinator:
         if self._acl_sync is None:
             self.node.confirm_users(done)
         else:
-            self._acl_sync.confirm(done)
+            self._acl_sync.confirm(self._settings_sync.polling_first(done))
 
     def sync_acl_to_peers(self, then: Callable[[], None]) -> None:
         """Make the reachable peers load the current ACL. Before `start`, none is reachable."""
@@ -562,6 +579,17 @@ class ClusterCoordinator:
             counters.publications_received,
             counters.publications_dropped,
         )
+
+    @property
+    def shares_settings(self) -> bool:
+        """Whether CONFIG SET goes through the log; assumed until the node has become a member."""
+        if self._has_network:
+            return self.view.semantics >= SETTINGS_SEMANTICS
+        return not self.membership.is_confirmed or self.membership.semantics >= SETTINGS_SEMANTICS
+
+    def change_settings(self, change: SettingsChange) -> None:
+        """Commit a change of shared options for all nodes."""
+        self._settings_sync.change(change)
 
     def transfer(self, partition: int, to: int, forced: bool) -> None:
         """Start a leadership transfer to node `to`; see `ClusterService`."""

@@ -1,11 +1,11 @@
-"""Checks a member's options against its cluster: its peers' addresses, its password and its zone."""
+"""Checks a member's options against its cluster: its peers' addresses, password, replicas and zone."""
 
 import logging
 from typing import Final
 
 from respkv.acl.user import DEFAULT
 from respkv.cluster.topology import Topology
-from respkv.config import Config
+from respkv.config import Config, InvalidArgument
 from respkv.log.damage import ForeignDirectory
 from respkv.node.multiraft.cluster_file import Membership
 from respkv.node.node import Node
@@ -18,7 +18,7 @@ NO_PASSWORD: Final = (
     "requirepass is not set, but other nodes of this cluster had a password when this node last "
     "saw them. This node stops rather than serve the same data without one. Start it with "
     "--requirepass or RESPKV_REQUIREPASS. To remove the password, start all nodes with one, and run "
-    "CONFIG SET requirepass '' on each"
+    "CONFIG SET requirepass '' (on each node before `respkv cluster upgrade`)"
 )
 NO_PASSWORD_ALARM: Final = (
     "this node serves its data without a password, while other nodes require one: set requirepass "
@@ -48,7 +48,7 @@ def check_options(node: Node, membership: Membership, topology: Topology, direct
         stricter = _stricter_peers(node, membership, topology)
         if stricter and (membership.has_requirepass or len(stricter) == len(topology.members) - 1):
             raise ForeignDirectory(NO_PASSWORD)
-    membership.persist_options(configured or membership.configured, bool(config["requirepass"]))
+    membership.persist_options(configured or membership.configured, config.has_own_password)
 
 
 def check_password(node: Node, membership: Membership, topology: Topology) -> None:
@@ -60,6 +60,19 @@ def check_password(node: Node, membership: Membership, topology: Topology) -> No
         node.alarms.set("no_password", NO_PASSWORD_ALARM)
     else:
         node.alarms.clear("no_password")
+
+
+def check_min_replicas(node: Node) -> None:
+    """Keep an alarm raised while a quorum does not satisfy min-replicas-to-write.
+
+    In replicated mode the number of nodes can change. Refusing to start would lose the quorum.
+    """
+    try:
+        node.config.check_replicas({}, max(len(node.replica.raft.voters), 1))
+    except InvalidArgument as error:
+        node.alarms.set("min_replicas", f"{error.name} {error}: lower it, or add nodes")
+    else:
+        node.alarms.clear("min_replicas")
 
 
 def warn_of_critical_zone(topology: Topology, own_number: int) -> None:
@@ -76,7 +89,8 @@ def warn_of_critical_zone(topology: Topology, own_number: int) -> None:
 
 def _stricter_peers(node: Node, membership: Membership, topology: Topology) -> list[str]:
     """Return the members that last had `requirepass`, if this node lacks it and needs it."""
-    if node.config["requirepass"] or DEFAULT in node.users.rules:
+    config = node.config
+    if config["requirepass"] or config.shared_password is not None or DEFAULT in node.users.rules:
         return []
     return [
         node_id

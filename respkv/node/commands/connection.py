@@ -15,6 +15,7 @@ from respkv.commands.table import (
     STALE,
     command,
 )
+from respkv.config.tokenizer import to_text
 from respkv.errors import BadSyntax, CommandError, InvalidDatabase, SelectInCluster, WrongArity
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
@@ -60,6 +61,8 @@ def _authenticate(session: Connection, argv: Argv, user: bytes, password: bytes)
     users = session.node.users
     if not users.authenticate(session, user, password, argv[0]):
         raise CommandError(b"WRONGPASS invalid username-password pair or user is disabled.")
+    if user == DEFAULT:
+        session.node.settings.learn_password(to_text(password))
 
 
 @command(arity=-2, flags=_ALWAYS | FAST | NO_AUTH | ALLOW_BUSY, group="connection")

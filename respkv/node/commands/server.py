@@ -2,7 +2,6 @@
 
 import logging
 import time
-from typing import Final
 
 from respkv.acl.user import DEFAULT
 from respkv.commands.common.glob import matcher
@@ -23,19 +22,23 @@ from respkv.commands.table import (
     VARIES,
     command,
     container,
+    resolve,
 )
-from respkv.config import Config, InvalidArgument, option_of
-from respkv.config.option import Option
-from respkv.config.options import PROTECTED
-from respkv.config.tokenizer import to_bytes, to_text
-from respkv.errors import BadSyntax, CommandError, quoted
+from respkv.config.tokenizer import to_bytes
+from respkv.errors import BadSyntax, CommandError
 from respkv.node.commands.acl import save_users
+from respkv.node.config_set import (
+    reset_options,
+    set_local_options,
+    set_options,
+    set_options_in_transaction,
+    shared_options,
+)
 from respkv.node.frontend.connection import Connection
 from respkv.node.frontend.dispatch import LATER
 from respkv.node.host.config_file import rewrite_config
-from respkv.node.host.open_files import clients_possible
-from respkv.node.host.option_warnings import warn_of_appendfsync
 from respkv.node.info import info_text, led_entries, master_of, replicas_of
+from respkv.node.node import Node
 from respkv.node.runtime.snapshot_scheduler import SAVE
 from respkv.wire.reply import OK, Reply, Verbatim
 from respkv.wire.run import Argv
@@ -43,17 +46,6 @@ from respkv.wire.run import Argv
 logger = logging.getLogger("respkv")
 
 _ALWAYS = CONNECTION | LOADING | STALE
-# The errors of CONFIG SET for these options when the server cannot bind the new address.
-_NOT_LISTENING: Final = {
-    "port": "Unable to listen on this port. Check server logs.",
-    "bind": "Failed to bind to specified addresses.",
-    "client-listener": "Unable to listen on one of these ports. Check server logs.",
-    "tls-port": "Unable to listen on this port. Check server logs.",
-}
-_NO_TLS: Final = "Unable to update TLS configuration. Check server logs."
-_TOO_MANY_CLIENTS: Final = (
-    "The operating system is not able to handle the specified number of clients, try with"
-)
 
 
 @command(arity=-1, flags=_ALWAYS, group="server", categories=("dangerous",),
@@ -81,88 +73,39 @@ def config_get(session: Connection, argv: Argv) -> Reply:
     return {name.encode(): to_bytes(value) for name, value in found.items()}
 
 
+def _config_set_in_transaction(session: Connection, argv: Argv) -> Reply:
+    return set_options_in_transaction(session, argv[2:])
+
+
 @command(name="CONFIG|SET", arity=-4, flags=_ALWAYS | ADMIN | NOSCRIPT, group="server",
-         tips=("request_policy:all_nodes", "response_policy:all_succeeded"))  # fmt: skip
+         tips=("request_policy:all_nodes", "response_policy:all_succeeded"),
+         in_transaction=_config_set_in_transaction)  # fmt: skip
 def config_set(session: Connection, argv: Argv) -> Reply:
     """Change mutable directives: all of the given ones, or none."""
-    if len(argv) % 2:
-        raise BadSyntax()
-    changes: list[tuple[Option, str]] = []
-    names: list[str] = []
-    refusal: CommandError | None = None
-    config = session.node.config
-    for name, value in zip(argv[2::2], argv[3::2], strict=True):
-        given = name.decode(errors="replace")
-        option = option_of(given)
-        if option is None:
-            refusal = refusal or CommandError(
-                b"ERR Unknown option or number of arguments for CONFIG SET - '%b'" % quoted(name)
-            )
-            continue
-        if option.name in PROTECTED and not _may_change_protected(session):
-            refusal = refusal or _not_set(given, "can't set protected config")
-        elif not option.mutable:
-            refusal = refusal or _not_set(given, "can't set immutable config")
-        elif given.lower() in names:
-            refusal = refusal or _not_set(given, "duplicate parameter")
-        names.append(given.lower())
-        changes.append((option, to_text(value)))
-    if "requirepass" in names and DEFAULT in session.node.users.rules:
-        refusal = refusal or _not_set(
-            "requirepass", "the user default has its own ACL rules: use ACL SETUSER instead"
-        )
-    if refusal is not None:
-        raise refusal
-    before = [(option, config.unredacted_text(option.name)) for option, _ in changes]
-    try:
-        config.apply(changes)
-    except InvalidArgument as error:
-        at = next(at for at, (option, _) in enumerate(changes) if option.name == error.name)
-        raise _not_set(names[at], str(error)) from None
-    possible = clients_possible(config) if "maxclients" in names else config["maxclients"]
-    if possible < config["maxclients"]:
-        config.apply(before)
-        raise _not_set("maxclients", f"{_TOO_MANY_CLIENTS} {possible}")
-    _apply(session, names, before)
-    for warning in config.pop_warnings():
-        logger.warning("CONFIG SET: %s", warning)
-    if "appendfsync" in names:
-        warn_of_appendfsync(config)
-    if "requirepass" in names:
-        session.node.users.password_changed()
-    session.node.config_changed()
-    return OK
+    return set_options(session, argv[2:])
 
 
-def _apply(session: Connection, names: list[str], before: list[tuple[Option, str]]) -> None:
-    """Rebind listeners and reload certificates for the changed options; roll back on failure.
+@command(name="RESPKV.CONFIG", arity=-2, flags=_ALWAYS | INTERNAL | ADMIN | NOSCRIPT | NO_MULTI,
+         group="server")  # fmt: skip
+def respkv_config(session: Connection, argv: Argv) -> Reply:
+    """List the shared options, reset them, or change options on this node only.
 
-    Raises:
-        CommandError: an address cannot be bound, or the certificates cannot be loaded.
+    No ACL rule can name this command, so it needs the permission for CONFIG GET or CONFIG SET too.
     """
-    node = session.node
-    reasons = _NOT_LISTENING
-    try:
-        node.process.listen()
-        if any([name.startswith("tls-") for name in names]):
-            reasons = dict.fromkeys([name for name in names if name.startswith("tls-")], _NO_TLS)
-            node.certificates.read()
-    except OSError as error:
-        logger.warning("CONFIG SET: %s", error)
-        node.config.apply(before)
-        node.process.listen()
-        failed = next(name for name in names if name in reasons)
-        raise _not_set(failed, reasons[failed]) from None
-
-
-def _may_change_protected(session: Connection) -> bool:
-    allowed = session.node.config["enable-protected-configs"]
-    return allowed == "yes" or (allowed == "local" and session.is_local)
-
-
-def _not_set(name: str, reason: str) -> CommandError:
-    message = f"ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}"
-    return CommandError(to_bytes(message))
+    subcommand, words = argv[1].upper(), argv[2:]
+    if session.permissions is not None:
+        equivalent = [b"CONFIG", b"GET" if subcommand == b"SHARED" else b"SET", b"", b""]
+        session.node.users.check(session, resolve(equivalent), equivalent)
+    if subcommand == b"SHARED" and not words:
+        return shared_options(session.node)
+    if subcommand == b"RESET" and words:
+        return reset_options(session, words)
+    if subcommand == b"LOCAL" and words:
+        return set_local_options(session, words)
+    raise CommandError(
+        b"ERR expected RESPKV.CONFIG SHARED, RESET option [option ...], or LOCAL option value "
+        b"[option value ...]"
+    )
 
 
 @command(name="CONFIG|REWRITE", arity=2, flags=_ALWAYS | ADMIN | NOSCRIPT, group="server")
@@ -174,18 +117,20 @@ def config_rewrite(session: Connection, argv: Argv) -> Reply:
             b"ERR The nodes of --processes share one config file: edit it, and restart the service"
         )
     if not config.rewrites_users:
-        return _rewrite(config, None)
+        return _rewrite(session.node, None)
     lines = users.lines(sorted(users.rules))
     if DEFAULT in users.rules and len(lines) == 1:  # alone it would be read as a requirepass
         lines = [lines[0].replace(b"user default", b"user default resetpass", 1)]
-    return save_users(session, lines, lambda: _rewrite(config, lines))
+    return save_users(session, lines, lambda: _rewrite(session.node, lines))
 
 
-def _rewrite(config: Config, users: list[bytes] | None) -> Reply:
+def _rewrite(node: Node, users: list[bytes] | None) -> Reply:
+    config = node.config
     if config.path is None:
         return CommandError(b"ERR The server is running without a config file")
     try:
-        rewrite_config(config, config.path, users)
+        with node.settings.rewriting():
+            rewrite_config(config, config.path, users)
     except OSError as error:
         reason = error.strerror or str(error)
         return CommandError(b"ERR Rewriting config file: %b" % reason.encode())

@@ -67,6 +67,7 @@ class Connection(Dispatcher):
         self._unanswered_bytes = 0  # upper bound: bytes read since the last backpressure check
         self._has_eof = False  # EOF has arrived, and its handling is deferred
         self._when_answered: Callable[[], None] | None = None
+        self._reply_holds = 0  # see `hold_replies`
 
     # --- asyncio -----------------------------------------------------------------------------
 
@@ -260,7 +261,8 @@ class Connection(Dispatcher):
     @property
     def is_answered(self) -> bool:
         """Whether every command has been answered, and no streamed reply is outstanding."""
-        return not self._streamed.is_pending and self.node.router.is_idle(self)
+        is_pending = self._streamed.is_pending or self._reply_holds > 0
+        return not is_pending and self.node.router.is_idle(self)
 
     def requests_waiting(self) -> list[Run] | None:
         """Return the requests that wait for `resume`, or None if none are suspended."""
@@ -362,6 +364,8 @@ class Connection(Dispatcher):
         """Write `replies` to the socket, and enforce the output buffer limit."""
         if self._when_answered is not None:
             self._check_answered()
+        if self._reply_holds:
+            return
         if self._streamed.is_pending:
             self._begin_long()
             return
@@ -371,6 +375,15 @@ class Connection(Dispatcher):
         data = replies[0] if len(replies) == 1 else b"".join(replies)
         self.replies.clear()
         self._write(data)
+
+    def hold_replies(self) -> None:
+        """Send nothing until `release_replies`: a command inside EXEC is not complete yet."""
+        self._reply_holds += 1
+
+    def release_replies(self) -> None:
+        """End one `hold_replies`."""
+        self._reply_holds -= 1
+        self.send_replies()
 
     def _write(self, data: bytes) -> None:
         if self._writer is None or not self._writer.send(data):

@@ -4,7 +4,7 @@ import os
 
 from respkv.config import Config, ConfigError
 from respkv.config.file import file_text
-from respkv.config.rewrite import rewritten
+from respkv.config.rewrite import note_rewritten, rewritten
 from respkv.system import system
 
 
@@ -15,9 +15,11 @@ def rewrite_config(config: Config, path: str, users: list[bytes] | None = None) 
         OSError: the file cannot be read or written.
     """
     try:
-        write_atomically(path, rewritten(config, file_text(path), users))
+        content = rewritten(config, file_text(path), users)
     except ConfigError as error:
         raise OSError(str(error)) from None
+    write_atomically(path, content)
+    note_rewritten(config, content)
 
 
 def write_atomically(path: str, content: bytes) -> None:

@@ -2,16 +2,19 @@
 
 import asyncio
 import contextlib
+import json
 import logging
 import os
 import subprocess
 import time
+from collections.abc import Callable
 from typing import Final
 
 from respkv.cluster.view import has_tls_links
 from respkv.config import Config
 from respkv.network.listener import WILDCARD_HOSTS
 from respkv.network.tls.contexts import has_client_files
+from respkv.node.acl.hash_logins import Credentials
 from respkv.own_modules import run_module
 from respkv.system import system
 
@@ -21,25 +24,49 @@ RESTART_SECONDS: Final = 1.0  # initial backoff, doubled after each early exit
 RESTART_SECONDS_MAX: Final = 60.0
 STABLE_SECONDS: Final = 10.0  # uptime after which the backoff is reset
 TERMINATE_SECONDS: Final = 5.0
+INPUT_BYTES_MAX: Final = 16 << 10  # fits into a pipe, so that a frozen process blocks no write
 
 
 class HttpProcess:
     """Runs `respkv http` with arguments derived from this server's configuration."""
 
-    def __init__(self, config: Config) -> None:
+    def __init__(self, config: Config, credentials: Callable[[], Credentials]) -> None:
         self._config = config
-        self._started_with: tuple[list[str], str] = [], ""
+        self._credentials = credentials
+        self._arguments: list[str] = []
+        self._sent = Credentials("", [])
+        self._input_bytes = 0
         self._changed = asyncio.Event()
         self._process: subprocess.Popen[bytes] | None = None
 
     def changed(self) -> None:
-        """Restart the process if CONFIG SET has changed its options."""
-        if self._started_with != self._wanted():
+        """Restart the process if its options have changed, and send it new passwords.
+
+        A password changes on all nodes at once, so a restart would fail all readiness checks.
+        """
+        if self._arguments != self._wanted() or (self._arguments and not self._send_credentials()):
             self._changed.set()
+
+    def _send_credentials(self) -> bool:
+        """Return whether the process has the current credentials, after sending them if needed."""
+        credentials = self._credentials()
+        if credentials == self._sent:
+            return True
+        line = json.dumps(credentials).encode() + b"\n"
+        self._input_bytes += len(line)
+        pipe = self._process and self._process.stdin
+        if not pipe or self._input_bytes > INPUT_BYTES_MAX:
+            return False
+        try:
+            os.write(pipe.fileno(), line)
+        except OSError:  # the process has just exited
+            return False
+        self._sent = credentials
+        return True
 
     def read_certificates(self) -> None:
         """Send SIGHUP to the process, so that it reloads its certificates, if it uses any."""
-        if self._process is not None and {"--tls", "--https-cert"} & set(self._started_with[0]):
+        if self._process is not None and {"--tls", "--https-cert"} & set(self._arguments):
             self._process.send_signal(system.sighup)
 
     async def run(self) -> None:
@@ -47,8 +74,8 @@ class HttpProcess:
         pause = RESTART_SECONDS
         while True:
             self._changed.clear()
-            arguments, _ = self._started_with = self._wanted()
-            if not arguments:
+            self._arguments = self._wanted()
+            if not self._arguments:
                 await self._changed.wait()
                 continue
             began = time.monotonic()
@@ -63,13 +90,14 @@ class HttpProcess:
             pause = min(2 * pause, RESTART_SECONDS_MAX)
 
     def _start(self) -> "subprocess.Popen[bytes]":
-        arguments, password = self._started_with
+        self._sent, self._input_bytes = self._credentials(), 0
         return subprocess.Popen(
-            [*run_module("respkv"), "http", *arguments],
+            [*run_module("respkv"), "http", *self._arguments],
             stdin=subprocess.PIPE,
             env={  # not as arguments, which every local user can read
                 **os.environ,
-                "RESPKV_REQUIREPASS": password,
+                "RESPKV_REQUIREPASS": self._sent.login,
+                "RESPKV_HTTP_PASSWORD_HASHES": " ".join(self._sent.hashes),
                 "RESPKV_TLS_KEY_FILE_PASS": self._config[
                     f"{self._client_cert_prefix()}-key-file-pass"
                 ],
@@ -99,14 +127,14 @@ class HttpProcess:
                 await ended
         return "has exited"
 
-    def _wanted(self) -> tuple[list[str], str]:
-        """Return the process's arguments (empty if it should not run) and the password."""
+    def _wanted(self) -> list[str]:
+        """Return the process's arguments; empty if it should not run."""
         config = self._config
-        port, password = config["http-port"], config["requirepass"]
+        port = config["http-port"]
         by_tls = not config["port"] or has_tls_links(config)
         node_port = config["tls-port"] if by_tls else config["port"]
         if not port or not node_port or not config["bind"]:
-            return [], password
+            return []
         bind = config["bind"].split()[0].removeprefix("-")
         host = WILDCARD_HOSTS.get(bind, bind)
         node = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)
@@ -116,7 +144,7 @@ class HttpProcess:
             *(self._tls_arguments() if by_tls else []),
             *(self._https_arguments() if config["http-tls"] else []),
             "--ends-with-input",
-        ], password
+        ]
 
     def _client_cert_prefix(self) -> str:
         """Return the prefix of the directives for the certificate that is presented to nodes."""

@@ -82,6 +82,7 @@ class Partitions:
         parts = view, self.replicas, self.calls, node.runtime.monotonic_ms
         self._libraries = LibraryPropagator(*parts)
         self._users = Propagator(lambda keyspace: keyspace.users, b"RESPKV.USERS", *parts)
+        self.settings = Propagator(lambda keyspace: keyspace.settings, b"RESPKV.SETTINGS", *parts)
         self.router: ClusterRouter | None = None
         # During CLIENT PAUSE: the nodes that have paused their clients, and the batches that other
         # nodes have forwarded. The key (sender, term, start, number) deduplicates retransmissions.
@@ -199,14 +200,15 @@ class Partitions:
         if self.router is not None:
             self._libraries.tick()
             self._users.tick()
+            self.settings.tick()
         elif self._node.replication_waits:
             self.replicas[0].request_replication_progress()
         self._retry_held()
 
     def _handle_change_request(self, argv: Argv, again: bool, client: Client) -> None:
-        """Handle a peer's request to change the function libraries or the ACL."""
-        propagator = self._libraries if argv[0].upper() == b"FUNCTION" else self._users
-        propagator.change(argv, again, client)
+        """Handle a peer's request to change the function libraries, the settings or the ACL."""
+        others = {b"FUNCTION": self._libraries, b"RESPKV.CONFIGURE": self.settings}
+        others.get(argv[0].upper(), self._users).change(argv, again, client)
 
     def _retry_held(self) -> None:
         if self.router is not None:

@@ -1,4 +1,4 @@
-"""Cluster mode: propagates ACL users and function libraries to every partition.
+"""Cluster mode: propagates ACL users, function libraries and settings to every partition.
 
 The leader of partition 0 makes all changes, so its log orders them. It then sends the resulting
 versioned state to the other partitions' leaders, and retries until all have it, whether or not a

@@ -17,6 +17,7 @@ from respkv.wire.run import Argv
 
 ARGUMENTS_MAX: Final = 32  # the last argument is replaced with the number of omitted ones
 ARGUMENT_BYTES_MAX: Final = 128
+_SETS_OPTIONS: Final = ((b"CONFIG", b"SET"), (b"RESPKV.CONFIG", b"LOCAL"))
 _SECRET_OPTIONS: Final = frozenset(
     (
         *(b"REQUIREPASS", b"MASTERAUTH", b"MASTERUSER"),
@@ -104,7 +105,7 @@ def redacted(argv: Argv) -> Argv:
                 return _hide(argv, range(at + 1, at + 1 + _AUTH_WORDS[word.upper()]))
     if name == b"ACL" and len(argv) > 2 and argv[1].upper() in (b"SETUSER", b"DELUSER"):
         return _hide(argv, range(2, len(argv)))
-    if name == b"CONFIG" and len(argv) > 2 and argv[1].upper() == b"SET":
+    if name.endswith(b"CONFIG") and len(argv) > 2 and (name, argv[1].upper()) in _SETS_OPTIONS:
         return _hide(
             argv, [at for at in range(3, len(argv), 2) if argv[at - 1].upper() in _SECRET_OPTIONS]
         )

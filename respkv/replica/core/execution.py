@@ -6,6 +6,7 @@ from respkv.commands.common.blocking import BlockedReply
 from respkv.entry import COMMANDS, FORWARDED
 from respkv.errors import CommandError, InvariantViolation
 from respkv.keyspace.cluster_wide.functions import Libraries
+from respkv.keyspace.cluster_wide.settings import Settings
 from respkv.replica.admission import PENDING_BYTES_MAX, busy_error_line
 from respkv.replica.apply.forwarded_results import Results, encode_results
 from respkv.replica.apply.speculative_run import SpeculativeRun
@@ -48,6 +49,7 @@ class Executor:
 
     def __init__(self, runtime: Runtime, blocked: BlockedClients) -> None:
         self.libraries_before_run = Libraries()  # the committed ones, while the keyspace is ahead
+        self.settings_before_run = Settings()  # likewise
         self._runtime = runtime
         self._blocked = blocked
         self._running_since_ms = 0  # when the speculative run began
@@ -111,6 +113,8 @@ class Executor:
         replica.keyspace.begin_entry(raft.term, index, time_ms, raft.semantics)
         if self.libraries_before_run.version != replica.keyspace.libraries.version:
             self.libraries_before_run = replica.keyspace.libraries.copy()
+        if self.settings_before_run.version != replica.keyspace.settings.version:
+            self.settings_before_run = replica.keyspace.settings.copy()
         raft.is_held = True
         batch.state = RUNNING
         run = replica.speculative_run = SpeculativeRun(

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS, join_refusal
+from respkv.cluster.authentication import ACL, OPEN, OPEN_BY_FILE, REQUIREPASS, SHARED, join_refusal
 from respkv.simulation.faulty_disk import FaultyDisk
 from tests.cluster.membership.test_scaling import address, cluster_cli
 from tests.conftest import ServerProcess
@@ -47,7 +47,7 @@ def test_a_node_cannot_ask_to_join_until_it_has_a_password(
     with kind() as cluster:
         new, *members = cluster.nodes
         for member in members:
-            assert member.call("CONFIG", "SET", "requirepass", "secret") == b"OK"
+            assert member.call("RESPKV.CONFIG", "LOCAL", "requirepass", "secret") == b"OK"
         new.machine.options[option] = new.machine.options.pop("cluster-peers")
         restart(new, "", empty=True)
         cluster.advance(2)
@@ -73,6 +73,8 @@ def test_bootstrap_fails_if_only_one_node_has_no_password(open_node: int) -> Non
     ("own", "theirs", "joins"),
     [
         (OPEN, ACL, True),  # it learns the users before it serves
+        (OPEN, SHARED, True),
+        (OPEN_BY_FILE, SHARED, False),
         (ACL, REQUIREPASS, True),
         (OPEN_BY_FILE, OPEN, True),
         (OPEN_BY_FILE, ACL, False),
@@ -131,10 +133,7 @@ def test_a_grown_server_keeps_its_password_until_it_is_removed_on_purpose(tmp_pa
 
             relaunch("--requirepass", "secret")
             second.wait_ready()
-            for node in (first, second):
-                with InlineClient(node, "default secret") as talk:
-                    assert talk('CONFIG SET requirepass ""') == b"OK"
-            stored = second.directory / "cluster"
-            wait_until(lambda: '"requirepass": true' not in stored.read_text())
+            with InlineClient(second, "default secret") as talk:
+                wait_until(lambda: talk('CONFIG SET requirepass ""') == b"OK")
             relaunch()
             second.wait_ready()

@@ -1,0 +1,245 @@
+"""Keeps a node's configuration equal to the options that were set for all nodes.
+
+The log holds those options (`keyspace/cluster_wide/settings.py`). A node adopts the newest
+committed version that it sees, in a local replica or in a peer's report, and stores it in a file:
+the next start must ask for the password before it has read the log.
+
+The file also holds a digest of each configured value. A value that differs at the next start is an
+*edit*. The node uses it at once, and `cluster/settings_sync.py` commits it for all nodes if the
+option has a shared value.
+"""
+
+import json
+import logging
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import Any, Final
+
+from respkv.acl.user import hash_of
+from respkv.config import Config, ConfigError, InvalidArgument
+from respkv.config.options import OPTIONS, SHARED
+from respkv.config.tokenizer import to_bytes, to_text
+from respkv.keyspace.cluster_wide.settings import EDIT, RESET, SET, Settings
+from respkv.keyspace.cluster_wide.versioned import ALL
+from respkv.replica.replica import Replica
+from respkv.wire.run import Argv
+
+logger = logging.getLogger("respkv")
+
+FILE: Final = "settings"  # in the data directory
+PASSWORD: Final = "requirepass"
+CONFIGURE: Final = b"RESPKV.CONFIGURE"
+UNCONFIRMED: Final = -1
+
+
+class SharedSettings:
+    """The shared options in effect on one node. A standalone server never calls `load`."""
+
+    def __init__(
+        self,
+        config: Config,
+        replicas: Callable[[], list[Replica]],
+        persist: Callable[[bytes], None],
+        on_changed: Callable[[bool], None],
+    ) -> None:
+        """`persist` writes the file. `on_changed` receives whether the password has changed."""
+        self.state = Settings()
+        # The edits that are not committed yet. Each has the version that a leader first confirmed
+        # after the start: a change up to that version is older than the edit.
+        self.edits: dict[str, int] = {}
+        self._config = config
+        self._replicas = replicas
+        self._persist = persist
+        self._on_changed = on_changed
+        self._earlier: dict[str, str] = {}  # digests of the values that were configured before
+        self._rewritten: dict[str, str] = {}  # digests of the values that CONFIG REWRITE is saving
+        self._is_loaded = False
+        self._is_persisted = True
+
+    # --- the file ----------------------------------------------------------------------------
+
+    def load(self, content: bytes) -> None:
+        """Apply the options of the previous run, and find the edits; b"" is a first start.
+
+        Raises:
+            ConfigError: the file is damaged.
+        """
+        self._is_loaded = True
+        if content:
+            try:
+                stored = json.loads(content)
+                self._find_edits(stored)
+                self.learn(stored["shared"])
+            except (ValueError, KeyError, TypeError, AttributeError):
+                raise ConfigError(
+                    f"{self._config['dir']}/{FILE} is damaged: delete it, and start this node "
+                    "while the others run. It then gets the shared options from them"
+                ) from None
+        self._save()
+
+    def _find_edits(self, stored: dict[str, Any]) -> None:
+        digests = _digests(self._config.configured)
+        for name in SHARED:
+            before = self._earlier[name] = stored["configured"].get(name, "")
+            if digests[name] not in (before, stored["rewritten"].get(name, before)):
+                self.edits[name] = UNCONFIRMED
+            elif name in stored["edits"]:
+                self.edits[name] = stored["edits"][name]
+        if not self._configured(PASSWORD):  # a forgotten option must not open all nodes
+            self.edits.pop(PASSWORD, None)
+
+    def _save(self) -> None:
+        if not self._is_loaded:
+            return
+        # A mistake that is corrected before it took effect must not look like a second edit.
+        pending = [name for name, version in self.edits.items() if version == UNCONFIRMED]
+        if not self._configured(PASSWORD) and self.state.values.get(PASSWORD.encode()) != b"":
+            pending.append(PASSWORD)
+        earlier = {name: self._earlier.get(name, "") for name in pending}
+        stored = {
+            "shared": self.report(),
+            "configured": _digests(self._config.configured) | earlier,
+            "rewritten": self._rewritten,
+            "edits": {name: at for name, at in self.edits.items() if at != UNCONFIRMED},
+        }
+        self._is_persisted = False
+        with suppress(OSError):  # perhaps a full disk: `poll` retries
+            self._persist(json.dumps(stored).encode())
+            self._is_persisted = True
+
+    @contextmanager
+    def rewriting(self) -> Iterator[None]:
+        """Enclose CONFIG REWRITE, so that no start takes its values for edits, even after a crash."""
+        self._rewritten = _digests({name: self._config.unredacted_text(name) for name in SHARED})
+        self._save()
+        try:
+            yield
+        finally:
+            self._rewritten = {}
+            self._save()
+
+    # --- adopting committed changes ----------------------------------------------------------
+
+    def report(self) -> list[Any]:
+        """Return the state in the form that `learn` takes, for JSON."""
+        return [self.state.version, *map(to_text, self.state.pack())]
+
+    def learn(self, report: list[Any]) -> None:
+        """Adopt a peer's `report` if it is newer."""
+        if report[0] > self.state.version:
+            state = Settings()
+            state.change(report[0], ALL, list(map(to_bytes, report[1:])))
+            self._adopt(state)
+
+    def poll(self) -> None:
+        """Adopt the newest committed state of the local replicas."""
+        for replica in self._replicas():
+            if replica.committed_settings.version > self.state.version:
+                self._adopt(replica.committed_settings.copy())
+        if not self._is_persisted:
+            self._save()
+
+    def _adopt(self, state: Settings) -> None:
+        before, self.state = self.state.changed_at, state
+        changed = []
+        for name in SHARED:
+            version = state.changed_at.get(name.encode(), 0)
+            if version > before.get(name.encode(), 0):
+                changed.append(name)
+                if UNCONFIRMED < self.edits.get(name, UNCONFIRMED) < version:
+                    del self.edits[name]
+        self.apply([name for name in changed if name not in self.edits])
+        self._save()
+
+    def apply(self, names: list[str]) -> None:
+        """Give these options their shared values, or else the configured ones."""
+        config, password = self._config, self._config.password_hash
+        for name in names:
+            shared = None if name in self.edits else self.state.values.get(name.encode())
+            if name == PASSWORD and shared is not None:
+                self._use_password(shared, config[PASSWORD], self._configured(PASSWORD))
+                continue
+            before = config.unredacted_text(name)
+            text = self._configured(name) if shared is None else to_text(shared)
+            try:
+                config.apply([(OPTIONS[name], text)])
+            except InvalidArgument as error:  # from a later release
+                logger.warning("ignoring the shared value of %s: %s", name, error)
+            if name != PASSWORD and config.unredacted_text(name) != before:
+                source = "as configured" if shared is None else "as set for all nodes"
+                logger.info("%s is now '%s', %s", name, config.text(name), source)
+        for warning in config.pop_warnings():
+            logger.warning("CONFIG SET: %s", warning)
+        if config.password_hash != password:
+            source = "as configured" if config.shared_password is None else "as set for all nodes"
+            state = "has changed" if config.password_hash else "is now empty"
+            logger.warning("requirepass %s, %s", state, source)
+        if names:
+            self._on_changed(config.password_hash != password)
+
+    def learn_password(self, password: str) -> None:
+        """Keep the shared password in memory, for CONFIG GET and REWRITE; ignore any other."""
+        shared = self._config.shared_password
+        if shared and not self._config[PASSWORD]:
+            self._use_password(shared, password)
+
+    def _use_password(self, hashed: bytes, *candidates: str) -> None:
+        known = [each for each in candidates if _logged(PASSWORD, each) == hashed]
+        self._config.apply([(OPTIONS[PASSWORD], known[0] if known else "")])
+        self._config.shared_password = hashed
+
+    def _configured(self, name: str) -> str:
+        return self._config.configured.get(name, OPTIONS[name].default)
+
+    # --- making changes ----------------------------------------------------------------------
+
+    def set_command(self, texts: dict[str, str]) -> Argv:
+        """Return the command that sets these options on all nodes."""
+        return [CONFIGURE, b"%d" % self.state.version, SET, *_pairs(texts)]
+
+    def reset_command(self, names: list[str]) -> Argv:
+        """Return the command that returns all nodes to their configured values of these options."""
+        return [CONFIGURE, b"%d" % self.state.version, RESET, *map(to_bytes, names)]
+
+    def confirm_edits(self) -> None:
+        """Order the new edits after the current state, which a leader has just confirmed.
+
+        An edit of an option without a shared value concerns this node only, and ends here.
+        """
+        new = [name for name, version in self.edits.items() if version == UNCONFIRMED]
+        for name in new:
+            if name.encode() in self.state.values:
+                self.edits[name] = self.state.version
+            else:
+                del self.edits[name]
+        if new:
+            self._save()
+
+    def edit_command(self) -> Argv:
+        """Return the command that commits the oldest confirmed edits; [] if there are none.
+
+        The file must have their versions first. Otherwise the next start would repeat the edits
+        with a newer version, and so undo the changes in between.
+        """
+        versions = set(self.edits.values()) - {UNCONFIRMED}
+        if not (versions and self._is_persisted):
+            return []
+        names = [name for name, version in self.edits.items() if version == min(versions)]
+        texts = {name: self._configured(name) for name in names}
+        return [CONFIGURE, b"%d" % min(versions), EDIT, *_pairs(texts)]
+
+
+def _digests(texts: dict[str, str]) -> dict[str, str]:
+    """Return a digest for each shared option; empty for one that `texts` lacks."""
+    return {
+        name: hash_of(to_bytes(texts[name])).decode() if name in texts else "" for name in SHARED
+    }
+
+
+def _logged(name: str, text: str) -> bytes:
+    """Return a value as the log holds it."""
+    return hash_of(to_bytes(text)) if name == PASSWORD and text else to_bytes(text)
+
+
+def _pairs(texts: dict[str, str]) -> Argv:
+    return [word for name, text in texts.items() for word in (name.encode(), _logged(name, text))]
