@@ -130,7 +130,7 @@ class ControlHandler:
             "reached": reached,
             "reclaims": node.cluster is None or node.cluster.view.reclaims_leadership,
             "refuses_writes": bool(node.write_refusal),
-            "password": node.config["requirepass"],
+            "password": node.users.credentials(follows_acl=False).login,
         }
 
     async def empty(self) -> list[int] | None:
@@ -156,7 +156,7 @@ class ControlHandler:
 
     def _settings(self) -> object:
         node = self._node
-        options = [node.config[name] for name in OPTIONS]
+        options = [*[node.config[name] for name in OPTIONS], node.config.password_hash]
         return options, dict(node.users.rules), node.libraries().pack(), node.sweeps
 
 

@@ -30,6 +30,19 @@ class ProcessService(Protocol):
             OSError: the file cannot be written.
         """
 
+    def stored_settings(self) -> bytes:
+        """Return what `persist_settings` stored last, or b""."""
+
+    def persist_settings(self, content: bytes) -> None:
+        """Store the node's shared options for the next start.
+
+        Raises:
+            OSError: the file cannot be written.
+        """
+
+    def on_users_changed(self) -> None:
+        """Give the HTTP process the current passwords."""
+
     def on_config_changed(self) -> None:
         """Apply the options that concern the process, such as the log level."""
 
